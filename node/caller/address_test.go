@@ -24,8 +24,8 @@ func nets(t testing.TB, list ...string) (p Proxies) {
 	return p
 }
 
-// The walk, on what proxies, old gear and attackers write. The peer is 10.0.0.1, and 10.0.0.0/8,
-// 192.0.2.1, fd00::/8 and fe80::/10 are trusted; headers are the lines of X-Forwarded-For.
+// The cases are X-Forwarded-For values as proxies, legacy devices and attackers write them. Each element of headers is one header line. The networks
+// 10.0.0.0/8, 192.0.2.1, fd00::/8 and fe80::/10 are trusted.
 func TestTheClientIsTheRightmostHopThatIsNoProxy(t *testing.T) {
 	trusted := nets(t, "10.0.0.0/8", "192.0.2.1", "fd00::/8", "fe80::/10")
 	many := strings.Repeat("10.0.0.9, ", 31)
@@ -76,7 +76,7 @@ func TestTheClientIsTheRightmostHopThatIsNoProxy(t *testing.T) {
 	}
 }
 
-// referenceIP says the same as Address the slow way, by the older package net.
+// referenceIP is a slow reference implementation of Address, which uses package net instead of netip. It returns the client's key.
 func referenceIP(peer string, headers []string, trusted []*net.IPNet) string {
 	var hops []string
 	for _, hop := range strings.Split(strings.Join(headers, ","), ",") {
@@ -108,8 +108,7 @@ func referenceIP(peer string, headers []string, trusted []*net.IPNet) string {
 	return (&net.IPNet{IP: at.Mask(net.CIDRMask(64, 128)), Mask: net.CIDRMask(64, 128)}).String()
 }
 
-// Whatever hops there are, the walk is the reference's; and whatever a client writes before what
-// the proxies append, it changes nothing.
+// For any hops, Address agrees with referenceIP. Entries that an untrusted client puts before those of the proxies do not change the result.
 func TestTheWalkIsAsTheReferenceSaysAndNoSpoofTurnsIt(t *testing.T) {
 	trusted := nets(t, "10.0.0.0/8", "fd00::/8", "127.0.0.1")
 	var old []*net.IPNet
@@ -145,7 +144,8 @@ func TestTheWalkIsAsTheReferenceSaysAndNoSpoofTurnsIt(t *testing.T) {
 		if got, want := string(api.AppendNet(nil, at, api.Subscriber)), referenceIP(peer, headers, old); got != want {
 			t.Fatalf("from %s, %q: %s, the reference says %s", peer, headers, got, want)
 		}
-		if spoofed := append(lines.Draw(t, "spoof"), headers...); !trusted.Trust(at) {
+		spoofed := append(lines.Draw(t, "spoof"), headers...)
+		if !trusted.Trust(at) {
 			if now := Address(netip.MustParseAddr(peer), spoofed, trusted); now != at {
 				t.Fatalf("from %s, %q: %v, but with %q before it %v", peer, headers, at, spoofed, now)
 			}
@@ -172,7 +172,7 @@ func FuzzForwardedFor(f *testing.F) {
 	})
 }
 
-// A client sends what it likes, in whatever spelling: the key is the same.
+// All spellings of a path give the same key, so a client cannot get a new bucket by respelling it.
 func TestOneResourceHasOneKey(t *testing.T) {
 	for uri, want := range map[string]string{
 		"/v1/users/7":                           "/v1/users",

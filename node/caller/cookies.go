@@ -10,10 +10,11 @@ import (
 	"github.com/openclaw/edge/node/internal/match"
 )
 
-// A browser repeats a cookie that was set for several domains or paths. Applications differ in which value they read, so each one counts.
+// A browser sends a cookie several times if it was set for several domains or paths. Applications differ in which value they read, so the request is
+// counted under each value.
 const (
 	maxCookieValues = 4
-	maxKeys         = 8 // for a limit that is keyed by several cookies
+	maxKeys         = 8 // combinations of values, for a limit that is keyed by several cookies
 )
 
 var errSeveralValues = errors.New("a cookie has several values")
@@ -55,7 +56,8 @@ func (r *Request) severalKeys(parts []key.Part, trusted Proxies) error {
 	return several
 }
 
-// irregularCookie returns one value from another spelling of a cookie, if there is any. That can match a condition, so the key must not be missing.
+// irregularCookie returns a value that an application may read for the cookie from an irregular spelling, such as SID=x or sid[]=x, or nil. Such a
+// spelling can match a limit's condition, so it must also yield a key.
 func (r *Request) irregularCookie(name string) []string {
 	headers, described := r.Attribute(api.AttrRaw + api.AttrCookie + name)
 	if !described {

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// description is a parsed value of api.HeaderRequest. It reads like url.Values, but an ordinary one needs no map, and reuses its memory.
+// description is a parsed value of api.HeaderRequest. It is equivalent to url.Values, but stores ordinary input in reusable slices instead of a map.
 type description struct {
-	names, values []string   // of each pair; those with the same name are adjacent
-	unusual       url.Values // used instead if it is not nil
+	names, values []string   // one element per pair; pairs with the same name are adjacent
+	unusual       url.Values // if not nil, replaces names and values; set for input that parseOrdinary rejects
 }
 
-// maxPairs is how many pairs are searched one by one.
+// maxPairs is the largest number of pairs that is searched linearly. A longer description is stored in a map.
 const maxPairs = 24
 
-// parse replaces d. It accepts what url.ParseQuery accepts.
+// parse replaces the contents of d with the pairs in text. It accepts the same input as url.ParseQuery.
 func (d *description) parse(text string) (err error) {
 	d.names, d.values, d.unusual = d.names[:0], d.values[:0], nil
 	if !d.parseOrdinary(text) {
@@ -25,7 +25,7 @@ func (d *description) parse(text string) (err error) {
 	return err
 }
 
-// parseOrdinary reads the text in one pass. All decoded values share one allocation.
+// parseOrdinary parses text in one pass, with one allocation for all decoded values. It returns false if text needs url.ParseQuery instead.
 func (d *description) parseOrdinary(text string) bool {
 	var decoded strings.Builder
 	for text != "" {

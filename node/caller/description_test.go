@@ -14,7 +14,7 @@ func FuzzDescriptionAgreesWithParseQuery(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, earlier, text string) {
 		var d description
-		_ = d.parse(earlier) // only its memory matters
+		_ = d.parse(earlier) // leaves state behind that the next parse must not expose
 		want, wantErr := url.ParseQuery(text)
 		if err := d.parse(text); (err == nil) != (wantErr == nil) {
 			t.Fatalf("got %v, want %v", err, wantErr)

@@ -22,8 +22,8 @@ type Explanation struct {
 	Limit   string   `json:"limit"`
 	Applies bool     `json:"applies"`          // false: the limit is skipped, and the fields below Reasons are not set
 	Reasons []string `json:"reasons"`          // which conditions matched, failed or were unknown
-	Key     string   `json:"key,omitempty"`    // of the bucket
-	Error   string   `json:"error,omitempty"`  // why there is no key; the request is rejected then
+	Key     string   `json:"key,omitempty"`    // the bucket key
+	Error   string   `json:"error,omitempty"`  // why no key could be derived, in which case the request is rejected
 	Exempt  bool     `json:"exempt,omitempty"` // the client's address is exempt
 	Shadow  bool     `json:"shadow,omitempty"` // the limit counts, but does not deny
 
@@ -32,8 +32,8 @@ type Explanation struct {
 	Then []string `json:"then,omitempty"` // the quotas that are spent after this one, in order
 }
 
-// Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name stands for all limits.
-// It needs no node, and knows nothing of usage, plans or blocks. It calls the issuer only if a token needs its keys.
+// Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name selects all limits. It runs
+// without a node, so it ignores usage, plans and blocks. It contacts the JWT issuer only if it needs the issuer's keys to verify a token.
 func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) {
 	set, err := crdt.NewSet(0, cfg.LimitsVersion, cfg.Limits)
 	if err != nil {
@@ -79,7 +79,8 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 	return all, nil
 }
 
-// explainToken says whether the request's token counts. If it may need the issuer's keys, it fetches them and verifies the token again.
+// explainToken describes the result of verifying the request's JWT. If a missing signing key may be the cause of a failure, it fetches the issuer's
+// keys and verifies the token again.
 func (r *Request) explainToken() string {
 	if result := r.token().Result; result != token.UnknownKey && result != token.BadSignature {
 		return result.String()

@@ -1,4 +1,4 @@
-// Package caller reads from a request whose it is: the key that a limit counts by, and the address behind proxies.
+// Package caller identifies the sender of an HTTP request. It extracts the key that a limit counts by, and the client's address behind proxies.
 package caller
 
 import (
@@ -51,27 +51,27 @@ func ParseSpec(text string) Spec {
 // Needs returns the attributes of api.Describe that the key is made of. The result must not be changed.
 func (k *Spec) Needs() []string { return k.needs }
 
-// Append is AppendOf for the request that a proxy asks about in the check r.
+// Append is like AppendOf, but r is a proxy's check request, and the key is that of the original request; see Forwarded.
 func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
 	request := Forwarded(r)
 	return k.AppendOf(b, &request, trusted)
 }
 
-// AppendOf appends r's key to b. The error says what the request or the limit lacks; it never repeats a value from the request.
+// AppendOf appends r's key to b. An error names what is missing from the request or the limit, and never quotes a value from the request.
 func (k *Spec) AppendOf(b []byte, r *Request, trusted Proxies) ([]byte, error) {
 	scratch := key.Buffer(b[len(b):])
 	found, err := k.keyOf(r, trusted, &scratch)
 	return append(b, found.Bucket...), err
 }
 
-// Parts is PartsOf for the request that a proxy asks about in the check r.
+// Parts is like PartsOf, but r is a proxy's check request, and the parts are those of the original request; see Forwarded.
 func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
 	request := Forwarded(r)
 	return k.PartsOf(&request, trusted)
 }
 
-// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length. There are none if the spec is one that
-// AppendOf rejects.
+// PartsOf returns the values that AppendOf joins into a key, before they are escaped, or hashed because of their length. The result is empty if the
+// spec has no key source or an unsupported one.
 func (k *Spec) PartsOf(r *Request, trusted Proxies) ([]string, error) {
 	if parts := key.Parts(k.parsed()); slices.ContainsFunc(parts, func(p key.Part) bool { return p.Source == key.None || p.Unsupported }) {
 		return []string{}, nil
@@ -161,7 +161,7 @@ func (r *Request) servedHost() (string, error) {
 	return "", api.Refuse("the limit is keyed by the host of the request, which is missing or repeated")
 }
 
-// named returns the only value of a header, a query parameter or a cookie. See Single for why a second one is an error.
+// named returns the single value of a header, a query parameter or a cookie. Single explains why a repeated value is an error.
 func (r *Request) named(p *key.Part) (_ string, err error) {
 	var room [2]string
 	var values []string
@@ -191,8 +191,8 @@ func (r *Request) named(p *key.Part) (_ string, err error) {
 	return values[0], nil
 }
 
-// Single is a header's only value. A second one is refused: whichever counted, a client could
-// make the application read the other.
+// Single returns the value of a header, or "" if it is missing. A repeated header is an error, because a client could otherwise be limited by one
+// value while the application reads the other.
 func Single(r *http.Request, header string) (string, error) {
 	switch values := r.Header[header]; len(values) {
 	case 0:
@@ -204,8 +204,8 @@ func Single(r *http.Request, header string) (string, error) {
 	}
 }
 
-// fromProxy is what a proxy says of the request that it asks for, in either of two headers. Some
-// proxies write one, some the other, and pass the client's own on: so both have to agree.
+// fromProxy returns an attribute of the original request, which a proxy sends in header a or header b. A proxy sets one of the two, and passes the
+// other through from the client, so it is an error if they differ.
 func fromProxy(r *http.Request, a, b string) (string, error) {
 	one, err := Single(r, a)
 	if err != nil {
@@ -223,7 +223,7 @@ func fromProxy(r *http.Request, a, b string) (string, error) {
 	return cmp.Or(one, other), nil
 }
 
-// Method is a request's method. It keeps a client's inventions out of keys and labels.
+// Method returns a common HTTP method unchanged, and "other" for anything else, so that clients cannot create arbitrary keys and metric labels.
 func Method(method string) string {
 	switch method {
 	case "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS":

@@ -12,10 +12,10 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// A proxy's check comes to the bucket that every other way comes to: the examples are those of node/api.
+// A proxy's check derives the same bucket key as every other front end. The examples are shared with node/api.
 func TestACheckHasTheKeyThatAllHave(t *testing.T) {
 	for _, e := range nodetest.Examples(t, "../api/testdata/keys.json") {
-		if len(e.Values) > config.MaxKeyParts || slices.Contains(e.Values, "") { // a check without its header is refused
+		if len(e.Values) > config.MaxKeyParts || slices.Contains(e.Values, "") { // a check with an empty header is rejected
 			continue
 		}
 		r := &http.Request{Header: http.Header{}}
@@ -33,8 +33,8 @@ func TestACheckHasTheKeyThatAllHave(t *testing.T) {
 	}
 }
 
-// What a file says of keys and proxies is what a check goes by; the text of a key is understood
-// by those who get it from a peer.
+// The key and trusted_proxies settings of a config file work in a proxy's check. So does the text form of the key setting, which is what a node
+// receives from its peers.
 func TestKeysAndProxiesOfTheFileAreUnderstood(t *testing.T) {
 	for written, want := range map[string]string{
 		"[{header: X-API-Key, hash: true}, {method: true}, {path: 3}]": "header=X-API-Key,hash+method+path=3",

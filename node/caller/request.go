@@ -14,30 +14,31 @@ import (
 // Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
 // Direct or Described.
 type Request struct {
-	http      *http.Request // nil if it is described
+	http      *http.Request // nil for a request made by Described
 	forwarded bool
 	form      description
-	client    netip.Addr // as the application sees it; zero: it follows from the peer
+	client    netip.Addr // the client's address according to the application; if zero, it is derived from the peer
 
-	// See Subject.
+	// State for evaluating conditions and claims. Subject initializes it.
 	trusted    Proxies
 	tokens     *token.Verifier
 	verified   token.Token
 	isVerified bool
 }
 
-// Forwarded returns the request that a proxy asks about in the check r. It has the headers of r, some of which give its method, host and URI.
+// Forwarded returns the original request that a proxy's check request r is about. It shares the headers of r, and takes its method, host and URI from
+// X-Forwarded-* or X-Original-* headers.
 func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
 
 // Direct returns a request that this process is serving.
 func Direct(r *http.Request) Request { return DirectBehind(r, nil) }
 
-// DirectBehind is Direct for an application that names its own trusted proxies. Unless they are nil, they replace those of the node.
+// DirectBehind is like Direct, for an application with its own list of trusted proxies. A non-nil list replaces that of the node.
 func DirectBehind(r *http.Request, trusted []netip.Prefix) Request {
 	return Request{http: r, client: forwarded.Client(r, trusted)}
 }
 
-// Described returns the request in a value of api.HeaderRequest. Unknown attributes are ignored.
+// Described returns the request that a value of api.HeaderRequest describes. Unknown attributes are ignored.
 func Described(description string) (r Request, err error) {
 	if err := r.SetDescription(description); err != nil {
 		return Request{}, err
@@ -45,7 +46,7 @@ func Described(description string) (r Request, err error) {
 	return r, nil
 }
 
-// SetDescription is Described for a Request that is reused. It invalidates copies of r, and the slices that r has returned.
+// SetDescription is like Described, but reuses the memory of r. It invalidates copies of r, and the slices that r has returned.
 func (r *Request) SetDescription(description string) error {
 	if len(description) > api.MaxDescription {
 		return &api.Refusal{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: api.HeaderRequest + " is longer than 8000 bytes; reject the request that it describes"}
@@ -144,7 +145,7 @@ func (r *Request) Header(name string) (values []string, known bool) {
 	return values, values != nil
 }
 
-// Proxies write one header of each pair, and pass on the other one if the client sent it.
+// Headers that carry the original method and URI. A proxy sets one header of each pair, and passes the other through if the client sent it.
 const (
 	originalMethod, forwardedMethod = "X-Original-Method", "X-Forwarded-Method"
 	originalURI, forwardedURI       = "X-Original-Uri", "X-Forwarded-Uri"
@@ -163,7 +164,8 @@ func agreed(a, b []string) string {
 	return ""
 }
 
-// required returns the value of the method or the target for a key. If it is empty, the error says why. a and b are the headers of a proxy.
+// required returns value, which is the request's method or target, or an error if it is empty. a and b name the headers in which a proxy sends that
+// value.
 func (r *Request) required(value, a, b string) (string, error) {
 	switch {
 	case value != "":

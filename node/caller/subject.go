@@ -10,14 +10,15 @@ import (
 	"github.com/openclaw/edge/node/internal/token"
 )
 
-// Subject returns r as conditions read it, and lets its keys come from claims. It is for use within this module. tokens is a verifier, or nil.
+// Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *token.Verifier, or nil. Subject is
+// for use within this module.
 func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
 	r.trusted, r.isVerified = trusted, false
 	r.tokens, _ = tokens.(*token.Verifier)
 	return subject{r}
 }
 
-// subject has the methods that would otherwise be part of the public API.
+// subject wraps a Request to add the methods that package match needs, without adding them to the public API.
 type subject struct{ *Request }
 
 // Client implements match.Client.
@@ -45,7 +46,7 @@ func (s subject) Claim(name string) (values []string, known bool) {
 	return t.Values(name), t.IsKnown()
 }
 
-// token verifies the request's token once, however many limits read it.
+// token returns the request's JWT. The result is cached, so the token is verified once even if several limits read it.
 func (r *Request) token() token.Token {
 	if r.isVerified {
 		return r.verified

@@ -9,17 +9,17 @@ import (
 
 const (
 	maxBacklog    = 10_000
-	rememberedFor = 5 * time.Minute // the least time for which nodes keep the record of a call
+	rememberedFor = 5 * time.Minute // the minimum time for which nodes remember a call
 	closeWithin   = 5 * time.Second
 )
 
-// backlog retries refunds and settlements that their callers no longer wait for. One goroutine runs while it has any.
+// backlog retries refunds and settlements in the background, after their callers have returned. It runs one goroutine while it has jobs.
 type backlog struct {
 	logger *slog.Logger
 
 	mu      sync.Mutex // guards the rest
 	jobs    []job
-	drained chan struct{} // nil: there is no goroutine
+	drained chan struct{} // closed when the last job is done; nil while no goroutine is running
 	lost    int
 	logged  time.Time
 }
@@ -79,7 +79,7 @@ func (b *backlog) round() bool {
 	return len(b.jobs) > 0
 }
 
-// giveUp logs at most every ten seconds. Caller holds mu.
+// giveUp counts an abandoned job, and logs an error at most every ten seconds. The caller must hold mu.
 func (b *backlog) giveUp(err error) {
 	b.lost++
 	if time.Since(b.logged) >= 10*time.Second {

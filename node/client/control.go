@@ -37,12 +37,12 @@ func (c *Client) ReportRemaining(ctx context.Context, r Request, remaining int64
 		return 0, err
 	}
 	report.remaining = remaining
-	got := api.Reported{LoweredBy: -1} // stays if the response is not a node's
+	got := api.Reported{LoweredBy: -1} // -1 remains if the response did not come from a node
 	err = c.control(ctx, report, &got, func() bool { return got.LoweredBy >= 0 })
 	return max(0, got.LoweredBy), err
 }
 
-// controlCall returns a call that concerns a queue as a whole.
+// controlCall builds a pause or report call. These apply to a whole queue, so the request's cost, amounts, tenant and priority are left out.
 func (r Request) controlCall(endpoint string) (call, error) {
 	r.Cost, r.Amounts = 0, nil
 	path, err := r.path(endpoint)
@@ -53,12 +53,12 @@ func (r Request) controlCall(endpoint string) (call, error) {
 	return call{path: path, queue: &queue, progress: new(progress)}, cmp.Or(err, checkQueue(queue))
 }
 
-// control sends such a call, and decodes the response into out. If only older nodes respond, it does nothing.
+// control sends a pause or report call, and decodes the response into out. It returns nil if only nodes without queue support respond.
 func (c *Client) control(ctx context.Context, call call, out any, valid func() bool) error {
 	attempt := func(n *node) error {
 		resp, err := c.sendQueued(ctx, n, call, out)
 		if resp == nil && ctx.Err() == nil {
-			n.avoid() // or every report to a frozen node would hold the gate for its whole timeout
+			n.avoid() // otherwise every report to a frozen node would occupy a gate slot for its whole timeout
 		}
 		if err == nil && (resp.StatusCode != http.StatusOK || !valid()) {
 			return unexpected(n.base, resp)

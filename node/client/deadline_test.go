@@ -81,7 +81,7 @@ func TestARequestWhoseDeadlinePassesGets503(t *testing.T) {
 }
 
 func TestScopeExitIsBoundedWithHungNodes(t *testing.T) {
-	for _, works := range []time.Duration{0, 21 * time.Second} { // the second ends during a renewal
+	for _, works := range []time.Duration{0, 21 * time.Second} { // with 21 s, the work ends during a renewal
 		synctest.Test(t, func(t *testing.T) {
 			var hung atomic.Bool
 			var settled atomic.Int32

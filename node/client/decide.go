@@ -12,15 +12,15 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Request names the buckets of a call, and what it uses of them.
+// Request identifies the buckets that a call applies to, and the amounts that it consumes.
 type Request struct {
 	Limit   string            // a limit or group
-	Key     string            // whose bucket it is
-	Keys    map[string]string // instead of Key, by name, such as org and user
-	Cost    int64             // 0: 1
+	Key     string            // identifies the bucket, such as a user ID
+	Keys    map[string]string // named keys, such as org and user; an alternative to Key
+	Cost    int64             // tokens to take; 0 means 1
 	Amounts map[string]int64  // for limits with counts, such as tokens
 
-	// For limits with sized_by: caller. Without both, they have their configured maximum.
+	// Capacity and RefillRate size the bucket of a limit with sized_by: caller. If neither is set, the configured maximum applies.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
 
@@ -36,7 +36,7 @@ type Request struct {
 	MaxWait time.Duration
 }
 
-// call returns the call of an endpoint.
+// call builds the API call that sends r to an endpoint, such as "take".
 func (r Request) call(endpoint string) (call, error) {
 	path, err := r.path(endpoint)
 	if !validKey(r.IdempotencyKey) {
@@ -67,19 +67,20 @@ func (r Request) path(endpoint string) (string, error) {
 	return "/v1/" + endpoint + "/" + url.PathEscape(r.Limit) + "/" + url.PathEscape(string(api.AppendKey(nil, r.Key))) + "?" + params.Encode(), nil
 }
 
-// Decision says whether a request may proceed. If not, Reason says why, unless it is Degraded.
+// Decision says whether a request may proceed. For a denial, Reason gives the cause, unless the decision is Degraded.
 type Decision struct {
 	Result
 
 	Degraded bool  // no node decided, so Allowed follows Config.OnFailure
-	Outage   error `json:"-"` // why it is Degraded
+	Outage   error `json:"-"` // the error that made the decision Degraded
 }
 
-// never is the RetryAfterMS of a denial that waiting does not end.
+// never is the value of RetryAfterMS for a request that will not be allowed however long the caller waits.
 const never = math.MaxInt32
 
-// Decide takes tokens for a request. Every denial is a Decision, including a block and a cost above the capacity, and so is an outage.
-// The error is a *CallError for an invalid request, such as a wrong token or an unknown limit, or wraps that of ctx. Do not fail open on it.
+// Decide takes tokens for a request. Denials, including a block and a cost above the capacity, are returned as a Decision and not as an error. So are
+// outages. The error is a *CallError for an invalid request, such as a wrong token or an unknown limit, or wraps the error of ctx. Do not fail open
+// on an error.
 func (c *Client) Decide(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -111,7 +112,7 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 	return d, nil
 }
 
-// sleep returns false if ctx ends first.
+// sleep waits for d and returns true, or returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

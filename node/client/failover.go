@@ -33,14 +33,14 @@ type node struct {
 	liveness liveness
 
 	mu       sync.Mutex // guards the rest
-	failure  error      // the latest; nil: the node is up
+	failure  error      // the latest failure, or nil if the node is up
 	failedAt time.Time
 	probing  bool // a call is testing whether the node has recovered
 
 	checking   bool          // a health check is running
-	unanswered time.Duration // how long abandoned attempts have waited since any other ended
+	unanswered time.Duration // total time that abandoned attempts have waited since an attempt last completed
 
-	avoidUntil time.Time // by calls to queues
+	avoidUntil time.Time // until this time, calls to queues try the node last
 }
 
 func parseNodes(cfg Config) ([]*node, error) {
@@ -62,7 +62,8 @@ func parseNodes(cfg Config) ([]*node, error) {
 	return nodes, nil
 }
 
-// begin returns the node's latest failure if a call must skip it. Otherwise the caller must call end.
+// begin starts a call to the node. If the call must skip the node, begin returns the node's latest failure. Otherwise the caller must call end. probe
+// is true if the call tests whether a failed node has recovered.
 func (n *node) begin() (probe bool, failure error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -83,7 +84,8 @@ func (n *node) end(probe bool, err error) {
 	switch {
 	case errors.Is(err, errAbandoned):
 	case responded(err):
-		// This includes a 503 that the node explains. It may concern only one key, which must not end the limits for all others.
+		// A 503 with a node's own error body also counts as a response. It may concern only one key, and marking the node as failed would turn off
+		// the limits for all other keys.
 		n.failure = nil
 	default:
 		n.failure, n.failedAt = err, time.Now()
@@ -99,7 +101,7 @@ func isRejection(err error) bool {
 	return ok && refused.Status < http.StatusInternalServerError
 }
 
-// tryAddr calls attempt through the circuit breaker, and once more if a key makes that safe.
+// tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once, provided that an idempotency key makes that safe.
 func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base string) error) error {
 	if err := c.nodes[0].unhealthy(); err != nil {
 		return err
@@ -116,19 +118,20 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base strin
 	return err
 }
 
-// tryNodes calls attempt for each node that is not skipped, until one serves or rejects the call, or two leave it unconfirmed. A call with a key
-// gets a second attempt even if it reaches only one node.
+// tryNodes calls attempt for each node that is not being skipped, until a node serves or rejects the call, or two nodes respond with errUnconfirmed.
+// If only one node was reached, a call with an idempotency key is tried on that node a second time.
 func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base string) error) error {
 	var failures []error
-	var reached []*node // that may have applied the call
+	var reached []*node // the nodes that may have applied the call
 	unconfirmed := 0
-	nodes := c.nodes
-	if at := slices.Index(nodes, call.first); at > 0 {
-		nodes = slices.Concat(nodes[at:at+1], nodes[:at], nodes[at+1:])
-	}
+	nodes := movedToFront(c.nodes, call.first)
 	for i := 0; i <= len(c.nodes) && unconfirmed < 2 && ctx.Err() == nil; i++ {
 		extra := i == len(c.nodes)
-		if extra && len(reached) != 1 || (extra || call.once && call.inDoubt) && !c.mayRetry(call) {
+		if extra && len(reached) != 1 {
+			break
+		}
+		needsKey := extra || call.once && call.inDoubt
+		if needsKey && !c.mayRetry(call) {
 			break
 		}
 		var n *node
@@ -169,7 +172,16 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
 }
 
-// traceConnections watches one request, until finish is called. With a Transport that does not report connections, it counts as sent.
+// movedToFront returns nodes with first at the front, or unchanged if first is not among them. It does not modify nodes.
+func movedToFront(nodes []*node, first *node) []*node {
+	if at := slices.Index(nodes, first); at > 0 {
+		return slices.Concat(nodes[at:at+1], nodes[:at], nodes[at+1:])
+	}
+	return nodes
+}
+
+// traceConnections returns a context that observes the connections of one HTTP request. Calling finish records in p whether the request was sent, and
+// whether it was sent twice. If the Transport does not report connections, the request counts as sent.
 func (p *progress) traceConnections(ctx context.Context) (_ context.Context, finish func()) {
 	var wanted, got atomic.Int32
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -178,20 +190,27 @@ func (p *progress) traceConnections(ctx context.Context) (_ context.Context, fin
 	})
 	return ctx, func() {
 		p.unsent = wanted.Load() > 0 && got.Load() == 0
-		p.inDoubt = p.inDoubt || got.Load() > 1 // net/http has repeated it
+		p.inDoubt = p.inDoubt || got.Load() > 1 // net/http has resent the request on another connection
 	}
 }
 
-// hadNoEffect tells whether a node says that it did not apply a call. A 503 alone does not: a reset of a strict limit may have been.
+// hadNoEffect reports whether err is a node's confirmation that it did not apply the call. A plain 503 is not enough, because a reset of a strict
+// limit may have been applied despite that status.
 func (c call) hadNoEffect(err error) bool {
 	e, ok := errors.AsType[*CallError](err)
-	if ok && c.operation() == "reserve" && strings.Contains(e.Detail, "has reached its maximum") {
+	switch {
+	case !ok:
+		return false
+	case isRejection(err), e.Status == http.StatusNotImplemented:
+		return true
+	case c.operation() == "reserve" && strings.Contains(e.Detail, "has reached its maximum"):
 		return true
 	}
-	return isRejection(err) || ok && (e.Status == http.StatusNotImplemented || e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was "))
+	return e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was ")
 }
 
-// gatewayRefusal returns an error for a 4xx that is not a node's, such as a proxy's 401. It is not an outage, so it must not fail open.
+// gatewayRefusal returns an error for a 4xx response that did not come from a node, such as a proxy's 401. Such a response is not an outage, so the
+// client must not fail open.
 func gatewayRefusal(resp *http.Response) error {
 	if s := resp.StatusCode; s/100 == 4 && s != http.StatusRequestTimeout && s != http.StatusTooManyRequests {
 		return &CallError{Status: s, Detail: resp.Status + "; check that the address is that of a node's HTTP API"}

@@ -58,7 +58,7 @@ func TestOneCallProbesAHungNode(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		burst(impatient, 1, 1) // an abandoned probe says nothing, so the next call probes again
+		burst(impatient, 1, 1) // an abandoned probe proves nothing, so the next call probes again
 		burst(t.Context(), 50, 1)
 		burst(t.Context(), 50, 0)
 	})
@@ -135,7 +135,7 @@ func TestWaitAddsJitterWithinTheDeadline(t *testing.T) {
 func TestScopeRecoversFromFailures(t *testing.T) {
 	const reservation = `{"allowed":true,"limit":"uploads","id":"first"}`
 	for name, tc := range map[string]struct {
-		renew, settle int // the status; 0: no response
+		renew, settle int // the response status; 0 for no response
 		last, err     string
 	}{
 		"the reservation was lost":         {renew: 503, settle: 410, last: "/v1/charge/uploads/alice?cost=25"},
@@ -170,7 +170,11 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 			}
 			time.Sleep(6 * time.Minute) // the backlog gives up
 			synctest.Wait()
-			if tc.err == "" && (err != nil || last != tc.last) || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
+			ok := err == nil && last == tc.last
+			if tc.err != "" {
+				ok = err != nil && strings.Contains(err.Error(), tc.err)
+			}
+			if !ok {
 				t.Errorf("%s: %s, %v", name, last, err)
 			}
 		})

@@ -23,33 +23,33 @@ import (
 // request until it is told to deny or to fail, and records the calls. The zero value is ready to use, by any number of goroutines.
 type Fake struct {
 	mu      sync.Mutex // guards the rest
-	denial  api.Reason // "": allow
+	denial  api.Reason // the reason to deny with; "" allows requests
 	wait    time.Duration
 	failing bool
 	calls   []FakeCall
-	served  map[string]bool // the calls with an idempotency key
+	served  map[string]bool // the set of calls with an idempotency key that have been allowed
 }
 
 // FakeCall is a call that a Fake has received.
 type FakeCall struct {
 	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets
-	Limit     string     // of a renewal or settlement, that of its reservation
+	Limit     string     // the limit or group; for a renewal or settlement, that of the reservation
 	Key       string     // "" with named keys
 	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key; a report has remaining
 
-	Queue *api.Queue    // of a pause or a report, or of a take or reservation that waits in a queue; otherwise nil
+	Queue *api.Queue    // set for a pause, a report, and a take or reservation that waits in a queue; otherwise nil
 	Wait  time.Duration // the longest wait, or the length of a pause, which the Fake only records
 }
 
 // Allow makes later takes and reservations succeed.
 func (f *Fake) Allow() { f.set("", 0, false) }
 
-// Deny makes later takes and reservations be denied, as with api.ReasonRateLimited or api.ReasonBlocked.
+// Deny makes the Fake deny later takes and reservations with the given reason, such as api.ReasonRateLimited or api.ReasonBlocked.
 func (f *Fake) Deny(reason api.Reason, retryAfter time.Duration) {
 	f.set(cmp.Or(reason, api.ReasonRateLimited), retryAfter, false)
 }
 
-// Fail makes later calls end as in an outage.
+// Fail makes later calls fail as they would in an outage.
 func (f *Fake) Fail() { f.set("", 0, true) }
 
 func (f *Fake) set(denial api.Reason, wait time.Duration, failing bool) {
@@ -58,7 +58,7 @@ func (f *Fake) set(denial api.Reason, wait time.Duration, failing bool) {
 	f.denial, f.wait, f.failing = denial, wait, failing
 }
 
-// Calls returns the calls so far. One that fails is there once for each node.
+// Calls returns the calls received so far. A failed call is listed once for each node that the client tried.
 func (f *Fake) Calls() []FakeCall {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -73,7 +73,7 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	call := FakeCall{Operation: parts[0], Limit: api.Unescape(parts[1]), Key: api.Unescape(parts[2]), Params: r.URL.Query()}
 	if queued {
 		call.Queue = &api.Queue{Limit: r.Header.Get(api.HeaderQueue), Tenant: r.Header.Get(api.HeaderTenant), Priority: api.Priority(r.Header.Get(api.HeaderPriority))}
-		call.Wait, _ = time.ParseDuration(r.Header.Get(api.HeaderWait)) // the client has formatted it
+		call.Wait, _ = time.ParseDuration(r.Header.Get(api.HeaderWait)) // the client has formatted the header, so it is valid
 	}
 	//lint:ignore SA1008 see keyHeader
 	key := cmp.Or(strings.Join(r.Header[keyHeader], ""), r.Clone(r.Context()).PostFormValue(keyParam)) //nolint:staticcheck // as above
@@ -102,7 +102,8 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// check returns why a node would reject the call whatever its config, or "". With named keys, it cannot tell which parameters are amounts.
+// check returns the reason why any node would reject the call regardless of its config, or "". With named keys, it does not validate amounts, because
+// it cannot distinguish them from keys.
 func (c FakeCall) check(described bool) string {
 	if c.Limit == "" {
 		return "the limit name is missing"
@@ -131,7 +132,7 @@ func (c FakeCall) check(described bool) string {
 	return ""
 }
 
-// fakeResponse is an http.ResponseWriter. Package httptest would be linked into every program that uses the client.
+// fakeResponse is a minimal http.ResponseWriter. Using httptest instead would link that package into every program that uses the client.
 type fakeResponse struct {
 	bytes.Buffer
 	header http.Header
@@ -141,7 +142,7 @@ type fakeResponse struct {
 func (w *fakeResponse) Header() http.Header    { return w.header }
 func (w *fakeResponse) WriteHeader(status int) { w.status = status }
 
-// respond writes what a node would. A reservation's ID is the name of its limit. Caller holds mu.
+// respond writes the response that a node would send. It uses the limit's name as the reservation ID. The caller must hold mu.
 func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 	bucket := map[string]any{"limit": call.Limit, "key": call.Key, "remaining": 1, "tokens": 1, "capacity": 1}
 	body := map[string]any{"allowed": true, "id": call.Limit, "used": json.Number(cmp.Or(call.Params.Get("used"), "0"))}
@@ -177,5 +178,5 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 		request := fmt.Sprintf("%q %q %q %q", call.Operation, call.Limit, call.Key, call.Params)
 		body["again"], f.served[request] = f.served[request], true
 	}
-	_ = json.NewEncoder(w).Encode(body) // a recorder does not fail
+	_ = json.NewEncoder(w).Encode(body) // writing to a fakeResponse cannot fail
 }

@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// maxGated is how many settlements, renewals, pauses and reports may be in progress.
+// maxGated is the maximum number of concurrent settlements, renewals, pauses and reports.
 const maxGated = 48
 
-// gate bounds the calls that a batch makes in bursts, so that they leave connections for takes. A call's timeout starts after the gate.
+// gate limits the concurrency of settlements, renewals, pauses and reports. Batch jobs make these calls in bursts, which would otherwise leave no
+// connections for takes. A call's timeout starts after it has passed the gate.
 type gate struct {
 	slots  chan struct{}
 	busyAt atomic.Pointer[time.Time] // when a call last succeeded while the gate was full
@@ -38,7 +39,7 @@ func (g *gate) isDraining() bool {
 	return at != nil && time.Since(*at) < time.Second
 }
 
-// await reports whether done is closed within patience, which starts again for as long as the gate is draining.
+// await waits up to patience for done to be closed, and reports whether it was. It keeps extending the wait while the gate is draining.
 func (g *gate) await(done <-chan struct{}, patience time.Duration) bool {
 	for {
 		select {

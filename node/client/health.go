@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// A call that its caller abandons does not show that a node has failed: otherwise one impatient caller could turn the limits off. But if all
-// callers' deadlines are shorter than the timeout, no call ever times out. So a health check in the background waits for the whole timeout.
+// A call that its caller abandons does not mark the node as failed, because one caller with a short deadline could then turn the limits off. But if
+// every caller's deadline is shorter than the timeout, no call ever times out, and a hung node would go unnoticed. A background health check, which
+// waits for the whole timeout, covers that case.
 
 var errUnhealthy = errors.New("client: the node has failed a health check")
 
-// watch makes one attempt. It checks the node once abandoned attempts have waited a slice of the timeout in all, with no response in between.
+// watch calls attempt for n. It starts a health check once consecutive abandoned attempts have waited for a total of Config.Timeout/timeoutSlices.
 func (c *Client) watch(n *node, attempt func(base string) error) error {
 	began := time.Now()
 	err := attempt(n.base)
@@ -70,7 +71,7 @@ func (n *node) latestFailure() error {
 	return n.failure
 }
 
-// unhealthy returns the error of a health check that has failed within skipFor.
+// unhealthy returns the error of a health check that failed less than skipFor ago, or nil.
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"container/heap"
 )
 
-// entry is a value's membership in at most one minHeap.
+// entry holds a value and its position in a minHeap. It belongs to at most one heap at a time.
 type entry[T any] struct {
 	value   T
 	order   float64
@@ -30,7 +30,7 @@ func (h *minHeap[T]) add(e *entry[T]) {
 	heap.Push(&h.entries, e)
 }
 
-// first returns the zero value if the heap is empty.
+// first returns the smallest value, or the zero value if the heap is empty.
 func (h *minHeap[T]) first() (value T) {
 	if len(h.entries) == 0 {
 		return value

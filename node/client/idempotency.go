@@ -16,42 +16,46 @@ const (
 	keyParam        = "idempotency_key"
 	generatedPrefix = "openclaw-generated-"
 
-	// keyHeader is in lower case, or net/http would repeat a charge by itself, even on nodes that ignore its key.
+	// keyHeader is in lower case to hide it from net/http. With the canonical spelling, net/http would retry a charge by itself, even on nodes that
+	// ignore idempotency keys.
 	keyHeader = "idempotency-key"
 )
 
-// What the cluster did with the latest idempotency key. Zero means that it has not responded to any.
+// Values of Client.keys, which records whether the cluster honored the latest idempotency key. Zero means that no call with a key has had a response
+// yet.
 const (
 	keysHonored = iota + 1
 	keysIgnored
 )
 
-// errUnconfirmed marks a response that a further attempt may improve: undecided, or a strict settlement or charge that is not applied yet.
+// errUnconfirmed marks a response that is worth retrying: an undecided request, or a settlement or charge of a strict limit that has not been applied
+// yet.
 var errUnconfirmed = errors.New("client: the leader of strict limits has not confirmed the call")
 
-// progress is what the attempts of one call share.
+// progress is the state that the attempts of one call share.
 type progress struct {
 	key     string // the idempotency key, if any
 	strict  bool   // a node has said that the limit is strict
 	inDoubt bool   // an attempt may have had an effect that no response has confirmed
 	unsent  bool   // the latest attempt made no connection
-	honored bool   // the latest response shows that the key was used
+	honored bool   // the latest response shows that the node honored the idempotency key
 
-	silent []*node // may have applied the call, and have not confirmed it
-	only   []*node // if there are any, the call goes to no others
+	silent []*node // nodes that may have applied the call, but have not confirmed it
+	only   []*node // if not empty, the call is sent only to these nodes
 }
 
 func generateKey() string { return generatedPrefix + rand.Text() }
 
 func (p *progress) hasGeneratedKey() bool { return strings.HasPrefix(p.key, generatedPrefix) }
 
-// validKey reports whether a key is the same in a header as in a parameter.
+// validKey reports whether an idempotency key has at most 255 bytes, and arrives unchanged both in a header and in a query parameter.
 func validKey(key string) bool {
 	return len(key) <= 255 && key == strings.TrimSpace(key) && !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// newRequest puts the key where older nodes ignore it. A refund, a reset or a replay does something else without its key, so that goes where
-// they reject it.
+// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the idempotency key in the body or a header, where
+// older nodes ignore it. A refund, a reset or a replay would have a different effect without its key, so their key goes in the query, where older
+// nodes reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)
@@ -77,7 +81,8 @@ func (c call) newRequest(ctx context.Context, method, base string) (*http.Reques
 	return req, err
 }
 
-// review notes what a valid response says about keys. It returns errUnconfirmed or nil.
+// review records whether a valid response shows that the cluster honors idempotency keys. It returns errUnconfirmed if the call should be retried,
+// and otherwise nil.
 func (c *Client) review(call call, resp *http.Response, body []byte) error {
 	settles := call.strict && call.operation() == "settle"
 	if call.key == "" && !settles {
@@ -88,7 +93,7 @@ func (c *Client) review(call call, resp *http.Response, body []byte) error {
 		Applied *bool
 		Reason  api.Reason
 	}
-	_ = json.Unmarshal(body, &got) // it has been validated
+	_ = json.Unmarshal(body, &got) // the caller has validated the body
 	call.honored = got.Again != nil
 	switch {
 	case settles && (got.Applied == nil || !*got.Applied):
@@ -111,14 +116,15 @@ func (c *Client) review(call call, resp *http.Response, body []byte) error {
 // needsRepeat reports whether a response says that usage is not applied yet, and that its key makes a repeat safe.
 func needsRepeat(applied, again *bool) bool { return applied != nil && !*applied && again != nil }
 
-// mayRetry reports whether a call's key makes a further attempt safe. A take needs a decision, so it does not wait for proof.
+// mayRetry reports whether the call's idempotency key makes another attempt safe. Calls that must be applied only once require evidence that the
+// cluster honors keys. A take needs a decision, so it is retried unless keys are known to be ignored.
 func (c *Client) mayRetry(call call) bool {
 	keys := c.keys.Load()
 	return call.key != "" && (keys == keysHonored || keys != keysIgnored && !call.once)
 }
 
-// decide makes a take. If it is not allowed although an attempt may have counted, it is refunded. A caller's own key is left to the caller, who
-// may have used it before, or may retry it.
+// decide makes a take. If the take fails or is denied although an attempt may have consumed tokens, decide refunds it in the background. It does so
+// only for a generated idempotency key: the caller may have used its own key before, or may retry with it.
 func (c *Client) decide(ctx context.Context, take call) (*Result, error) {
 	res, err := ask(ctx, c, take, decided)
 	if take.inDoubt && take.hasGeneratedKey() && (err != nil || !res.Allowed) {
@@ -131,7 +137,7 @@ func (c *Client) refundLater(ctx context.Context, take call) {
 	c.backlog.add(func() error { return c.refund(ctx, take, take.key) })
 }
 
-// refund undoes a take. Without a key, the take must have been allowed.
+// refund undoes a take. Without an idempotency key, it may be called only for a take that was allowed.
 func (c *Client) refund(ctx context.Context, take call, key string) error {
 	take.path, take.progress = "/v1/refund/"+strings.TrimPrefix(take.path, "/v1/take/"), &progress{key: key}
 	take.once, take.failover = key == "", take.failover || key != ""
@@ -141,8 +147,8 @@ func (c *Client) refund(ctx context.Context, take call, key string) error {
 	return err
 }
 
-// Refund undoes the [Client.Decide] with the same Request. Call it if you give up on a take that may have counted. It needs the API token, and
-// can be repeated if it has an IdempotencyKey. Leave that out only if the take was allowed and its Again is nil.
+// Refund undoes a [Client.Decide] that was made with the same Request. Call it if you give up on a take that may have counted. It needs the API
+// token, and can be repeated if r has an IdempotencyKey. Omit the key only if the take was allowed and the decision's Again is nil.
 func (c *Client) Refund(ctx context.Context, r Request) error {
 	take, err := r.call("take")
 	if err != nil {

@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// A node that freezes or loses power closes no connection, so only a probe tells it from one that is holding a wait.
+// A node that freezes or loses power does not close its connections. Only a probe can distinguish it from a healthy node on which a request is still
+// waiting.
 
 const (
 	probeEvery = 2 * time.Second // also a probe's timeout
-	maxMisses  = 2               // in a row
+	maxMisses  = 2               // consecutive unanswered probes after which a node counts as silent
 )
 
 var errSilent = errors.New("the node has stopped responding")
@@ -70,7 +71,10 @@ func probeUntilSilent(ctx context.Context, responds func(context.Context) bool, 
 		next := time.After(probeEvery)
 		if responds(ctx) {
 			misses = 0
-		} else if misses++; misses == maxMisses {
+		} else {
+			misses++
+		}
+		if misses == maxMisses {
 			close(silent)
 			return
 		}

@@ -11,7 +11,7 @@ import (
 
 func TestWaitersLeaveASilentNode(t *testing.T) {
 	for name, test := range map[string]struct {
-		health       []fakeNode // repeated
+		health       []fakeNode // responses to the probes, used in rotation
 		held, took   time.Duration
 		probes       int32
 		otherIsOlder bool

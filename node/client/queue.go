@@ -16,21 +16,21 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a long wait would make plain takes fail open.
-// A node that cannot serve waits is only avoided: it is asked last.
+// Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a long wait would make plain takes fail open. A node
+// that cannot serve waits is marked as avoided instead, which means that calls to queues try it last.
 
 const (
-	longestWait = 10 * time.Minute // that a node accepts, also for a pause
+	longestWait = 10 * time.Minute // the longest wait or pause that a node accepts
 	maxTenant   = 255              // bytes
 
-	connectWithin = 2 * time.Second // unless Config.Timeout is longer
-	answerWithin  = 5 * time.Second // after the end of a wait
-	pauseWithin   = time.Second     // for a node to tell the others, in addition to Config.Timeout
+	connectWithin = 2 * time.Second // timeout for connecting, unless Config.Timeout is longer
+	answerWithin  = 5 * time.Second // time allowed for the response after a wait has ended
+	pauseWithin   = time.Second     // time that a node gets, beyond Config.Timeout, to pass a pause or report to its peers
 	heldAfter     = time.Second     // a wait that fails later than this was probably in a queue
-	pollFor       = 5 * time.Second // then a waiter checks whether a node has been upgraded
+	pollFor       = 5 * time.Second // how long a waiter polls before it checks again whether a node supports queues
 	avoidFor      = 30 * time.Second
 
-	maxIdleWaits = 16 // connections to each node
+	maxIdleWaits = 16 // idle connections to each node that are kept for waits
 )
 
 var (
@@ -38,7 +38,7 @@ var (
 	errQueueUnavailable = errors.New("client: the node cannot serve this queue")
 )
 
-// waiter is what the attempts of one queued request share.
+// waiter is the state that the attempts of one queued request share.
 type waiter struct {
 	client    *Client
 	request   Request
@@ -53,7 +53,8 @@ func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*wa
 	return &waiter{client: c, request: r, call: call, left: left, nodes: c.nodes}, checkQueue(*r.Queue)
 }
 
-// attempt waits in the queue once, or calls poll if there is none. An outage is a denial, because failing open would release all waiters at once.
+// attempt waits in the queue once, or calls poll if no node supports queues. It turns an outage into a denial, because failing open would release all
+// waiters at once.
 func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (outcome, error) {
 	got, err := outcome{}, errNoQueues
 	if !time.Now().Before(w.pollUntil) {
@@ -72,7 +73,8 @@ func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (out
 	return got, err
 }
 
-// join tries the nodes until one decides. A deadline does not close the connection, because a grant may be on its way.
+// join tries the nodes in turn until one returns a decision. Canceling ctx closes the connection, but reaching its deadline does not, because a grant
+// may be on its way.
 func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	if ctx.Err() != nil {
 		return got, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
@@ -85,7 +87,7 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 		}
 	})()
 	var failure, cutOff error
-	var declined outcome // by a node that cannot serve the queue
+	var declined outcome // the response of a node that cannot serve the queue
 	w.nodes = preferredFirst(w.nodes)
 	err = tryQueues(open, slices.Clone(w.nodes), func(n *node) error {
 		if failure != nil && w.left() <= 0 {
@@ -116,7 +118,7 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	return got, err
 }
 
-// ask waits on one node.
+// ask sends the request to the queue on node n, and waits for its decision.
 func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 	w.call.wait = clampWait(w.left())
 	var res Reservation
@@ -134,7 +136,7 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: n, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
 }
 
-// leave undoes a grant that may have been lost.
+// leave refunds or releases, in the background, a grant whose response may have been lost. It does nothing if the caller chose the idempotency key.
 func (w *waiter) leave(ctx context.Context) {
 	plain := w.call
 	plain.queue = nil
@@ -165,7 +167,7 @@ func tryQueues(ctx context.Context, nodes []*node, attempt func(n *node) error) 
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
 }
 
-// lacksQueues tells an older node's 404 from that for an unknown limit.
+// lacksQueues reports whether err is the 404 of an older node that has no queue endpoints, as opposed to the 404 for an unknown limit.
 func lacksQueues(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
@@ -184,7 +186,7 @@ func preferredFirst(nodes []*node) []*node {
 	return append(preferred, others...)
 }
 
-// noteWait records how a wait on the node has ended.
+// noteWait updates whether the node is avoided, given the result of a wait on it.
 func (n *node) noteWait(failure error, unsent bool) {
 	switch {
 	case failure == nil:
@@ -214,7 +216,7 @@ func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*
 	timeout := c.cfg.Timeout + pauseWithin
 	call.failover = true
 	if call.takes() {
-		timeout, call.once = call.wait+answerWithin, true // net/http would repeat it with the original time left
+		timeout, call.once = call.wait+answerWithin, true // once: a retry by net/http would send an outdated wait time
 	}
 	resp, body, err := c.send(ctx, n.base, call, timeout, 0)
 	if err == nil {
@@ -249,7 +251,8 @@ func (c call) setQueueHeaders(h http.Header) {
 
 func clampWait(d time.Duration) time.Duration { return min(max(d, time.Millisecond), longestWait) }
 
-// checkQueue rejects what would otherwise look like an outage, change in transit, or be accepted only while the client polls.
+// checkQueue validates queue options before they are sent. Invalid options could otherwise look like an outage, be altered in a header, or be
+// accepted only while the client polls older nodes.
 func checkQueue(q api.Queue) error {
 	fitsHeader := func(s string) bool {
 		return s == strings.Trim(s, " ") && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
@@ -268,8 +271,8 @@ func checkQueue(q api.Queue) error {
 	return &CallError{Status: http.StatusBadRequest, Detail: detail}
 }
 
-// queueTransport returns the pool for waits, which only the scheduler bounds, so that settlements never wait behind them. Connecting has its own timeout, or an
-// unreachable node would use up the whole wait.
+// queueTransport returns the transport for queued waits. It is a separate pool, so that settlements never wait for a connection behind them, and only
+// the scheduler limits its size. Connecting has its own timeout, because an unreachable node would otherwise use up the whole wait.
 func queueTransport(cfg Config) http.RoundTripper {
 	pool, ok := cfg.Transport.(*http.Transport)
 	if !ok || pool.MaxConnsPerHost == 0 {

@@ -190,8 +190,11 @@ func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 		} else if r.Header.Get("X-RateLimit-Replay") == "only" {
 			replays.Add(1)
 			api.Problem{Status: http.StatusConflict, Detail: "it has ended"}.Write(w)
-		} else if io.WriteString(w, `{"id":"r"}`); r.URL.Path != "/v1/settle/r" {
-			t.Error("unexpected call to", r.URL)
+		} else {
+			io.WriteString(w, `{"id":"r"}`)
+			if r.URL.Path != "/v1/settle/r" {
+				t.Error("unexpected call to", r.URL)
+			}
 		}
 	}))
 	defer server.Close() // waits until the waiters' connections are closed
@@ -251,7 +254,10 @@ func TestTheFakeRecordsWaitsAndPauses(t *testing.T) {
 	c := twoNodes(t, fake.RoundTrip)
 	_, err := c.WithReservation(t.Context(), queued, 0, noWork)
 	c.Close()
-	if calls := fake.Calls(); err != nil || len(calls) != 2 || calls[0].Operation != "reserve" || *calls[0].Queue != *queued.Queue || calls[0].Wait != 10*time.Minute {
+	isQueuedReserve := func(call client.FakeCall) bool {
+		return call.Operation == "reserve" && *call.Queue == *queued.Queue && call.Wait == 10*time.Minute
+	}
+	if calls := fake.Calls(); err != nil || len(calls) != 2 || !isQueuedReserve(calls[0]) {
 		t.Errorf("%+v, %v", calls, err)
 	}
 	for length, want := range map[time.Duration]time.Duration{-1: time.Millisecond, time.Millisecond + 1: 2 * time.Millisecond, api.Never: 10 * time.Minute} {

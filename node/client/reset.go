@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.
-// It needs the API token. Its errors are those of Charge.
+// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and the usage of a group's limits that have a global key.
+// It needs the API token, and returns the same errors as Charge.
 func (c *Client) Reset(ctx context.Context, limit, key string) error {
 	return c.reset(ctx, "/v1/reset/"+url.PathEscape(limit)+"/"+url.PathEscape(key))
 }

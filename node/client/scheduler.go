@@ -6,32 +6,33 @@ import (
 	"time"
 )
 
-// The scheduler decides which queued jobs may have a wait open on a node. It has no clock, timer or I/O: each job's goroutine calls check,
-// and sleeps until the time that it returns or until it is woken. DESIGN.md has the rules, which all three clients share.
+// The scheduler decides which queued jobs may have a wait open on a node. The permission to open one wait is called a place. The scheduler has no
+// clock, timer or I/O: each job's goroutine calls check, and then sleeps for the returned duration or until it is woken. DESIGN.md has the rules,
+// which the Go, JavaScript and Python clients share.
 
 const (
 	defaultMaxWaits = 96
 	priorities      = 3
 
-	unsentGrace    = time.Second           // for which a job that was never sent is held, even beyond its deadline
-	earlyDenial    = time.Second           // a job ends at once if its line holds back this much longer than the job can wait
-	longestHold    = 5 * time.Second       // then a line asks again, because a config edit or a reset may have made room
-	settlementLag  = time.Second           // that a settlement may need to reach the queue's owner
-	quickestRetry  = 20 * time.Millisecond // during that time
-	grantsPerPlace = 8                     // after a denial, so many grants let a line open one more wait
+	unsentGrace    = time.Second           // a job that was never sent is held at least this long, even beyond its deadline
+	earlyDenial    = time.Second           // a job is denied at once if its line's Retry-After is this far beyond its deadline
+	longestHold    = 5 * time.Second       // the longest back-off of a line, because a config edit or a reset may have freed tokens
+	settlementLag  = time.Second           // the time that a settlement may need to reach the node that owns the queue
+	quickestRetry  = 20 * time.Millisecond // the shortest retry delay during settlementLag
+	grantsPerPlace = 8                     // after a denial, a line may open one more wait for every this many grants
 )
 
 type jobState int
 
 const (
-	jobHeld   jobState = iota // in memory
-	jobPlaced                 // it may have a wait open
+	jobHeld   jobState = iota // waiting in memory for a place
+	jobPlaced                 // has a place, and so may have a wait open on a node
 	jobEnded
 )
 
 type tenantID struct {
 	name string
-	rank int // of the priority; 0 is the highest
+	rank int // the priority; 0 is the highest
 }
 
 type lineID struct {
@@ -44,7 +45,7 @@ type queuedJob struct {
 	id       lineID
 	cost     float64
 	deadline time.Time
-	woken    chan struct{} // has room for one
+	woken    chan struct{} // signaled by wake; buffered, with capacity 1
 
 	// The rest belongs to the scheduler.
 	entry   entry[*queuedJob]
@@ -61,40 +62,40 @@ func (j *queuedJob) wake() {
 	}
 }
 
-// line is the jobs with one lineID, in order of arrival.
+// line is the FIFO queue of the jobs that have the same lineID. After a denial, a line holds back: it opens no wait until askAt.
 type line struct {
 	id     lineID
 	tenant *tenant
-	entry  entry[*line] // in its tier if it is ready for a place, or in its tenant if it holds back
+	entry  entry[*line] // in a heap of its tier while ready for a place, or in tenant.holdingBack
 	held   minHeap[*queuedJob]
-	open   int     // waits
-	window float64 // the most that may be open
+	open   int     // number of open waits
+	window float64 // maximum number of open waits
 
-	tagged  bool    // its next job has a turn
-	tag     float64 // that turn, by the tier's clock
-	charged float64 // to the tenant for it
+	tagged  bool    // whether tag has been assigned for the next job
+	tag     float64 // the next job's start tag for fair queueing, in the tier's virtual time
+	charged float64 // the cost that was added to tenant.counter for that job
 
-	denied  *queuedJob // if set, the line holds back
-	retryAt time.Time  // by Retry-After
-	askAt   time.Time  // when it stops holding back
+	denied  *queuedJob // the job whose denial makes the line hold back, or nil
+	retryAt time.Time  // when the denial's Retry-After ends
+	askAt   time.Time  // when the line stops holding back
 
-	freed     int // settlements that no grant has followed yet
+	freed     int // number of settlements that no grant has followed yet
 	settledAt time.Time
 }
 
-// tenant is a tenant within one priority.
+// tenant is the scheduling state of one tenant at one priority.
 type tenant struct {
 	lines       int
-	counter     float64        // the tag of its next turn
-	holdingBack minHeap[*line] // by their oldest jobs
+	counter     float64        // the earliest start tag for the tenant's next job
+	holdingBack minHeap[*line] // ordered by the arrival of each line's oldest job
 }
 
-// tier is the lines of one priority that are ready for a place.
+// tier holds the lines of one priority that are ready for a place.
 type tier struct {
-	first, further       minHeap[*line] // without an open wait, and with one
-	maxFirst, maxFurther int            // open waits of each kind, in all tiers, at which this one gets no more
-	waiting, minFirst    int            // its lines with an open wait, and how many it may have even beyond maxFirst
-	clock                float64        // the latest tag that got a place
+	first, further       minHeap[*line] // lines without an open wait, and lines that already have one
+	maxFirst, maxFurther int            // the tier gets no place once all tiers together have this many open waits of that kind
+	waiting, minFirst    int            // the tier's lines with an open wait, and how many it may have regardless of maxFirst
+	clock                float64        // virtual time: the highest start tag that has got a place
 }
 
 type scheduler struct {
@@ -128,7 +129,8 @@ func (s *scheduler) add(j *queuedJob, now time.Time) {
 	s.update(j.line)
 }
 
-// check returns a job's state. For a held job, wait is the time until the next check. For one that has ended, it is its Retry-After.
+// check returns a job's state. For a held job, wait is the time until it should be checked again. For a job that has ended, wait is the Retry-After
+// to report, or 0.
 func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +143,7 @@ func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait tim
 		return jobEnded, l.retryAt.Sub(now)
 	case !now.Before(j.expires):
 		return jobEnded, 0
-	case l.denied == nil || l.held.first() != j: // the first job keeps the line's time
+	case l.denied == nil || l.held.first() != j: // only the first job sets a timer for the end of the line's back-off
 		return jobHeld, j.expires.Sub(now)
 	case now.Before(l.askAt):
 		return jobHeld, min(l.askAt.Sub(now), j.expires.Sub(now))
@@ -151,7 +153,7 @@ func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait tim
 	return j.state, j.expires.Sub(now)
 }
 
-// retry returns a denied job to its position, and makes its line hold back.
+// retry puts a denied job back at its original position in its line, and makes the line hold back for up to delay.
 func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +198,8 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 	s.update(l)
 }
 
-// settled resumes the lines that a settlement may have made room for: the tenant's most urgent one, and the reservation's own.
+// settled resumes the lines for which a settlement may have freed tokens: the reservation's own line, and the tenant's most urgent line that is
+// holding back.
 func (s *scheduler) settled(id lineID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,7 +267,7 @@ func (s *scheduler) resume(l *line, now time.Time) {
 	s.update(l)
 }
 
-// update follows a change to a line, and hands out the free places.
+// update must be called after a line has changed. It refiles the line, and then assigns the free places in order of priority.
 func (s *scheduler) update(changed *line) {
 	s.file(changed)
 	for rank := range s.tiers {
@@ -275,7 +278,7 @@ func (s *scheduler) update(changed *line) {
 	}
 }
 
-// file puts a line where its state belongs.
+// file moves a line to the heap that matches its state, and deletes a line that has neither jobs nor open waits.
 func (s *scheduler) file(l *line) {
 	l.entry.remove()
 	j, t := l.held.first(), &s.tiers[l.id.tenant.rank]
@@ -297,7 +300,8 @@ func (s *scheduler) file(l *line) {
 	}
 }
 
-// enqueue gives a line's next job a turn, by start-time fair queueing. A retry is not charged again.
+// enqueue adds a line to the heap ready, ordered by the start tag of its next job (start-time fair queueing). A job's cost is charged to the tenant
+// only on its first attempt.
 func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
 	j := l.held.first()
 	if !l.tagged {
@@ -311,8 +315,8 @@ func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
 	ready.add(&l.entry)
 }
 
-// nextOf returns the line that gets a place now, if any. No line gets a further wait while another lacks its first, or it could keep its
-// place forever.
+// nextOf returns the tier's next line to get a place, or nil. No line gets an additional wait while another line has none, because a busy line could
+// otherwise keep its place forever.
 func (s *scheduler) nextOf(t *tier) *line {
 	l := t.first.first()
 	switch {

@@ -9,7 +9,7 @@ import (
 
 const highRank, normalRank, lowRank = 0, 1, 2
 
-// bench is a scheduler and its jobs, at a time that the test sets.
+// bench holds a scheduler, its jobs, and a fake clock that the test sets.
 type bench struct {
 	*scheduler
 	now  time.Time

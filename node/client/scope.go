@@ -18,13 +18,13 @@ import (
 
 const (
 	defaultTTL    = time.Minute
-	maxRenewalTTL = 30 * time.Minute // that a node accepts
+	maxRenewalTTL = 30 * time.Minute // the longest ttl that a node accepts in a renewal
 
-	// A settlement's attempts outlast skipFor, and begin within exitWithin.
+	// The attempts to settle span more than skipFor, so a skipped node is tried again, and all of them start within exitWithin.
 	settleAttempts = 4
 	settlePause    = 750 * time.Millisecond
 
-	// exitWithin bounds a scope's exit.
+	// exitWithin is how long WithReservation waits for the settlement before it leaves it to the backlog.
 	exitWithin = 3 * time.Second
 
 	// used is the name of the only amount of a reservation on a single limit.
@@ -68,7 +68,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
 		for sleep(working, l.ttl/3) {
-			l.renew(ctx) // not interrupted, or its outcome would be unknown
+			l.renew(ctx) // not canceled with the work, because the renewal's outcome would then be unknown
 		}
 	})
 	defer func() {
@@ -83,7 +83,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	return d, work(s)
 }
 
-// reserveOnce is Decide for a reservation.
+// reserveOnce makes one reservation, without waiting. Like Decide, it returns denials and outages as a Decision.
 func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outcome, error) {
 	reserve.progress = &progress{key: cmp.Or(r.IdempotencyKey, generateKey())}
 	res, err := c.open(ctx, reserve, r.Amounts)
@@ -97,7 +97,7 @@ func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outc
 // Scope is a reservation in use. Any goroutine may report usage until the function that received the Scope returns.
 // An invalid report is ignored, and makes WithReservation return an error.
 type Scope struct {
-	Decision Decision // that allowed the work
+	Decision Decision // the decision that allowed the work
 
 	group    bool
 	estimate map[string]int64
@@ -146,7 +146,7 @@ func (s *Scope) misuse() error {
 	return s.invalid
 }
 
-// beyond returns the usage in excess of counted. If final, the estimate stands for an amount that was not reported.
+// beyond returns, for each amount, the reported usage in excess of counted. If final is set, an amount that was never reported uses its estimate.
 func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,23 +161,24 @@ func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
 	return rest
 }
 
-// lease is what the nodes know of a Scope. The renewing goroutine owns it, and then the one that settles.
+// lease tracks the reservation behind a Scope, and the usage that the nodes have recorded for it. It is owned by the renewing goroutine, and
+// afterwards by the goroutine that settles.
 type lease struct {
 	client  *Client
 	scope   *Scope
 	request Request
 	strict  bool
-	granter *node // of a queued reservation
+	granter *node // the node that granted a queued reservation; otherwise nil
 	ttl     time.Duration
 
 	id      string
-	counted map[string]int64 // by confirmed renewals
-	pending map[string]int64 // of a renewal that may have been applied, and must be repeated unchanged; nil: none
+	counted map[string]int64 // usage that confirmed renewals have recorded
+	pending map[string]int64 // usage of an unconfirmed renewal, which must be repeated unchanged; nil if there is none
 	ended   bool             // a node has rejected a renewal
 
-	// From the first attempt to settle on, nothing is renewed, and each call is repeated unchanged.
+	// These fields are set by the first attempt to settle. After that, nothing is renewed, and retries repeat each call unchanged.
 	rest      map[string]int64 // the usage that is not recorded yet
-	settling  map[string]int64 // the part of it that the settlement reports; nil once that is done
+	settling  map[string]int64 // the part of rest that the settlement reports; nil once it is settled
 	chargeKey string
 }
 
@@ -205,10 +206,10 @@ func (l *lease) renew(ctx context.Context) {
 	}
 }
 
-// finish waits for a running renewal, and settles. What is not done within exitWithin continues in the backlog. Nothing is interrupted, or its
-// outcome would be unknown.
+// finish waits for a running renewal, and then settles the reservation. If that takes longer than exitWithin, it continues in the backlog. No call is
+// canceled, because its outcome would then be unknown.
 func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
-	var err error // this and l belong to the goroutine until done is closed
+	var err error // the goroutine owns err and l until done is closed
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -249,8 +250,9 @@ func (l *lease) settle(ctx context.Context) error {
 	return err
 }
 
-// settleOnce continues where the previous attempt has failed. Only the response to a pending renewal has the current ID. If the last attempt
-// gets none, it settles the old ID with that renewal's usage, which counts once whether or not that was applied, and charges the rest.
+// settleOnce makes one attempt to settle, resuming where the previous attempt failed. A pending renewal is repeated first, because only its response
+// has the reservation's current ID. If the last attempt gets no such response, it settles the old ID with the renewal's usage, which counts once
+// whether or not the renewal was applied, and charges the remaining usage separately.
 func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	if l.rest == nil {
 		if l.pending != nil {
@@ -283,7 +285,8 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	return l.charge(ctx, l.rest, l.chargeKey)
 }
 
-// sendSettlement returns the HTTP status of a successful settlement. That of a strict limit must have been applied.
+// sendSettlement settles the reservation, and returns the HTTP status on success. For a strict limit, it returns errUnconfirmed until the settlement
+// has been applied.
 func (l *lease) sendSettlement(ctx context.Context, usage map[string]int64) (status int, err error) {
 	settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(usage), failover: true, first: l.granter, progress: &progress{strict: l.strict}}
 	got, err := ask(ctx, l.client, settlement, func(resp *http.Response, s *api.Settled) bool {
@@ -296,14 +299,15 @@ func (l *lease) sendSettlement(ctx context.Context, usage map[string]int64) (sta
 	return status, err
 }
 
-// deduct notes that the usage in the settlement needs no charge.
+// deduct subtracts the settled usage from l.rest, so that it is not also charged.
 func (l *lease) deduct() {
 	for name, n := range l.settling {
 		l.rest[name] = max(l.rest[name]-n, 0)
 	}
 }
 
-// isForgotten reports whether a reservation is too old to be remembered. Unlike one that a crash has lost, it may have been renewed.
+// isForgotten reports whether err says that a reservation expired too long ago for the nodes to remember it. Unlike a reservation that was lost in a
+// crash, it may have been renewed, so its usage may have counted.
 func isForgotten(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && refused.Status == http.StatusGone && strings.Contains(refused.Detail, "reservation expired")
@@ -328,7 +332,7 @@ func (l *lease) charge(ctx context.Context, rest map[string]int64, idempotencyKe
 		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true, progress: &progress{key: idempotencyKey}})
 	}
 	if errors.Is(err, ErrOutcomeUnknown) && l.client.keys.Load() == keysHonored {
-		return errors.Join(err, ErrUnavailable) // it can be repeated
+		return errors.Join(err, ErrUnavailable) // marks the error as temporary, because the key makes a retry safe
 	}
 	return err
 }

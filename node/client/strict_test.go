@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/client"
 )
 
-// undecided is a node that waits for a coordinator in vain.
+// undecided is a fake node that waits three seconds for a coordinator, and then responds that the request is undecided.
 func undecided(r *http.Request) (*http.Response, error) {
 	select {
 	case <-r.Context().Done():
@@ -30,7 +30,8 @@ func TestUndecidedIsADenialAndNoOutage(t *testing.T) {
 		ask, served := guard(t, cfg)
 		for range 10 { // enough to open the breaker, if they were failures
 			w := ask(nil)
-			if w.Code != 429 || *served > 0 || field(w, api.HeaderReason) != "undecided" || field(w, "Retry-After") != "1" || !strings.Contains(w.Body.String(), `"reason":"undecided"`) {
+			saysUndecided := field(w, api.HeaderReason) == "undecided" && strings.Contains(w.Body.String(), `"reason":"undecided"`)
+			if w.Code != 429 || *served > 0 || !saysUndecided || field(w, "Retry-After") != "1" {
 				t.Fatalf("%d %v %s", w.Code, w.Header(), w.Body)
 			}
 		}

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	slowFor    = time.Minute // then the client asks again, as the limit may no longer be strict
-	maxTimeout = time.Minute // that a node can ask for
+	slowFor    = time.Minute // how long a longer timeout is remembered; the limit may stop being strict
+	maxTimeout = time.Minute // the longest timeout that a node can request
 
-	probeTimeout = 250 * time.Millisecond // too short for a strict limit
+	probeTimeout = 250 * time.Millisecond // announced to a node to detect strict limits, for which it is too short
 )
 
 // slowCalls remembers the calls for which a node has asked for a longer timeout. See api.HeaderTimeout.
@@ -49,8 +49,8 @@ func (c call) namesReservation() bool { return c.operation() == "settle" || c.op
 
 func (c call) takes() bool { return c.operation() == "take" || c.operation() == "reserve" }
 
-// sendInTime is send with the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated.
-// That also reveals a strict limit, so a take announces a short timeout even if Config.Timeout is set.
+// sendInTime sends a call with the timeout that its limit needs. A node that needs a longer timeout responds with 428 without applying the call,
+// which is then repeated. That response also reveals a strict limit, so a take announces a short timeout even if Config.Timeout is set.
 func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
 	if !c.adaptive && !call.takes() {
 		return c.send(ctx, base, call, c.cfg.Timeout, 0)
@@ -77,7 +77,7 @@ func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.
 	return c.sendAsAsked(ctx, base, call, timeout)
 }
 
-// sendAsAsked sends a call for which a node has asked for a timeout, or 0 if none has.
+// sendAsAsked sends a call. asked is the timeout that a node has requested for it, or 0 if none has.
 func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked time.Duration) (*http.Response, []byte, error) {
 	if asked == 0 && c.adaptive {
 		return c.send(ctx, base, call, c.cfg.Timeout, c.cfg.Timeout)
@@ -96,11 +96,11 @@ func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked 
 	return c.send(ctx, base, call, asked, asked)
 }
 
-// timeoutSlices is into how many consecutive timers a timeout is divided.
+// timeoutSlices is the number of consecutive timers that make up one timeout. See withRunningTimeout.
 const timeoutSlices = 5
 
-// withRunningTimeout is context.WithTimeout for the time in which this process runs. A pause, as when a container is throttled, uses up only one
-// slice, so the response of a healthy node is still read.
+// withRunningTimeout is like context.WithTimeout, but mostly ignores time in which this process is paused, as when its container is throttled. A
+// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards.
 func withRunningTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var wait func(left int) *time.Timer

@@ -39,10 +39,10 @@ func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 type outcome struct {
 	*Decision
 
-	id     string // of the reservation
+	id     string // the reservation's ID
 	strict bool   // a node has said that the limit is strict
-	line   lineID // of a queued request
-	node   *node  // that has decided a queued request
+	line   lineID // the scheduler's line, for a queued request
+	node   *node  // the node that decided a queued request
 }
 
 // wait repeats a take or a reservation until it is allowed or its time is up. poll makes the call once, without a queue.
@@ -69,7 +69,7 @@ func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (o
 	}
 }
 
-// waitInQueue is wait for a request with a Queue. Each attempt needs a place from the scheduler.
+// waitInQueue implements wait for a request with a Queue. Each attempt first needs a place from the scheduler.
 func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (got outcome, err error) {
 	left := timeLeft(ctx, r.MaxWait)
 	w, err := c.newWaiter(r, plain, left)
@@ -84,7 +84,7 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 	c.jobs.add(j, time.Now())
 	defer func() { c.jobs.remove(j, err == nil && got.Allowed) }()
 
-	var denial outcome // the latest
+	var denial outcome // the latest denial
 	for backoff := firstBackoff; ; {
 		placed, retryAfter := c.awaitPlace(ctx, j)
 		if placed {
@@ -112,7 +112,7 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 	}
 }
 
-// newQueuedJob takes the largest amount as the cost, because only the nodes know which one the queue's limit counts.
+// newQueuedJob returns the scheduler's job for r. Its cost is the largest amount, because only the nodes know which amount the queue's limit counts.
 func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	cost := max(1, r.Cost)
 	for _, n := range r.Amounts {
@@ -123,7 +123,8 @@ func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	return &queuedJob{id: lineID{tenantID{r.Queue.Tenant, rank}, bucket}, cost: float64(cost), deadline: deadline, woken: make(chan struct{}, 1)}
 }
 
-// awaitPlace blocks while a job is held. If it gets no place, retryAfter is how long its line holds back, if that is the reason.
+// awaitPlace blocks until the job gets a place or ends. If it ends because its line must hold back beyond its deadline, retryAfter is the line's
+// remaining Retry-After.
 func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, retryAfter time.Duration) {
 	for ctx.Err() == nil {
 		state, wait := c.jobs.check(j, time.Now())
@@ -139,7 +140,7 @@ func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, ret
 	return false, 0
 }
 
-// heldDenial is the result of a job that no node has seen.
+// heldDenial returns the denial for a job whose time ran out before any node decided it.
 func heldDenial(r Request, retryAfter time.Duration) outcome {
 	retryAfter = max(retryAfter, time.Second)
 	d := new(Decision)

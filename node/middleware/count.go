@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// serveAndRefund calls next, and gives the request's tokens back unless its response counts. A panic before a response is a status of 500.
-// A request whose client has left before the response always counts, as its work may have been done.
+// serveAndRefund calls next, and refunds the request's tokens unless Config.Count selects its status. A panic before the response counts as status
+// 500. A request whose client has left before the response is never refunded, because its work may have been done.
 //
 // The refund starts as soon as the status is known, because a stream may outlast the record of the take's idempotency key.
 func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func()) {
@@ -53,7 +53,7 @@ func statusOf(w http.ResponseWriter) (status int, written bool) {
 	}
 }
 
-// statusRecorder reports the status of a response, once. It keeps streaming and WebSockets working.
+// statusRecorder is a ResponseWriter that calls report once, with the response's status. It supports Flush and Hijack, for streaming and WebSockets.
 type statusRecorder struct {
 	http.ResponseWriter
 	report   func(status int)
@@ -67,7 +67,7 @@ func (w *statusRecorder) note(status int) {
 	}
 }
 
-// noteBody notes the status of a response whose body begins.
+// noteBody reports the implicit status when a handler starts the body without calling WriteHeader.
 func (w *statusRecorder) noteBody() {
 	if !w.reported {
 		status, _ := statusOf(w.ResponseWriter)

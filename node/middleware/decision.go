@@ -21,7 +21,7 @@ type Decision struct {
 
 	guard   *Guard
 	request *http.Request
-	header  http.Header // Headers, as they are spelled in a response
+	header  http.Header // the same fields as Headers, with the spelling used in responses
 	refund  func()      // nil: there is nothing to refund
 }
 
@@ -44,7 +44,7 @@ func (d *Decision) Refund() {
 	}
 }
 
-// Decide decides one request, and leaves the response to the caller. Applications call the method DecideRequest of a client or a node.
+// Decide decides one request, and leaves the response to the caller. Applications should call the DecideRequest method of a client or a node instead.
 func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
 	if err := g.Check(); err != nil {
 		return new(g.invalid(err))
@@ -61,7 +61,8 @@ func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
 	return &d
 }
 
-// withCanonicalHeader allows for a request that net/http has not parsed, such as one whose header is gRPC metadata.
+// withCanonicalHeader returns r, or a copy of it with canonical header names. A request that net/http has not parsed, such as one built from gRPC
+// metadata, may have other spellings.
 func withCanonicalHeader(r *http.Request) *http.Request {
 	canonical := true
 	for name := range r.Header {
@@ -80,7 +81,7 @@ func withCanonicalHeader(r *http.Request) *http.Request {
 	return &copied
 }
 
-// decide is the one path of the middleware and of Decide. It adds the rate limit headers to header.
+// decide is the implementation shared by the middleware and Decide. It adds the rate limit headers to header.
 func (g *Guard) decide(r *http.Request, header http.Header, take RefundableTake) Decision {
 	if g.Skip != nil && g.Skip(r) {
 		return Decision{Allowed: true}
@@ -123,7 +124,7 @@ func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
 	switch {
 	case errors.Is(err, errNegativeCost):
 		return g.invalid(err)
-	case denial == api.ReasonBlocked: // the note is for the operators
+	case denial == api.ReasonBlocked: // the block's note is for operators, and is not sent to the client
 		return Decision{Problem: api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}}
 	case denial != "":
 		return Decision{Problem: api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit},

@@ -21,7 +21,7 @@ type Guard struct {
 	// EmptyKeys passes keys with empty values to Take, which knows whether a limit needs them. Otherwise they are rejected with 400.
 	EmptyKeys bool
 
-	said       atomic.Int64 // when the last complaint was logged, Unix nanoseconds
+	said       atomic.Int64 // when complain last logged, in Unix nanoseconds
 	saidRefund atomic.Int64
 	warned     sync.Map // the set of warnings that were logged
 	parent     *Guard   // if not nil, its record of logged messages is used instead
@@ -32,15 +32,19 @@ func (g *Guard) With(cfg Config) *Guard {
 	return &Guard{Config: cfg, EmptyKeys: g.EmptyKeys, parent: cmp.Or(g.parent, g)}
 }
 
-// Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields and api.HeaderReason of the answer.
-// refusedBy is the limit that is in the way; "": none is. A block and a cost above the capacity are an *api.Refusal with a Denial.
-// A Refusal with the status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the request, whatever OnFailure says.
+// Take takes a request's cost from the bucket of key, or of keys if key is empty. It sets the RateLimit fields and api.HeaderReason in answer, the
+// response header. refusedBy is the name of the limit that denied the request, or "" if it is allowed.
+//
+// A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal with status 422 (a key is missing or invalid) or 431
+// (the request is too large) rejects the request regardless of OnFailure.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
-// RefundableTake is Take that also returns how to give the tokens back. refund may be nil if Config.Count is, or if nothing was taken.
+// RefundableTake is like Take, and also returns a function that refunds the tokens. refund may be nil if Config.Count is nil, or if nothing was
+// taken.
 type RefundableTake func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error)
 
-// Handler lets a request pass to next if take allows it. One whose context has ended meanwhile gets 503. All responses count.
+// Handler returns a handler that passes a request to next if take allows it. If the request's context ends during the take, the response is 503.
+// Handler never refunds, so it ignores Config.Count.
 func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	return g.RefundingHandler(next, func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, func() error, error) {
 		refusedBy, err := take(r, answer, key, keys)
@@ -88,8 +92,8 @@ func (g *Guard) reject(w http.ResponseWriter, r *http.Request, p api.Problem) {
 	g.OnDenied(w, r, p)
 }
 
-// NoteAddressKey is called by a Take that has limited a request by the default key. It warns once of each sign that this is not what the
-// application wants. unusedKey is api.Take.UnusedKey.
+// NoteAddressKey is called by a Take that has limited a request by the default key, the client's address. It logs a one-time warning if the config
+// names another key, or if requests seem to come through an untrusted proxy. unusedKey is api.Take.UnusedKey.
 func (g *Guard) NoteAddressKey(r *http.Request, unusedKey string) {
 	if unusedKey != "" {
 		g.warnOnce(unusedKey, "set ConfiguredKeys to use the config's key, or Key to choose one")
@@ -123,7 +127,7 @@ func hasEmpty(keys map[string]string) bool {
 	return false
 }
 
-// keysOf is whose request it is; nothing: it does not say.
+// keysOf returns the request's key, or its named keys. It returns neither if the request does not identify its client.
 func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	switch {
 	case g.Keys != nil:
@@ -132,7 +136,7 @@ func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 			return "", nil
 		}
 		if keys == nil {
-			keys = map[string]string{} // the limit says what it misses
+			keys = map[string]string{} // let the take report which keys are missing
 		}
 		return "", keys
 	case g.Key != nil:
@@ -146,24 +150,25 @@ func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	return string(api.AppendKey(nil, key)), nil
 }
 
-// complain says that requests are not limited, or not served, for want of a decision.
+// complain logs a failed rate limit check, at most every ten seconds. fate says whether requests are admitted or refused as a result.
 func (g *Guard) complain(err error, fate string) {
 	if isDue(&cmp.Or(g.parent, g).said) {
 		g.log().Error("rate limit check failed", "requests", fate, "limit", g.Limit, "err", err)
 	}
 }
 
-// isDue reports whether a message may be logged, which is at most every ten seconds. said is when it last was.
+// isDue reports whether a message may be logged, which is at most every ten seconds. said holds the time of the last message in Unix nanoseconds, and
+// is updated if the result is true.
 func isDue(said *atomic.Int64) bool {
 	now, last := time.Now().UnixNano(), said.Load()
 	return (last == 0 || now-last >= int64(10*time.Second)) && said.CompareAndSwap(last, now)
 }
 
-// addressKey returns the default key: the client's address, or the /64 around one of IPv6.
+// addressKey returns the default key: the client's IPv4 address, or the /64 prefix of its IPv6 address.
 func (g *Guard) addressKey(r *http.Request) string {
 	client := forwarded.Client(r, g.TrustedProxies)
 	if replaced, _ := api.ParseAddr(r.RemoteAddr); g.TrustedProxies == nil && client.IsValid() && client == replaced && !hasPort(r.RemoteAddr) {
-		return r.RemoteAddr // other middleware has set it; a limit that is keyed by address applies its own ipv6_prefix
+		return r.RemoteAddr // set by other middleware; a limit that is keyed by address applies its own ipv6_prefix
 	}
 	if ok := client.IsValid(); !ok {
 		if client, ok = forwarded.Peer(r); !ok {

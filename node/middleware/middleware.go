@@ -1,5 +1,5 @@
-// Package middleware puts a limit before an http.Handler. Who takes the tokens does not matter: node/client asks a node for
-// them, and a node that runs in the server's own process takes them itself (node.Node.Middleware).
+// Package middleware rate limits an http.Handler. It works with any source of decisions: node/client asks a remote node, and a node embedded in the
+// server's process decides locally (node.Node.Middleware).
 //
 //	request ─▶ Guard ─▶ key ─▶ Take
 //	             ├─ allowed:      next handler, RateLimit fields set
@@ -21,39 +21,41 @@ import (
 	"github.com/openclaw/edge/node/internal/forwarded"
 )
 
-// Fallback is what becomes of a request that nobody has decided on.
+// Fallback selects what happens to a request when no decision is available, as in an outage.
 type Fallback int
 
-// There is no default: both have to be meant.
+// The zero Fallback is invalid, so that applications must choose explicitly.
 const (
-	FailOpen   Fallback = iota + 1 // admit it, without a limit
-	FailClosed                     // refuse it with 503
+	FailOpen   Fallback = iota + 1 // admit the request, without a limit
+	FailClosed                     // reject the request with 503
 )
 
 // Config says which requests are limited, and by what. Limit and OnFailure are required.
 //
-// Without Key and Keys, the key is the client's address (of IPv6, its /64). But with ConfiguredKeys, or if the limits have conditions, several key
-// names, or a key with query, cookie, host or lowercase, each key is read from the request as its limit's config says.
+// Without Key and Keys, the key is the client's address (for IPv6, its /64). However, each key is read from the request as its limit's config says if
+// ConfiguredKeys is set, or if the limits have conditions, several key names, or a key with query, cookie, host or lowercase.
 type Config struct {
-	Limit     string                                  // that requests are counted against, or a group of limits
-	Key       func(r *http.Request) string            // who is limited; "" is rejected with 400
-	Keys      func(r *http.Request) map[string]string // instead of Key, by name, such as org and user; a key may be "" if its limits are skipped
-	Cost      int64                                   // tokens for each request; 0: 1
-	OnFailure Fallback                                // when there is no decision, as with a limit that does not exist
-	Logger    *slog.Logger                            // nil: slog.Default(). Says when there is none, every ten seconds at most
+	Limit     string                                  // the limit or group that requests count against
+	Key       func(r *http.Request) string            // returns the request's key; "" is rejected with 400
+	Keys      func(r *http.Request) map[string]string // returns named keys, such as org and user, instead of Key; "" is valid if its limits are skipped
+	Cost      int64                                   // tokens for each request; 0 means 1
+	OnFailure Fallback                                // applies when there is no decision, as in an outage or for an unknown limit
+	Logger    *slog.Logger                            // logs failed checks, at most every ten seconds; nil means slog.Default()
 
 	// Amounts returns what a request uses of the amounts that limits count, such as tokens. A limit whose amount is missing takes nothing, and
 	// denies the request only if it has nothing left. Outside a group, Cost stands for a missing amount.
 	Amounts func(r *http.Request) map[string]int64
 
-	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by: caller. nil, or 0 and "": the configured maximum.
+	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by: caller. If Size is nil, or returns 0 and "", the
+	// configured maximum applies.
 	Size func(r *http.Request) (capacity int64, refillRate string)
 
 	// ConfiguredKeys reads each key from the request as its limit's config says, instead of Key and Keys.
 	ConfiguredKeys bool
 
-	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix socket counts as 127.0.0.1. An empty list trusts none.
-	// Later middleware inherits the result. Without any, the client is the peer, unless keys are read from the request: then the node's trusted_proxies apply.
+	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix socket counts as 127.0.0.1. An empty, non-nil list
+	// trusts no proxy. Later middleware inherits the resulting address. If it is nil, the client is the peer, except when keys are read from the
+	// request, in which case the node's trusted_proxies apply.
 	TrustedProxies []netip.Prefix
 
 	// Skip lets a request pass without a limit if it returns true. It may be nil.
@@ -62,8 +64,9 @@ type Config struct {
 	// OnDenied writes the response to a request that is denied or blocked, instead of p.Write. The rate limit headers are set. It may be nil.
 	OnDenied func(w http.ResponseWriter, r *http.Request, p api.Problem)
 
-	// Count selects the responses that count, such as Failed. Every request takes its tokens first, so that parallel requests cannot pass the limit,
-	// and the others get them back. With a remote node, that needs the API token. nil: all count.
+	// Count selects, by status, the responses that count against the limit; see Failed and Successful. Every request takes its tokens first, so that
+	// parallel requests cannot exceed the limit, and is refunded if Count returns false. With a remote node, refunds need the API token. If Count is
+	// nil, all responses count.
 	Count func(status int) bool
 
 	// CostFunc returns the cost of each request, instead of Cost. A request that costs 0 is served unless its customer is blocked or locked
@@ -77,7 +80,7 @@ type Config struct {
 
 var errNegativeCost = errors.New("Config.CostFunc returned a negative cost")
 
-// CostOf returns the cost of a request. A Take returns its error unchanged.
+// CostOf returns the cost of a request. A Take that calls it must return its error unchanged.
 func (c *Config) CostOf(r *http.Request) (int64, error) {
 	if c.CostFunc == nil {
 		return cmp.Or(c.Cost, 1), nil
@@ -86,7 +89,7 @@ func (c *Config) CostOf(r *http.Request) (int64, error) {
 	switch {
 	case cost < 0:
 		return 0, errNegativeCost
-	case cost > forwarded.MaxCost: // a node would call it invalid, which may fail open
+	case cost > forwarded.MaxCost: // a node would reject this cost as invalid, and that error could fail open
 		return 0, api.ExceedsCapacity(c.Limit, cost, forwarded.MaxCost)
 	}
 	return cost, nil
@@ -95,7 +98,7 @@ func (c *Config) CostOf(r *http.Request) (int64, error) {
 // Failed is a Config.Count for responses with a status of 400 or more.
 func Failed(status int) bool { return status >= http.StatusBadRequest }
 
-// Successful is a Config.Count for the other responses.
+// Successful is a Config.Count for responses with a status below 400.
 func Successful(status int) bool { return !Failed(status) }
 
 // Params returns the amounts and the size for a request, as the parameters of a take. It returns nil if there are none.
@@ -117,7 +120,7 @@ func (c *Config) Params(r *http.Request) map[string]string {
 	return params
 }
 
-// Check tells what is wrong.
+// Check returns an error if the Config is incomplete or contradictory.
 func (c *Config) Check() error {
 	switch {
 	case c.Limit == "":

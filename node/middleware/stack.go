@@ -31,7 +31,8 @@ func earlierFields(h http.Header) fields {
 	return earlier
 }
 
-// mergeFields adds earlier fields to those that have replaced them. Of the legacy fields, it keeps those of the limit that has the least left.
+// mergeFields merges the fields of earlier middleware back into header, where a later take has overwritten them. The legacy fields describe one
+// limit, so it keeps those of the limit with the fewest tokens left.
 func mergeFields(header http.Header, earlier fields) {
 	if earlier == nil {
 		return
@@ -69,7 +70,7 @@ func mergeList(earlier, later []string) string {
 
 func nameOf(member string) string { return member[:strings.IndexAny(member+";", ";=")] }
 
-// tokensLeft returns the parameter a of a member of RateLimit, and 0 for members of other fields.
+// tokensLeft returns the available tokens, parameter a, of a member of the RateLimit field. It returns 0 for members of other fields.
 func tokensLeft(member string) int64 {
 	_, rest, _ := strings.Cut(member, ";a=")
 	left, _, _ := strings.Cut(rest, ";")
