@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// answer is an http.ResponseWriter that keeps an answer until it is whole, and writes it as net/http does.
+// answer is an http.ResponseWriter that buffers the whole response, and encodes it as net/http does.
 type answer struct {
 	header http.Header
 	status int
 	body   []byte
 	out    []byte
 	fields []field // sorted by name
-	values []byte  // of the fields
+	values []byte  // the concatenated values of fields
 }
 
 // field is a header field whose value is values[start:end].
@@ -62,7 +62,7 @@ func (w *answer) Write(b []byte) (int, error) {
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
-// finish is the whole answer to a request that came at t. It is valid until the next one.
+// finish encodes the response, with t as its Date, and resets w for the next request. The result is valid until the next call.
 func (w *answer) finish(t time.Time) []byte {
 	w.WriteHeader(http.StatusOK)
 	if len(w.header) > 0 {
@@ -98,7 +98,7 @@ func statusLine(status int) string {
 	return "HTTP/1.1 " + strconv.Itoa(status) + " " + http.StatusText(status) + "\r\n"
 }
 
-// second is a date as headers have it.
+// second caches the value of the Date header for one Unix second.
 type second struct {
 	unix int64
 	text string

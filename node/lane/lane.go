@@ -1,19 +1,19 @@
 // Package lane is the HTTP fast path. It serves short HTTP/1.1 requests on their connection, at about half the CPU cost of net/http, and
 // calls the same handler.
 //
-// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32 KiB and 100 lines, and a body only if
-// that has arrived with the header. A connection begins in the lane. It moves to net/http for good at the first other request, such as one
-// that is malformed, or has Connection: close, Transfer-Encoding or Expect.
+// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32 KiB and 100 lines, and a body only if that has
+// arrived with the header. Every connection starts on the fast path, the "lane". It is handed to net/http permanently at the first request of any
+// other kind, such as one that is malformed, or has Connection: close, Transfer-Encoding or Expect.
 //
 // A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
 // when the handler returns.
 //
 //	lane.go     the listener
 //	session.go  one connection, with or without TLS
-//	request.go  which requests stay, and how they are read
+//	request.go  parsing, and which requests the fast path serves
 //	target.go   the request line
-//	answer.go   what the handler writes
-//	socket_*.go how both get to the network
+//	answer.go   the response writer
+//	socket_*.go reading from and writing to the socket
 package lane
 
 import (
@@ -25,14 +25,15 @@ import (
 	"time"
 )
 
-// Listener hands on the connections that are not for the lane. Closing it ends the others: what has begun is answered.
+// Listener serves connections on the fast path. Its Accept returns only those that must be handed to net/http. Closing it ends the fast path's
+// connections, after responding to the requests that are being handled.
 type Listener struct {
 	Config
 	accepted chan net.Conn
 	failed   chan error
 	closed   chan struct{}
 	close    sync.Once
-	endedAt  time.Time // is set before closed is closed
+	endedAt  time.Time // when Close was called; set before closed is closed
 
 	mu      sync.Mutex // guards what follows
 	open    map[net.Conn]struct{}
@@ -40,14 +41,14 @@ type Listener struct {
 	running sync.WaitGroup
 }
 
-// Config says what a lane answers.
+// Config configures a Listener.
 type Config struct {
 	net.Listener
 	Handler http.Handler
-	Paths   []string                       // that requests for the lane begin with
-	State   func(net.Conn, http.ConnState) // as that of an http.Server
-	Timeout time.Duration                  // for a request that has begun
-	Idle    time.Duration                  // between two of them
+	Paths   []string                       // path prefixes of the requests that the fast path serves
+	State   func(net.Conn, http.ConnState) // like http.Server.ConnState
+	Timeout time.Duration                  // time allowed to receive a request once it has begun
+	Idle    time.Duration                  // maximum idle time between requests
 	Log     *slog.Logger
 
 	// TLS, if set, makes the listener terminate TLS. A connection that negotiates HTTP/2 goes to net/http at once, so the server's
@@ -55,7 +56,7 @@ type Config struct {
 	TLS *tls.Config
 }
 
-// Listen begins to accept connections.
+// Listen returns a Listener, and starts accepting connections in the background.
 func Listen(cfg Config) *Listener {
 	l := &Listener{Config: cfg, accepted: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}), open: map[net.Conn]struct{}{}}
 	go l.run()
@@ -77,7 +78,7 @@ func (l *Listener) run() {
 	}
 }
 
-// Accept is the next connection for net/http.
+// Accept returns the next connection that the fast path hands to net/http.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
@@ -92,7 +93,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 // closeGrace is how long a client has to read a response after Close.
 const closeGrace = time.Second
 
-// Close returns when no connection is in the lane any more.
+// Close stops accepting connections, and waits until all connections on the fast path have ended.
 func (l *Listener) Close() error {
 	err := l.Listener.Close()
 	l.close.Do(func() {
@@ -101,8 +102,8 @@ func (l *Listener) Close() error {
 		l.mu.Lock()
 		l.ending = true
 		for c := range l.open {
-			_ = c.SetReadDeadline(time.Now())                  // a connection that waits for a request ends
-			_ = c.SetWriteDeadline(time.Now().Add(closeGrace)) // an answer is short
+			_ = c.SetReadDeadline(time.Now())                  // ends a connection that is waiting for a request
+			_ = c.SetWriteDeadline(time.Now().Add(closeGrace)) // enough to write a short response
 		}
 		l.mu.Unlock()
 	})
@@ -135,7 +136,7 @@ func (l *Listener) serve(c net.Conn) {
 			return
 		}
 		_ = c.SetDeadline(time.Time{})
-		go func() { // Close does not wait for it
+		go func() { // Close does not wait for this goroutine
 			select {
 			case l.accepted <- next:
 			case <-l.closed:

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// echo answers with what it was asked.
+// echo responds with a description of the request that it has received.
 func echo(w http.ResponseWriter, r *http.Request) {
 	w.Header()["RateLimit"] = []string{`"a";r=1`}
 	if strings.HasPrefix(r.URL.Path, "/v1/check/") {
@@ -39,7 +39,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%.400s%x", text, sha256.Sum256(text)) // net/http sends a long response in chunks
 }
 
-// served is a server on loopback, with a lane or without one. in counts the connections that net/http got.
+// served starts a server on loopback, with or without the fast path. in counts the connections that reach net/http.
 func served(t testing.TB, withLane bool, timeout time.Duration) (address string, in *atomic.Int64, srv *http.Server) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -70,7 +70,7 @@ func served(t testing.TB, withLane bool, timeout time.Duration) (address string,
 
 var dates = regexp.MustCompile(`(?m)^Date: .*\r\n`)
 
-// said is what a server answers to a stream.
+// said sends stream to a server, and returns all that the server responds, without Date headers.
 func said(t testing.TB, address, stream string) string {
 	t.Helper()
 	c, err := net.Dial("tcp", address)
@@ -81,7 +81,7 @@ func said(t testing.TB, address, stream string) string {
 	c.SetDeadline(time.Now().Add(10 * time.Second))
 	io.WriteString(c, stream)
 	c.(*net.TCPConn).CloseWrite()
-	out, _ := io.ReadAll(c) // net/http may close a connection of which it has not read all
+	out, _ := io.ReadAll(c) // net/http may close a connection without reading all of it, which causes an error here
 	return dates.ReplaceAllString(string(out), "")
 }
 
@@ -95,7 +95,7 @@ func post(key, lines, body string) string {
 	return "POST /v1/take/a/" + key + " HTTP/1.1\r\nHost: a\r\n" + lines + "\r\n" + body
 }
 
-// staying are streams that the lane serves to their end.
+// staying lists request streams that the fast path serves completely, without handing the connection to net/http.
 var staying = []string{
 	post("u1%40example.com", "", "") + post("2001%3Adb8%3A%3A%2F64?cost=1", "", "") + post("b?user=a%20b+c&x=%zz?", "", "") + take,
 	post("Zo%C3%AB%20%25%3F%00", "", "") + post("%c3", "", "") + post("%3f", "", "") + post("it's(me)!*", "", "") + post("a|b#c\xff%20", "", "") + post("b?", "", "") + post("b??", "", ""),
@@ -122,7 +122,7 @@ var streams = append([]string{
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n" + take, "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 00\r\n\r\n",
 }, staying...)
 
-// net/http is the judge: the same bytes get the same answer with a lane and without one.
+// net/http is the reference: the same bytes must get the same response with and without the fast path.
 func TestTheLaneAnswersAsNetHTTP(t *testing.T) {
 	judge, _, _ := served(t, false, time.Second)
 	lane, _, _ := served(t, true, time.Second)
@@ -146,7 +146,7 @@ func FuzzLane(f *testing.F) {
 	})
 }
 
-// Plain requests stay in the lane, and the first other one leaves it with its connection.
+// Plain requests stay on the fast path. The first unsupported request moves its connection to net/http.
 func TestWhoLeavesTheLane(t *testing.T) {
 	address, in, _ := served(t, true, time.Second)
 	for _, stream := range append([]string{take + check + take}, staying...) {
@@ -161,7 +161,7 @@ func TestWhoLeavesTheLane(t *testing.T) {
 	}
 }
 
-// A client that sends a request letter by letter is cut off in time.
+// A client that sends a request byte by byte is disconnected at the timeout.
 func TestASlowRequestIsCutOff(t *testing.T) {
 	address, _, _ := served(t, true, 200*time.Millisecond)
 	c, err := net.Dial("tcp", address)
@@ -181,7 +181,7 @@ func TestASlowRequestIsCutOff(t *testing.T) {
 	}
 }
 
-// A server that stops ends idle connections, and returns.
+// Shutdown closes idle connections on the fast path, and does not wait for their idle timeout.
 func TestAStopEndsIdleConnections(t *testing.T) {
 	address, _, srv := served(t, true, time.Minute)
 	c, err := net.Dial("tcp", address)

@@ -10,23 +10,23 @@ import (
 	"strings"
 )
 
-// request is the request that is being served. Its memory is reused for the next one, except for its strings, which a handler may keep.
+// request is the request that is being served. Its memory is reused for the next request, except for its strings, which a handler may keep.
 //
-// Connections repeat themselves, so what stood in the last request at the same place is not read again.
+// Requests on one connection tend to be similar, so a line that equals the same line of the previous request is not parsed again.
 type request struct {
 	http.Request
-	buf    []byte // what has come
-	size   int    // of the request that is being answered
-	fresh  bool   // buf begins with a request
+	buf    []byte // bytes that have been received and not yet consumed
+	size   int    // bytes of buf that belong to the current request
+	fresh  bool   // buf starts at a request line, with no stray line breaks to skip; see hasBegun
 	target string
 	body   body
-	*head          // of this request
-	heads  [2]head // without and with a body, because reservations and settlements alternate
+	*head          // the current request's header; points into heads
+	heads  [2]head // for requests without and with a body, because reservations and settlements alternate
 }
 
-// head is the last header that was read.
+// head is a parsed request header. It is kept as a cache for parsing the next one.
 type head struct {
-	lines  []line // those of this request first
+	lines  []line // lines[:used] belong to the current request
 	used   int
 	joined bool // fields has a repeated name, whose values are a copy
 	fields http.Header
@@ -34,23 +34,23 @@ type head struct {
 	length int64
 }
 
-// body is a request's body in buf.
+// body is an io.ReadCloser for a request body that is stored in request.buf.
 type body struct{ bytes.Reader }
 
 func (*body) Close() error { return nil }
 
-// line is a line of a header, as it was written and as handlers see it.
+// line is one header line, both as it was received and in parsed form.
 type line struct {
 	text    string
-	written string // of text, the name
+	written string // the name as it is spelled in text
 	name    string
 	values  []string
-	length  int64 // of the body, if name is Content-Length
+	length  int64 // the parsed value, if name is Content-Length
 }
 
 const (
-	usualRequest = 4 << 10  // bytes that a connection's buffer starts with
-	maxRequest   = 32 << 10 // and may grow to: the clients send up to 16 KiB of keys and 8,000 bytes of description
+	usualRequest = 4 << 10  // initial size of a connection's buffer, in bytes
+	maxRequest   = 32 << 10 // maximum size; the clients send up to 16 KiB of keys and 8,000 bytes of description
 	maxLines     = 100
 )
 
@@ -62,38 +62,40 @@ func newRequest(peer string) *request {
 	}
 }
 
-// form is what has come so far.
+// form classifies the bytes that have been received so far.
 type form uint8
 
 const (
-	part form = iota // of a request
-	whole
-	other // a request for net/http
+	part  form = iota // an incomplete request
+	whole             // a complete request that the fast path can serve
+	other             // a request that must be handed to net/http
 )
 
-// room is where the next bytes go.
+// room returns the unused part of the buffer, for the next read.
 func (r *request) room() []byte { return r.buf[len(r.buf):cap(r.buf)] }
 
-// next forgets the request that was answered.
+// next discards the request that has been served, and moves any pipelined bytes to the start of the buffer.
 func (r *request) next() {
 	r.buf, r.fresh = r.buf[:copy(r.buf, r.buf[r.size:])], false
 }
 
-// hasBegun tells whether a request has. After the first one, net/http waits for four bytes. Some old clients end a POST with an empty line too
-// many: of these bytes, line ends do not count then.
+// hasBegun reports whether the start of a request has been received. It mimics net/http, which waits for four bytes before it starts on any request
+// but the first. After a POST, line breaks among those four bytes are discarded, because some old clients send an extra empty line.
 func (r *request) hasBegun() bool {
 	if !r.fresh && len(r.buf) > 3 {
 		r.fresh = true
-		for n := 0; n < 4 && len(r.buf) > 0 && r.Method == http.MethodPost && (r.buf[0] == '\r' || r.buf[0] == '\n'); n++ {
+		for n := 0; n < 4 && len(r.buf) > 0 && r.Method == http.MethodPost && isLineBreak(r.buf[0]); n++ {
 			r.buf = r.buf[:copy(r.buf, r.buf[1:])]
 		}
 	}
 	return r.fresh && len(r.buf) > 0
 }
 
+func isLineBreak(c byte) bool { return c == '\r' || c == '\n' }
+
 var headEnd = []byte("\r\n\r\n")
 
-// read reads the next request, if it has come whole.
+// read parses the next request if it has been received completely, and reports what the buffer holds.
 func (r *request) read(paths []string) form {
 	if !r.hasBegun() {
 		return part
@@ -116,7 +118,7 @@ func (r *request) read(paths []string) form {
 	r.Header, r.Host, r.ContentLength = r.fields, r.host, r.length
 	r.size, r.Body = end+len(headEnd), http.NoBody
 	if r.ContentLength > 0 {
-		if r.ContentLength > int64(len(r.buf)-r.size) { // it may never come: a proxy's check can announce the body of its client
+		if r.ContentLength > int64(len(r.buf)-r.size) { // the body may never arrive: a proxy's check can copy its client's Content-Length
 			return other
 		}
 		r.body.Reset(r.buf[r.size:][:r.ContentLength])
@@ -125,10 +127,11 @@ func (r *request) read(paths []string) form {
 	return whole
 }
 
-// hasBareEnd tells whether a line ends without \r. Only net/http knows where such a request ends.
+// hasBareEnd reports whether b has a line that ends in \n without \r. Parsing such a request is left to net/http.
 func hasBareEnd(b []byte) bool { return bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) }
 
-// readHeader reads the lines of a header. Where only values differ from the last one, those are put in place.
+// readHeader parses the header lines, and reports whether the fast path can serve the request. If only values differ from the previous header, it
+// updates them in place instead of rebuilding the map.
 func (r *head) readHeader(text []byte) bool {
 	before, same := r.used, !r.joined
 	for r.used = 0; len(text) > 0; r.used++ {
@@ -151,7 +154,7 @@ func (r *head) readHeader(text []byte) bool {
 	if same && before == r.used && before > 0 {
 		return true
 	}
-	for i := r.used; i < before; i++ { // so that a head holds the strings of only one request
+	for i := r.used; i < before; i++ { // release the strings of the previous request's extra lines
 		r.lines[i].values[0] = ""
 		r.lines[i] = line{values: r.lines[i].values}
 	}
@@ -167,7 +170,7 @@ func (r *head) fillHeader() bool {
 		switch earlier := r.fields[l.name]; {
 		case l.name == "Host" && r.host == "":
 			r.host = l.values[0]
-		case l.name == "Host" || l.name == "Content-Length" && earlier != nil: // net/http says what two of them mean
+		case l.name == "Host" || l.name == "Content-Length" && earlier != nil: // net/http handles duplicates of these headers
 			return false
 		case earlier != nil:
 			r.fields[l.name], r.joined = slices.Concat(earlier, l.values), true
@@ -180,7 +183,7 @@ func (r *head) fillHeader() bool {
 	return r.host != ""
 }
 
-// read reads one line, as simple as most are.
+// read parses one header line. It returns false if the line is unusual, or names a header that net/http must handle.
 func (l *line) read(text string) bool {
 	name, value, _ := strings.Cut(text, ":")
 	value, ok := strings.CutSuffix(value, "\r\n")
@@ -225,8 +228,15 @@ func trimBlanks(s string) string {
 	return s
 }
 
+// notInName reports whether the fast path rejects c in a header name.
 func notInName(c rune) bool {
-	return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '_'
+	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	isDigit := '0' <= c && c <= '9'
+	return !isLetter && !isDigit && c != '-' && c != '_'
 }
 
-func notInHost(c rune) bool { return notInName(c) && c != '.' && c != ':' && c != '[' && c != ']' }
+// notInHost reports whether the fast path rejects c in the value of a Host header.
+func notInHost(c rune) bool {
+	isHostPunctuation := c == '.' || c == ':' || c == '[' || c == ']'
+	return notInName(c) && !isHostPunctuation
+}

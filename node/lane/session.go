@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-// session is a connection in the lane. Its run reads, and calls take after each read.
+// session is a connection on the fast path. Its run method reads from the connection, and calls take after each read.
 type session struct {
 	*Listener
-	conn     net.Conn // as it was accepted
-	socket   *socket  // on top of conn
-	stream   net.Conn // that has the plain text: the socket, or TLS on top of it
+	conn     net.Conn // the accepted connection
+	socket   *socket  // wraps conn
+	stream   net.Conn // carries the plaintext: socket, or a TLS connection on top of it
 	in       *request
 	out      *answer
 	deadline deadline
-	rest     []byte    // is for net/http
+	rest     []byte    // received bytes to hand to net/http with the connection; nil if there is no handover
 	clock    time.Time // see now
 }
 
@@ -35,7 +35,8 @@ func newSession(l *Listener, c net.Conn) *session {
 	return s
 }
 
-// serve answers requests until one is not for the lane. It returns the connection for net/http, or nil if it has ended.
+// serve serves requests until it meets one that the fast path does not support. It returns the connection to hand to net/http, or nil if the
+// connection has ended.
 func (s *session) serve() (next net.Conn) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -47,7 +48,8 @@ func (s *session) serve() (next net.Conn) {
 		if !s.awaits(time.Now()) {
 			return nil
 		}
-		// net/http gets a failed handshake's error again. It logs that, and tells a client that sent plain HTTP.
+		// A connection whose handshake failed also goes to net/http, which gets the same error, logs it, and responds to a client that sent plain
+		// HTTP.
 		if c.HandshakeContext(context.Background()) != nil || c.ConnectionState().NegotiatedProtocol == "h2" {
 			return c
 		}
@@ -62,24 +64,25 @@ func (s *session) serve() (next net.Conn) {
 	return &begun{s.stream, io.MultiReader(bytes.NewReader(s.rest), s.stream)}
 }
 
-// close ends the connection. TLS would wait 5 s to send its closing alert to a client that does not read, and hold up a shutdown.
+// close closes the connection, and forces that after one second. TLS would otherwise wait 5 s to send its closing alert to a client that does not
+// read, and delay a shutdown.
 func (s *session) close() {
 	late := time.AfterFunc(time.Second, func() { s.conn.Close() })
 	defer late.Stop()
 	s.stream.Close()
 }
 
-// runPlain reads as any program does; socket_linux.go has a cheaper way.
+// runPlain is the portable read loop, which uses net.Conn.Read. socket_linux.go has a cheaper one.
 func (s *session) runPlain() {
 	for s.take(s.stream.Read(s.in.room())) {
 	}
 }
 
-// take answers the requests that are whole after a read, and tells whether another read is to follow.
+// take handles the result of a read. It serves all complete requests in the buffer, and reports whether the caller should read again.
 func (s *session) take(n int, err error) bool {
 	if n <= 0 {
 		if errors.Is(err, io.EOF) && s.in.hasBegun() {
-			s.rest = s.in.buf // net/http has words for half a request
+			s.rest = s.in.buf // let net/http respond to the truncated request
 		}
 		return false
 	}
@@ -109,7 +112,7 @@ func (s *session) take(n int, err error) bool {
 	}
 }
 
-// now is time.Now at half the cost: it reads the wall clock once a second, and otherwise only the monotonic one.
+// now returns the current time at half the cost of time.Now. It reads the wall clock once a second, and otherwise only the monotonic clock.
 func (s *session) now() time.Time {
 	if passed := time.Since(s.clock); passed < time.Second {
 		return s.clock.Add(passed)
@@ -118,7 +121,7 @@ func (s *session) now() time.Time {
 	return s.clock
 }
 
-// awaits tells whether the connection may wait for more, and until when.
+// awaits prepares for the next read: it sets the deadline, and marks the connection as idle. It returns false if the connection must end instead.
 func (s *session) awaits(now time.Time) bool {
 	if !s.deadline.set(now, s.in.hasBegun()) || s.isEnding() {
 		return false
@@ -127,19 +130,21 @@ func (s *session) awaits(now time.Time) bool {
 	return true
 }
 
-// deadline is that of a connection. To set one costs as much as to read a request, so it is only as exact as it has to be.
+// deadline manages a connection's deadline. Setting a deadline costs as much as parsing a request, so the idle deadline is extended at most once a
+// second.
 type deadline struct {
 	*Config
 	c     net.Conn
 	until time.Time
-	begun bool // a request has, and has to come whole by then
-	early bool // the read deadline is before until; see socket_linux.go
+	begun bool // a request has begun, and must be complete by until
+	early bool // the read deadline is temporarily earlier than until; see socket_linux.go
 }
 
-// restart gives the first request its own time after a TLS handshake.
+// restart clears the deadline after a TLS handshake, so that the first request gets the full timeout.
 func (d *deadline) restart() { d.until, d.begun = time.Time{}, false }
 
-// set moves it on before a read. Part of a request may have come. The first request has to come soon, too.
+// set updates the deadline before a read, and reports whether that succeeded. halfway means that part of a request has been received. Such a request,
+// and the first one on a connection, gets Config.Timeout. Otherwise Config.Idle applies.
 func (d *deadline) set(now time.Time, halfway bool) bool {
 	switch first := d.until.IsZero(); {
 	case d.begun:
@@ -155,7 +160,7 @@ func (d *deadline) set(now time.Time, halfway bool) bool {
 	return d.c.SetDeadline(d.until) == nil
 }
 
-// begun is a connection of which something was read already.
+// begun is a connection that is handed to net/http. Its Read first returns the bytes that the fast path has already received.
 type begun struct {
 	net.Conn
 	all io.Reader
@@ -171,8 +176,8 @@ func (b *begun) CloseWrite() error {
 	return nil
 }
 
-// NetConn is what a connection state is about.
+// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the accepted one.
 func (b *begun) NetConn() net.Conn { return b.Conn }
 
-// NetConn is what a connection state is about.
+// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the accepted one.
 func (s *socket) NetConn() net.Conn { return s.Conn }

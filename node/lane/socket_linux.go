@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// run saves two things that cost a fifth of an answer:
+// run is the read loop on Linux. It avoids two costs of net.Conn, which together make up a fifth of the time for a response:
 //
-//   - Go's scheduler looks for other work around each call that may block. These calls never do, so it is not told of them.
-//   - After each read, net.Conn reads once more before it waits. Here, a read that does not fill the buffer means that the socket is empty.
+//   - Go's scheduler looks for other work around each system call that may block. These calls never block, so they are made as raw calls.
+//   - net.Conn reads until EAGAIN before it waits. Here, a read that does not fill the buffer is taken to mean that the socket is empty.
 //
-// The second one misses a half-close that arrived with the data, as the poller reports both in one event. So a session that waits on that
-// assumption wakes up after recheckAfter, and reads again. TCP_INQ would tell at once, but needs the slower recvmsg.
+// The second shortcut misses a half-close that arrives together with data, because the poller reports both in one event. So a session that assumes an
+// empty socket wakes up after recheckAfter, and reads again. TCP_INQ would report the half-close at once, but needs the slower recvmsg.
 func (s *session) run() {
 	c, ok := s.conn.(syscall.Conn)
 	if !ok {
@@ -28,7 +28,7 @@ func (s *session) run() {
 		return
 	}
 	defer func() { s.socket.direct = false }()
-	for raw.Read(s.readable) != nil && s.deadline.early { // it waits whenever readable returns false
+	for raw.Read(s.readable) != nil && s.deadline.early { // raw.Read waits for data whenever readable returns false
 		s.deadline.early = false
 		if s.conn.SetReadDeadline(s.deadline.until) != nil || s.isEnding() {
 			return
@@ -37,11 +37,11 @@ func (s *session) run() {
 }
 
 const (
-	recheckAfter = 1500 * time.Millisecond // a busy connection moves its deadline once a second, and never gets there
-	carefulReads = 8                       // at the start of a connection, so that a client such as nc -N sees the end at once
+	recheckAfter = 1500 * time.Millisecond // a busy connection extends its deadline once a second, so it never reaches the recheck
+	carefulReads = 8                       // initial reads that do not assume an empty socket, so that a client like nc -N ends promptly
 )
 
-// readable answers all requests that have arrived.
+// readable is the callback for RawConn.Read. It serves all requests that have arrived, and returns false to wait for more.
 func (s *session) readable(fd uintptr) (done bool) {
 	s.socket.direct, s.socket.fd, s.socket.seemsEmpty = true, fd, false
 	for {
@@ -61,8 +61,8 @@ func (s *session) readable(fd uintptr) (done bool) {
 	return s.deadline.early && (s.conn.SetReadDeadline(recheck) != nil || s.isEnding())
 }
 
-// socket is a connection that uses its file descriptor directly while run has it. Read then returns EAGAIN instead of waiting. To TLS that
-// is a timeout, after which it resumes with the part of a record that it has.
+// socket is a connection that uses its file descriptor directly while run is active. Read then returns EAGAIN instead of blocking. crypto/tls treats
+// EAGAIN as a timeout, and later resumes with the partial record that it has buffered.
 //
 // It calls recvfrom and sendto because, unlike read and write, they bypass the kernel's file layer.
 type socket struct {
@@ -103,6 +103,6 @@ func (s *socket) Write(b []byte) (int, error) {
 	if int(n) == len(b) {
 		return len(b), nil
 	}
-	more, err := s.Conn.Write(b[n:]) // it waits, or fails again
+	more, err := s.Conn.Write(b[n:]) // blocks until the rest is written, or returns the error
 	return int(n) + more, err
 }

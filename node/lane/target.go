@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// readTarget reads GET /path HTTP/1.1. It allocates one string, which holds the line and the decoded path.
+// readTarget parses a request line such as "GET /path HTTP/1.1", and reports whether the fast path serves it. It allocates one string, which holds
+// both the line and the decoded path.
 func (r *request) readTarget(text []byte, paths []string) bool {
 	text, ok := bytes.CutSuffix(text, []byte(" HTTP/1.1"))
 	if !ok {
@@ -53,7 +54,7 @@ func (r *request) readTarget(text []byte, paths []string) bool {
 	return slices.ContainsFunc(paths, func(prefix string) bool { return strings.HasPrefix(raw, prefix) })
 }
 
-// The classes of the bytes in a target. Most have none.
+// Bit flags that classify the bytes of a request target. Most bytes have no flag.
 const (
 	invalid = 1 << iota // a control character or a space
 	escaped             // net/url percent-encodes it in a path
@@ -101,7 +102,7 @@ func appendDecoded(b, path []byte) (_ []byte, needed, ok bool) {
 	}
 }
 
-// hexValue returns 255 unless c is a hexadecimal digit.
+// hexValue returns the value of a hexadecimal digit, or 255 if c is not one.
 func hexValue(c byte) byte {
 	switch lower := c | 0x20; {
 	case '0' <= c && c <= '9':

@@ -58,7 +58,7 @@ func serveTLS(t *testing.T, withLane bool, timeout time.Duration) *tlsServer {
 // split sends each write in pieces, so that the server reads parts of TLS records.
 type split struct {
 	net.Conn
-	size int // 0: whole
+	size int // bytes per piece; 0 disables splitting
 }
 
 func (c *split) Write(b []byte) (n int, err error) {

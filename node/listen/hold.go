@@ -7,7 +7,7 @@ import (
 
 type connKey struct{}
 
-// ConnContext is an http.Server's ConnContext, for Hold.
+// ConnContext is for use as http.Server.ConnContext. It stores the connection in the context, where Hold finds it.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps {
 		return ConnContext(ctx, outer.NetConn())
@@ -15,8 +15,8 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// Hold counts a request's connection as waiting until release is called. It returns false if half of the connections of its address or its
-// listener are waiting already. The other half stays free for the settlements that they wait for.
+// Hold marks a request's connection as waiting until release is called. It returns false if waiting connections already use half of the limit for the
+// client's address or for the listener. The other half stays free for the settlements that the waiting requests depend on.
 func Hold(ctx context.Context) (release func(), ok bool) {
 	c, isOurs := ctx.Value(connKey{}).(*conn)
 	if !isOurs {

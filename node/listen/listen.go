@@ -1,4 +1,4 @@
-// Package listen accepts connections, and leaves room for others: no client, and no listener, can use up the files of the process.
+// Package listen provides listeners with connection limits, so that no client and no listener can use up the process's file descriptors.
 package listen
 
 import (
@@ -18,20 +18,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Each listener has a share of the files that the process may open, and each address a share of the
-// listener's. Connections beyond are closed at once: so one client turns nobody else away, and a
-// full API neither the scrape nor gossip, stores and files, which have what the listeners leave.
+// Each listener may use a share of the process's file descriptors, and each client address a share of the listener's connections. Excess connections
+// are closed at once. One client therefore cannot lock out others, and a full API listener does not affect metrics scrapes, or gossip, stores and
+// files, which use the descriptors that the listeners leave.
 //
-//	           of the files   at most
+//	           descriptors    at most
 //	API        1/2            16384 connections, some 10 kB each
 //	gRPC       1/8             4096
 //	metrics    1/16             256
 //	Redis      1/8             4096
-//	socket     1/8             4096, all of one address: see OnSocket
+//	socket     1/8             4096, all counted as one address: see OnSocket
 //
-// Of it an address has an eighth, and a loopback address a quarter: behind that may be a proxy with
-// everybody's requests. Of IPv6, an address is a /64. Many subscribers have hundreds of those: so when a
-// listener is full, the connection that has been idle for longest gives way to a new one.
+// One address may use an eighth of a listener's connections. A loopback address may use a quarter, because it may be a proxy that carries all
+// traffic. For IPv6, a /64 counts as one address. Many subscribers have hundreds of /64s, so a full listener closes its longest-idle connection to
+// admit a new one.
 var (
 	API     = Share{"http", 2, 16384}
 	GRPC    = Share{"grpc", 8, 4096}
@@ -42,37 +42,37 @@ var (
 // Share is how many connections a listener may have open.
 type Share struct {
 	listener string
-	part     int // 1/part of the files
+	part     int // the listener may use 1/part of the file descriptors
 	most     int
 }
 
 const (
 	addressPart  = 8
 	loopbackPart = 4
-	leastShare   = 4 // connections of one address
+	leastShare   = 4 // the lowest connection limit for one address
 )
 
-// began is for times that are compared with each other only.
+// began is the origin for the monotonic timestamps in conn.idle.
 var began = time.Now()
 
-// listener closes the connections beyond its share. Its server closes it.
+// listener is a net.Listener that closes connections beyond its Share. The server that uses it is responsible for closing it.
 type listener struct {
 	net.Listener
 	name    string
 	most    int
 	refused *prometheus.CounterVec // by listener and reason
 	log     *slog.Logger
-	warned  map[string]time.Time // when last, by reason; Accept's alone
+	warned  map[string]time.Time // time of the last warning, by reason; used only by Accept
 
 	mu   sync.Mutex // guards what follows
 	open map[*conn]struct{}
-	from map[netip.Addr]int // how many of them each address has
+	from map[netip.Addr]int // number of open connections per address
 
 	held     int // see Hold
 	heldFrom map[netip.Addr]int
 }
 
-// NewRefused counts the connections that there was no room for.
+// NewRefused returns the metric that counts refused connections, by listener and reason.
 func NewRefused() *prometheus.CounterVec {
 	c := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "openclaw_connections_refused_total",
@@ -86,7 +86,7 @@ func NewRefused() *prometheus.CounterVec {
 	return c
 }
 
-// On listens with a share of the process's files. refused is of NewRefused.
+// On listens on a TCP address, with the connection limit given by share. refused must come from NewRefused.
 func On(address string, share Share, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
@@ -103,7 +103,7 @@ func newListener(l net.Listener, share Share, refused *prometheus.CounterVec, lo
 	}
 }
 
-// Accept is the next connection that there is room for.
+// Accept returns the next connection that is within the limits, and closes those that are not.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
@@ -127,7 +127,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// closeIdle closes the connection that has been idle for longest, if any is.
+// closeIdle closes the connection that has been idle longest, and reports whether it has closed one.
 func (l *listener) closeIdle() bool {
 	var longest *conn
 	since := int64(math.MaxInt64)
@@ -141,7 +141,7 @@ func (l *listener) closeIdle() bool {
 	return longest != nil && longest.Close() == nil
 }
 
-// refuse counts, and warns once a minute.
+// refuse counts a refused connection, and logs a warning at most once a minute for each reason.
 func (l *listener) refuse(reason, message string, args ...any) {
 	l.refused.WithLabelValues(l.name, reason).Inc()
 	if now := time.Now(); now.Sub(l.warned[reason]) >= time.Minute {
@@ -150,7 +150,7 @@ func (l *listener) refuse(reason, message string, args ...any) {
 	}
 }
 
-// shareOf is how many connections an address may have open.
+// shareOf returns the maximum number of open connections for an address.
 func (l *listener) shareOf(address netip.Addr) int {
 	if address.IsLoopback() {
 		return max(leastShare, l.most/loopbackPart)
@@ -158,7 +158,7 @@ func (l *listener) shareOf(address netip.Addr) int {
 	return max(leastShare, l.most/addressPart)
 }
 
-// admit counts a connection until it is closed, or tells why there is no room for it.
+// admit registers c as open and returns "", or returns the limit that c would exceed: "address" or "total".
 func (l *listener) admit(c *conn) (reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,7 +173,7 @@ func (l *listener) admit(c *conn) (reason string) {
 	return ""
 }
 
-// sourceOf is the address that a connection counts for.
+// sourceOf returns the address under which a connection is counted. For IPv6, that is its /64 prefix.
 func sourceOf(remote net.Addr) netip.Addr {
 	a := remote.(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
 	if a.Is6() && !a.IsLoopback() {
@@ -192,10 +192,10 @@ type stream interface {
 type conn struct {
 	stream
 	of      *listener
-	address netip.Addr   // that it counts for
-	idle    atomic.Int64 // since when, in ns since began; 0: busy
+	address netip.Addr   // the address under which it is counted
+	idle    atomic.Int64 // when it became idle, in nanoseconds since began; 0 while it is busy
 	holds   int          // see Hold; guarded by of.mu
-	quiet   bool         // its server does not say when it is idle: it is since it was last read
+	quiet   bool         // its server does not call NoteIdle, so it counts as idle since its last read
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -206,11 +206,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// NoteIdle is an http.Server's ConnState. A new connection is idle until its first request begins.
+// NoteIdle is for use as http.Server.ConnState. It records when a connection becomes idle. A new connection is idle until its first request begins.
 func NoteIdle(c net.Conn, state http.ConnState) {
 	b, ok := c.(*conn)
 	if !ok {
-		if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps { // TLS, or one that began in the lane
+		if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps { // a TLS connection, or one that package lane has handed over
 			NoteIdle(outer.NetConn(), state)
 		}
 		return
@@ -223,7 +223,7 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 	}
 }
 
-// Close may be called more than once.
+// Close closes the connection, and frees its slot in the listener. It may be called more than once.
 func (c *conn) Close() error {
 	err := c.stream.Close()
 	c.of.mu.Lock()

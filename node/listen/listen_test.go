@@ -19,13 +19,13 @@ func boundedOf(most int) *listener {
 	return &listener{most: most, open: make(map[*conn]struct{}), from: make(map[netip.Addr]int)}
 }
 
-// connect is admit with a connection of its own.
+// connect creates a fake connection from address, and passes it to admit.
 func (l *listener) connect(address string) (c *conn, reason string) {
 	c = &conn{stream: new(net.TCPConn), of: l, address: netip.MustParseAddr(address)}
 	return c, l.admit(c)
 }
 
-// fill connects from an address until there is no room for it.
+// fill adds connections from address until one is refused, and returns how many were admitted.
 func (l *listener) fill(address string) (connections int) {
 	for {
 		if _, reason := l.connect(address); reason != "" {
@@ -73,7 +73,7 @@ func TestConnectionsCountByAddress(t *testing.T) {
 	}
 }
 
-// The API has no room left. Clients that have a connection are served, and the next connection is closed at once.
+// When the API listener is full, existing connections are still served, and a new one is closed at once.
 func TestAFullAPIClosesConnectionsAtOnce(t *testing.T) {
 	var log bytes.Buffer
 	refused := NewRefused()
@@ -133,12 +133,12 @@ func TestAFullAPIClosesConnectionsAtOnce(t *testing.T) {
 	}
 }
 
-// Idle connections fill the listener, from more addresses than it takes: a subscriber of IPv6 has those.
+// Idle connections from several addresses fill the listener, as one IPv6 subscriber could do. A new client must still be admitted.
 func TestIdleConnectionsGiveWay(t *testing.T) {
 	s := &http.Server{Handler: http.NotFoundHandler(), ConnState: NoteIdle}
 	defer s.Close()
 	t.Run("http", func(t *testing.T) { idleConnectionsGiveWay(t, "http", s.Serve) })
-	t.Run("grpc", func(t *testing.T) { // one that does not say what is idle
+	t.Run("grpc", func(t *testing.T) { // a server that does not report idle connections
 		idleConnectionsGiveWay(t, "grpc", func(l net.Listener) error {
 			for {
 				c, err := l.Accept()

@@ -4,5 +4,5 @@ package listen
 
 import "math"
 
-// openFiles is how many files the process may have open: the system sets no limit.
+// openFiles returns the maximum number of open files. These systems have no such limit.
 func openFiles() int { return math.MaxInt32 }

@@ -32,11 +32,11 @@ func OnSocket(path string, mode fs.FileMode, refused *prometheus.CounterVec, log
 		return nil, err
 	}
 	share := API
-	share.part *= 2 // a connection may need two files
+	share.part *= 2 // a connection may need two file descriptors; see readPolled
 	return newListener(socketListener{l.(*net.UnixListener)}, share, refused, log), nil
 }
 
-// removeStale removes a socket that refuses connections, as a crash leaves it. Anything else at the path is an error.
+// removeStale removes a socket file that refuses connections, such as one left by a crash. It returns an error if anything else is at path.
 func removeStale(path string) error {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):

@@ -14,16 +14,16 @@ import (
 
 // readPolled is a Unix connection that wakes the process only when there is something to read.
 //
-// Go polls every socket for both reading and writing. Unlike TCP, a Unix socket reports that it is writable each time its peer reads, which
-// wakes the node once more for each response. So Go gets an epoll instance instead, which watches the socket for reading only.
+// Go polls every socket for both reading and writing. Unlike TCP, a Unix socket reports that it is writable each time its peer reads, which wakes the
+// node once more for each response. So Go's poller is given an epoll instance instead, which watches the socket for reading only.
 type readPolled struct {
-	syscall.RawConn          // of epoll
-	epoll           *os.File // has the read deadline
+	syscall.RawConn          // the RawConn of epoll
+	epoll           *os.File // the epoll instance, which holds the read deadline
 	fd              int      // the socket; valid within the callbacks of RawConn, or under mu until closed
 	local, remote   net.Addr
 
 	mu      sync.Mutex // guards what follows
-	writer  *os.File   // fd in Go's poller, from the first Write
+	writer  *os.File   // fd registered with Go's poller; nil until the first Write
 	writeBy time.Time
 	closed  bool
 }
@@ -73,7 +73,8 @@ func (p *readPolled) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// Write hands the socket to Go's poller for good. The fast path writes to the descriptor instead, unless the socket is full.
+// Write registers the socket with Go's poller, which permanently brings back the extra wakeups. The fast path avoids that by writing to the
+// descriptor directly, unless the socket's buffer is full.
 func (p *readPolled) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	if p.writer == nil && !p.closed {
