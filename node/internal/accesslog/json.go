@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// jsonFormat says where a server writes each attribute. Of several paths, the first one with a value counts.
+// jsonFormat lists the JSON paths at which a server logs each attribute. The first path that has a value is used.
 type jsonFormat struct {
 	markers                            []path // a line has this format if it has one of these
 	time, ip, method, host, uri, users []path
@@ -82,7 +82,7 @@ func newJSONRecord(fields map[string]string) jsonRecord {
 	return j
 }
 
-// set splits an object, and reports whether it is valid.
+// set parses a line into j and detects its format. It reports whether the line is valid JSON.
 func (j *jsonRecord) set(text string) bool {
 	if !gjson.Valid(text) {
 		return false
@@ -96,7 +96,8 @@ func (j *jsonRecord) set(text string) bool {
 	return true
 }
 
-// first returns the first value that states something, or else one that is empty, if there is any.
+// first returns the first non-empty value at the candidate paths. If there is none, it returns an empty value that exists in the line, or else the
+// zero Result.
 func (j *jsonRecord) first(candidates []path) (empty gjson.Result) {
 	for _, p := range candidates {
 		value := j.at(p)
@@ -110,7 +111,7 @@ func (j *jsonRecord) first(candidates []path) (empty gjson.Result) {
 	return empty
 }
 
-// attribute returns the value that an attribute is mapped to, or else the one at the format's own paths.
+// attribute returns the value of an attribute. It uses the path from Config.Fields if there is one, and otherwise own, the format's default paths.
 func (j *jsonRecord) attribute(name string, own []path) gjson.Result {
 	mapped := j.fields[name]
 	switch {
@@ -137,7 +138,7 @@ func (j *jsonRecord) request() (request, error) {
 		method: methodIn(scalar(method)), target: targetIn(scalar(target)),
 	}
 	isRequest := r.method != "" || r.target != ""
-	if !method.Exists() && !target.Exists() { // the format has neither
+	if !method.Exists() && !target.Exists() { // the log format has no method and no target
 		isRequest = r.address != "" || j.fields["time"] != nil
 	}
 	if !isRequest {
@@ -158,7 +159,7 @@ func isAccessLogger(name string) bool {
 	return name == "" || strings.HasPrefix(name, "http.log.access")
 }
 
-// methodIn returns the method in a field that holds either that or a whole request line.
+// methodIn returns the method from a field that holds either a method or a whole request line.
 func methodIn(text string) string {
 	if isMethod(text) && text == strings.ToUpper(text) {
 		return text
@@ -167,7 +168,7 @@ func methodIn(text string) string {
 	return method
 }
 
-// targetIn returns the target in a field that holds either that or a whole request line.
+// targetIn returns the request target from a field that holds either a target or a whole request line.
 func targetIn(text string) string {
 	if text == "*" || strings.HasPrefix(text, "/") {
 		return text
@@ -181,7 +182,7 @@ func targetIn(text string) string {
 	return ""
 }
 
-// scalar returns the text of a string, a number or a boolean, also as the only item of a list. Anything else states nothing.
+// scalar returns the text of a string, a number or a boolean, or of a list with exactly one such item. It returns "" for any other value.
 func scalar(value gjson.Result) string {
 	if value.IsArray() {
 		items := value.Array()
@@ -199,7 +200,8 @@ func scalar(value gjson.Result) string {
 	return ""
 }
 
-// jsonHeader returns the header that has a value or a list of them. An empty list is how Caddy hides credentials.
+// jsonHeader converts a logged value, or a list of values, to a Header. An empty list gives an unknown header, because Caddy hides credentials that
+// way.
 func jsonHeader(value gjson.Result) (h Header) {
 	if !value.Exists() || value.IsObject() {
 		return Header{}

@@ -16,7 +16,7 @@ const (
 	bufferSize = 64 << 10
 )
 
-// otherArchives are the first bytes of compressed files that are not gzip.
+// otherArchives maps the magic bytes of unsupported compression formats to their names.
 var otherArchives = map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"}
 
 // lineReader reads the lines of a text that may be gzipped, and may be in UTF-16.
@@ -46,13 +46,13 @@ func newLineReader(r io.Reader) (*lineReader, error) {
 	return &lineReader{in: in}, nil
 }
 
-// startsWith ignores an error, which the next read gets again.
+// startsWith reports whether the input begins with prefix. It ignores a read error, because the next read returns it again.
 func startsWith(in *bufio.Reader, prefix string) bool {
 	head, _ := in.Peek(len(prefix))
 	return string(head) == prefix
 }
 
-// next returns a line without its ending, or io.EOF. With errTooLong, the line is skipped and reading can go on.
+// next returns the next line without its line ending, or io.EOF. After errTooLong, the line has been skipped and reading can continue.
 func (r *lineReader) next() (string, error) {
 	line, err := r.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
@@ -84,7 +84,7 @@ func (r *lineReader) finishLong(start []byte) ([]byte, error) {
 	}
 }
 
-// describe explains the errors of gzip.
+// describe replaces gzip errors with messages for the user, and returns other errors unchanged.
 func describe(err error) error {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// sortWindow is how far a line may be behind the newest one of its log.
+	// sortWindow is how much older than the newest line of its log a line may be, and still be sorted into place. It is in nanoseconds.
 	sortWindow = int64(5 * time.Minute)
 
-	// maxWaiting bounds the bytes of the entries that wait to be sorted. In a log that is busier than that, the window is shorter.
+	// maxWaiting limits the size in bytes of the entries that wait to be sorted. In a log that exceeds it, the sort window shrinks.
 	maxWaiting = 256 << 20
 
 	maxSamples = 3
@@ -27,11 +27,11 @@ type Log struct {
 	Name        string
 	Lines       int
 	Skipped     int           // lines without a request
-	Samples     []SkippedLine // the first of those that are not blank
+	Samples     []SkippedLine // the first few skipped lines that are not blank
 	Late        int           // requests that came too late to be sorted, and are left out
 	FirstLate   int           // the number of the first such line
-	FirstLateBy time.Duration // how far it is behind the newest line before it
-	FirstAhead  int           // the number of that newest line, whose time may be the wrong one
+	FirstLateBy time.Duration // how much older that line is than the newest line before it
+	FirstAhead  int           // the number of that newest line, whose timestamp may be the wrong one
 
 	lines  *lineReader
 	parser *parser
@@ -39,12 +39,12 @@ type Log struct {
 
 	newest     int64 // the latest time so far
 	newestLine int
-	released   int64    // the time of the last entry that has left waiting
+	released   int64    // the time of the last entry that was moved from waiting to ready
 	waiting    []second // in ascending order
 	size       int      // of waiting, in bytes
 	maxSize    int
 	ready      []Entry // sorted; Merge takes them from the front
-	expected   int     // entries of the next new second: as many as the last released one had
+	expected   int     // capacity to allocate for the next new second: the size of the last released one
 }
 
 // SkippedLine is a line without a request. Its text is raw, and may contain secrets and control characters.
@@ -53,13 +53,13 @@ type SkippedLine struct {
 	Text, Reason string
 }
 
-// second is the entries of one second, in the order of their lines.
+// second holds the entries whose times fall in the same second, in line order.
 type second struct {
 	start   int64
 	entries []Entry
 }
 
-// Open detects the compression and the encoding of a log. The name is for messages.
+// Open returns a Log that reads from r, and detects its compression and encoding. name is used in error messages.
 func Open(name string, r io.Reader, cfg Config) (*Log, error) {
 	lines, err := newLineReader(r)
 	if err != nil {
@@ -68,7 +68,7 @@ func Open(name string, r io.Reader, cfg Config) (*Log, error) {
 	return &Log{Name: name, lines: lines, parser: newParser(cfg), maxSize: maxWaiting}, nil
 }
 
-// fill reads until there are ready entries. There are none only at the end of the log.
+// fill reads lines until l.ready is not empty, or the log has ended.
 func (l *Log) fill(ctx context.Context) error {
 	for len(l.ready) == 0 {
 		switch {
@@ -85,7 +85,7 @@ func (l *Log) fill(ctx context.Context) error {
 	return nil
 }
 
-// isDue reports whether the oldest waiting second should wait no longer.
+// isDue reports whether the oldest waiting second must be released: it has left the sort window, the log has ended, or too much is waiting.
 func (l *Log) isDue() bool {
 	if len(l.waiting) == 0 {
 		return false
@@ -94,7 +94,7 @@ func (l *Log) isDue() bool {
 	return isComplete || l.ended || l.size > l.maxSize
 }
 
-// release makes the oldest waiting second ready.
+// release sorts the entries of the oldest waiting second, and moves them to l.ready.
 func (l *Log) release() {
 	entries := l.waiting[0].entries
 	l.waiting = slices.Delete(l.waiting, 0, 1)
@@ -135,7 +135,7 @@ func (l *Log) skip(line string, reason error) {
 	}
 }
 
-// add puts an entry among the waiting ones, unless it is late.
+// add inserts an entry into l.waiting, or counts it as late if it is too old to be sorted into place.
 func (l *Log) add(e Entry) {
 	if e.Time < max(l.newest-sortWindow, l.released) {
 		if l.Late == 0 {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// linesAt returns a log with a line for each offset. Its target is the name and the number of the line.
+// linesAt returns a log with one line for each time offset. Each line's target is name followed by the line number.
 func linesAt(name string, offsets ...time.Duration) string {
 	var b strings.Builder
 	for i, offset := range offsets {
@@ -106,7 +106,7 @@ func TestMergeEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// Every line is played, skipped or late, and times never go back.
+// Every line is either visited, skipped or counted as late, and the visited entries are in time order.
 func FuzzLog(f *testing.F) {
 	text := linesAt("a", time.Hour, 0, time.Hour-1) + "192.0.2.1 - - " + get + "\r\n\n"
 	for _, seed := range []string{text, gzipped(text), "\xff\xfea\x00\n\x00"} {

@@ -7,9 +7,9 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// path is a dotted path.
+// path is the location of a value in nested JSON objects, such as request.host.
 type path struct {
-	whole string // a member's name may itself have dots
+	whole string // the unsplit path, because a member's name may itself contain dots
 	names []string
 }
 
@@ -20,13 +20,14 @@ func paths(texts ...string) (all []path) {
 	return all
 }
 
-// object is the members of a JSON object. It is split once, as gjson.Get would scan the text again for each path. Its memory is reused.
+// object holds the members of a JSON object. The text is split once, because gjson.Get would scan it again for each path. The slices are reused for
+// the next line.
 type object struct {
 	names  []string
 	values []gjson.Result
 
 	child      *object // the nested object that was read last
-	childIndex int     // of that member; -1: none
+	childIndex int     // the index of child in values, or -1
 }
 
 func (o *object) split(value gjson.Result) {
@@ -39,7 +40,7 @@ func (o *object) split(value gjson.Result) {
 
 func (o *object) member(name string) gjson.Result { return o.nested(name) }
 
-// nested returns the value that one or more names lead to.
+// nested returns the value at a path, given as one member name for each level.
 func (o *object) nested(names ...string) gjson.Result {
 	i := slices.Index(o.names, names[0])
 	switch {

@@ -68,20 +68,20 @@ type Config struct {
 	Trusted []netip.Prefix
 }
 
-// record is a line in one of the formats.
+// record is a log line that has been recognized as one of the supported formats.
 type record interface {
 	// request returns the line's attributes, which may refer to the line's memory.
 	request() (request, error)
 	header(name string) Header
 }
 
-// request is the attributes that all formats have. "" is unknown.
+// request holds the attributes that all formats have. An empty string means that the attribute is unknown.
 type request struct {
 	time                          int64
 	address, method, host, target string
 }
 
-// parser turns lines into entries. It is for one goroutine.
+// parser turns lines into entries. It is not safe for concurrent use.
 type parser struct {
 	cfg  Config
 	text textRecord
@@ -131,7 +131,7 @@ func (p *parser) detect(line string) (record, error) {
 	unquoted, _, _ := strings.Cut(line, `"`)
 	brace := strings.IndexByte(unquoted, '{')
 	switch {
-	case strings.Contains(line, "\r"): // servers escape it, so these are several lines
+	case strings.Contains(line, "\r"): // servers escape CR within a line, so the file must use it as a line ending
 		return nil, errCR
 	case brace >= 0 && p.json.set(line[brace:]):
 		return &p.json, nil
@@ -143,7 +143,7 @@ func (p *parser) detect(line string) (record, error) {
 	return nil, errFormat
 }
 
-// client returns the client's address by the rule of a node: the rightmost one that is not a trusted proxy. Some servers log a whole
+// client returns the client's address as a node would find it: the rightmost address that is not a trusted proxy. Some servers log a whole
 // X-Forwarded-For list as the address.
 func (p *parser) client(address string, rec record) netip.Addr {
 	comma := strings.LastIndexByte(address, ',')
@@ -159,7 +159,7 @@ func (p *parser) client(address string, rec record) netip.Addr {
 	return forwarded.Walk(peer, rec.header("X-Forwarded-For").Values, p.cfg.Trusted)
 }
 
-// hostOf returns the logged host, or else that of an absolute target.
+// hostOf returns the logged host. If there is none, it returns the host in the target, if that is an absolute URL.
 func hostOf(r request) string {
 	if r.host != "" || strings.HasPrefix(r.target, "/") {
 		return r.host
@@ -171,7 +171,8 @@ func hostOf(r request) string {
 	return rest
 }
 
-// splitRequestLine returns the parts of "GET /path HTTP/1.1". Servers also log what scanners and TLS clients send instead.
+// splitRequestLine parses a request line such as "GET /path HTTP/1.1". ok is false for the garbage that servers log when a scanner or a TLS client
+// connects.
 func splitRequestLine(line string) (method, target string, ok bool) {
 	method, target, _ = strings.Cut(line, " ")
 	space := strings.LastIndexByte(target, ' ')
@@ -196,7 +197,7 @@ func isMethod(text string) bool {
 	return stated(text) != ""
 }
 
-// stated returns a logged value, or "" for the dash that stands for none.
+// stated returns value, or "" if it is the dash that logs use for a missing value.
 func stated(value string) string {
 	if value == "-" {
 		return ""
@@ -204,7 +205,7 @@ func stated(value string) string {
 	return value
 }
 
-// headerOf returns the header that has a logged value.
+// headerOf converts a logged value to a Header. An empty value or a dash means absent, and REDACTED means unknown.
 func headerOf(value string) Header {
 	switch stated(value) {
 	case "":

@@ -14,7 +14,7 @@ const (
 	get   = stamp + ` "GET /a HTTP/1.1" 200 5`
 )
 
-// everything asks for all attributes, and trusts the proxies in 10.9.0.0/16.
+// everything returns a Config that reads all attributes, and trusts the proxies in 10.9.0.0/16.
 func everything(fields map[string]string) Config {
 	return Config{
 		Method: true, Host: true, Target: true, Headers: []string{"User-Agent", "Authorization"}, Fields: fields,

@@ -8,17 +8,17 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// textRecord is a line in the common or the combined format. Further fields at its end are ignored, except for the addresses that nginx's
-// default format has next.
+// textRecord is a line in the common or the combined log format. Extra fields at the end are ignored, except for X-Forwarded-For, which nginx's
+// default format appends.
 //
 //	[HOST] ADDRESS IDENT USER [02/Jan/2006:15:04:05 -0700] "REQUEST" STATUS SIZE ["REFERER" "USER-AGENT" ["X-FORWARDED-FOR"]]
 type textRecord struct {
 	fields map[string]string // see Config.Fields
 	times  timeParser
-	words  []string // before the time
+	words  []string // the fields before the time
 
 	host, address, user, time string
-	rest                      string // from the quote that opens the request
+	rest                      string // the rest of the line, starting at the quote that opens the request
 }
 
 // set splits a line, and reports whether it has this format.
@@ -32,8 +32,8 @@ func (t *textRecord) set(line string) bool {
 	return t.setClient(line[:start-2])
 }
 
-// setClient reads the fields before the time. A user can have spaces and a log collector can add a prefix, so it looks for IDENT, which is
-// almost always a dash.
+// setClient parses the fields before the time. A user name can contain spaces, and a log collector can add a prefix, so the fields are located
+// relative to IDENT, which is almost always a dash.
 func (t *textRecord) setClient(text string) bool {
 	t.words = t.words[:0]
 	for word := range strings.SplitSeq(text, " ") {
@@ -88,7 +88,7 @@ func (t *textRecord) request() (request, error) {
 	}, nil
 }
 
-// mapped returns the user if an attribute is mapped to that, and otherwise its own value. JSON paths do not apply to this format.
+// mapped returns the line's user if Config.Fields maps the attribute to RemoteUser, and otherwise own. JSON paths do not apply to this format.
 func (t *textRecord) mapped(name, own string) string {
 	if t.fields[name] == RemoteUser {
 		return stated(unescape(t.user))

@@ -8,17 +8,17 @@ import (
 
 const commonTime = "02/Jan/2006:15:04:05 -0700"
 
-// A time outside these years is damaged. Within them, the size of a Unix time tells its unit.
+// Times outside these years are treated as corrupt. Within them, the number of digits of a Unix time identifies its unit.
 const firstYear, lastYear = 1980, 2099
 
-// layouts all have a zone. A time without one could be anywhere.
+// layouts lists the accepted time formats. All include a time zone, because a time without one is ambiguous.
 var layouts = []string{time.RFC3339, commonTime, "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z07:00"}
 
-// timeParser remembers the last time, which the next line tends to repeat.
+// timeParser parses timestamps. It caches the last one, because consecutive lines often have the same.
 type timeParser struct {
 	text   string
 	nanos  int64
-	layout int // that matched last
+	layout int // index of the layout that matched last
 }
 
 // parse returns a time in Unix nanoseconds.
@@ -48,10 +48,10 @@ func (p *timeParser) parseAny(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parseUnix reads a decimal number of seconds, milliseconds, microseconds or nanoseconds. A float64 would round it.
+// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. It works on the digits, because a float64 would lose precision.
 func parseUnix(text string) (time.Time, bool) {
-	if strings.ContainsAny(text, "eE") { // its writer has already rounded it
-		number, _ := strconv.ParseFloat(text, 64) // an error leaves no valid time
+	if strings.ContainsAny(text, "eE") { // exponent notation, so the server has already rounded the number
+		number, _ := strconv.ParseFloat(text, 64) // an error results in an invalid time below
 		text = strconv.FormatFloat(number, 'f', -1, 64)
 	}
 	whole, fraction, _ := strings.Cut(text, ".")

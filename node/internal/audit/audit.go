@@ -48,7 +48,7 @@ type Event struct {
 	Action   Action
 	Customer string // such as org=acme; never a secret
 	Limit    string
-	Amount   *int64 // tokens, or the items of a file
+	Amount   *int64 // the number of tokens, or of items in a file
 	Details  []any  // further keys and values, as for slog
 	Err      error  // the caller got this error, although the operation may have taken effect
 	Routine  bool   // applications may do this for every request, so the line may be omitted
@@ -60,8 +60,8 @@ type Caller struct {
 	Via        string // the front end: http, redis, envoy or go
 	Credential string // the kind of token, never the token itself
 	Peer       string // address of the connection
-	Client     string // address that a trusted proxy reports, if Peer is one
-	Actor      string // whom the caller claims to act for, as it was sent
+	Client     string // the client's address according to Peer, if Peer is a trusted proxy
+	Actor      string // the person or system that the caller claims to act for; not yet sanitized
 }
 
 // Record logs an event. It may wait for the log's output, so the caller must hold no lock.
@@ -119,7 +119,7 @@ func NewContext(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(ctx, contextKey{}, c)
 }
 
-// FromContext returns the Caller of NewContext, or nil.
+// FromContext returns the Caller that NewContext stored in ctx, or nil.
 func FromContext(ctx context.Context) *Caller {
 	c, _ := ctx.Value(contextKey{}).(*Caller)
 	return c

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// output collects lines without their time.
+// output collects log lines, without their timestamps.
 type output struct {
 	mu   sync.Mutex
 	text strings.Builder

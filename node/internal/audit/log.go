@@ -8,23 +8,25 @@ import (
 	"time"
 )
 
-// Each source of routine events gets linesPerPeriod lines in a period. The rest are counted, and reported every reportEvery.
+// Each source of routine events may log linesPerPeriod lines per period. Further events are only counted, and the counts are logged every
+// reportEvery.
 const (
 	linesPerPeriod = 10
 	period         = time.Minute
 	reportEvery    = 10 * time.Second
-	maxActors      = 20 // sources with an actor in one period; further actors count as none
+	maxActors      = 20 // maximum sources with an actor per period; further actors share the allowance of events without an actor
 )
 
-// source is what shares an allowance of lines. It has the credential and the actor, so that an application does not use up a person's lines.
+// source identifies the events that share one allowance of log lines. It includes the credential and the actor, so that a busy application does not
+// crowd out the actions of a person.
 type source struct {
 	action                   Action
 	limit, credential, actor string
 }
 
 type tally struct {
-	written         int   // in this period
-	omitted, amount int64 // since the last report
+	written         int   // lines logged in this period
+	omitted, amount int64 // events omitted since the last report, and the sum of their amounts
 }
 
 // Log is the audit log of a node. It is safe for concurrent use.
@@ -32,7 +34,7 @@ type Log struct {
 	out *slog.Logger
 
 	mu      sync.Mutex // guards the rest
-	began   time.Time  // of the period
+	began   time.Time  // start of the current period
 	actors  int
 	sources map[source]*tally // bounded by maxActors, and by the number of limits
 }
@@ -40,7 +42,7 @@ type Log struct {
 // New returns a Log that writes to out.
 func New(out *slog.Logger) *Log { return &Log{out: out, sources: map[source]*tally{}} }
 
-// Run reports omitted lines until ctx ends, and once more then.
+// Run periodically logs how many lines were omitted, until ctx ends. It logs a final report before it returns.
 func (l *Log) Run(ctx context.Context) {
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
@@ -55,7 +57,7 @@ func (l *Log) Run(ctx context.Context) {
 	}
 }
 
-// admit reports whether a routine event gets a line. If not, it counts the event.
+// admit reports whether a routine event should be logged. If not, it counts the event as omitted.
 func (l *Log) admit(s source, amount *int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	rowEvery       = 10 * time.Second // at most one line
+	rowEvery       = 10 * time.Second // minimum interval between log lines for one row
 	linesPerSecond = 100
 )
 
-// logged is what the log has said of a row. Only Run uses it.
+// logged is a row's count at its last log line, and the time of that line. Only Run uses it.
 type logged struct {
 	count uint64
 	at    time.Time
@@ -21,7 +21,8 @@ type logged struct {
 // SetLogging turns the log lines on or off.
 func (s *Service) SetLogging(on bool) { s.logs.Store(on) }
 
-// Run writes the log lines, and frees the rows that have ended, until ctx ends. Denials do not log themselves, because a log can block.
+// Run writes the log lines and removes expired rows, once a second, until ctx ends. Logging happens here and not on the request path, because writing
+// a log can block.
 func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -41,13 +42,13 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// line is the denials of a row since its last line.
+// line is a pending log line: a row, and the number of its denials since it was last logged.
 type line struct {
 	*row
 	news uint64
 }
 
-// sweep removes the rows that have ended, and returns the lines that are due. If the node is stopping, all changed rows are.
+// sweep removes expired rows, and returns the log lines that are due. If the node is stopping, every row with new denials is due.
 func (s *Service) sweep(now time.Time, stopping bool) (due []line) {
 	for r := range s.cfg.Table.rows() {
 		if s.hasEnded(r) {
@@ -63,7 +64,7 @@ func (s *Service) sweep(now time.Time, stopping bool) (due []line) {
 	return due
 }
 
-// write logs the most denied rows, and sums up the others.
+// write logs the rows with the most new denials, up to linesPerSecond, and one summary line for the rest.
 func (s *Service) write(due []line, dropped uint64) {
 	slices.SortFunc(due, func(a, b line) int { return cmp.Compare(b.news, a.news) })
 	shown := min(len(due), linesPerSecond)

@@ -14,7 +14,7 @@ var descDenials = prometheus.NewDesc("openclaw_denials_total",
 	"Requests that this node has denied, each counted once, by the limit that its response names and the reason. It includes waits that got no turn, but not shadow mode.",
 	[]string{"bucket", "reason"}, nil)
 
-// series is the denials that one counter has, whatever their keys.
+// series identifies a counter of denials, summed over all keys.
 type series struct {
 	limit  string
 	reason api.Reason

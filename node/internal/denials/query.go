@@ -19,14 +19,14 @@ type Query struct {
 	Rows  int    `msgpack:"-"`
 }
 
-// filter is a Query under a set of limits.
+// filter matches rows against a Query, using the current limits.
 type filter struct {
 	Query
 	set      *limit.InForce
-	readings map[string][]reading // of Key, by the key setting of a limit
+	readings map[string][]reading // cached interpretations of Query.Key, by a limit's key setting
 }
 
-// reading is a value that Key stands for in one part of a limit's key, or in the whole key if part is negative.
+// reading is one interpretation of Query.Key: a value to compare with one part of a row's key, or with the whole key if part is negative.
 type reading struct {
 	part  int
 	value string
@@ -52,7 +52,7 @@ func (f *filter) matches(r *row) bool {
 	})
 }
 
-// isInNetwork reports whether a part of a key is an address in a network, or a smaller network.
+// isInNetwork reports whether part, a part of a key, is an address or a prefix whose address lies in network, which is in CIDR notation.
 func isInNetwork(part, network string) bool {
 	if !strings.Contains(network, "/") {
 		return false

@@ -26,13 +26,13 @@ func RequestOf(attributes match.Attributes, client Client) Request {
 	return Request{attributes, client}
 }
 
-// Client knows where a request comes from.
+// Client supplies the address of a request's client.
 type Client interface {
-	// ClientAddress returns "" if it is unknown. The text need not outlive the request.
+	// ClientAddress returns the address, or "" if it is unknown. The string only has to stay valid during the request.
 	ClientAddress() string
 }
 
-// sample is a recent request of a row.
+// sample holds a recent denied request, as an example for its row.
 type sample struct {
 	takenMS atomic.Int64
 
@@ -49,10 +49,10 @@ type field struct {
 
 func (f *field) set(text string) { f.n = uint8(copy(f.text[:], text)) }
 
-// String drops a character that the cut has split.
+// String returns the text, without any partial character that truncation has left at its end.
 func (f *field) String() string { return strings.ToValidUTF8(string(f.text[:f.n]), "") }
 
-// refresh takes a sample, at most once a second.
+// refresh replaces the sample with r, at most once a second.
 func (s *sample) refresh(r Request, nowMS int64) {
 	before := s.takenMS.Load()
 	if nowMS-before < sampleEveryMS || !s.takenMS.CompareAndSwap(before, nowMS) {
@@ -98,7 +98,7 @@ func (s *sample) read() *api.DeniedRequest {
 	return &api.DeniedRequest{Method: f.method.String(), Host: f.host.String(), Path: redactPath(f.path.String()), IP: f.ip.String()}
 }
 
-// redactPath shortens the segments that look like secret keys. Long names without a digit stay.
+// redactPath shortens the path segments that look like secret keys. A long segment is kept if it has neither a digit nor the prefix sk- or sk_.
 func redactPath(path string) string {
 	segments := strings.Split(path, "/")
 	for i, segment := range segments {

@@ -16,14 +16,14 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Method is the gossip call for a member's rows. Its number is part of the wire format.
+// Method is the gossip call that fetches a member's denial rows. Its number is part of the wire format.
 const Method gossip.Method = 33
 
 const (
 	since = 7 // the gossip version from which nodes answer Method
 
 	askWithin = 2 * time.Second
-	idleFor   = time.Hour // then a row ends
+	idleFor   = time.Hour // a row expires after this time without a denial
 )
 
 // Config is what a Service needs from its node.
@@ -72,7 +72,7 @@ func (s *Service) Cluster(ctx context.Context, q Query) api.Denials {
 	return all
 }
 
-// ask returns nil if a member is silent or too old.
+// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without Method.
 func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
 	if m.Version < since || !s.cfg.Reaches(m.Node) {
 		return nil
@@ -89,7 +89,7 @@ func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denial
 	return &theirs
 }
 
-// Answer handles Method.
+// Answer handles a peer's call of Method. It returns this node's rows that match the encoded Query.
 func (s *Service) Answer(request []byte) ([]byte, error) {
 	var q Query
 	if err := msgpack.Unmarshal(request, &q); err != nil {
@@ -120,13 +120,13 @@ func (s *Service) local(q Query) api.Denials {
 	return out
 }
 
-// hasEnded reports whether a row has been idle for too long, or is from before its customer's erasure.
+// hasEnded reports whether a row has expired: it has been idle for idleFor, or its customer was erased after the row was created.
 func (s *Service) hasEnded(r *row) bool {
 	isIdle := s.cfg.Table.nowMS.Load()-r.lastMS.Load() > idleFor.Milliseconds()
 	return isIdle || r.key != "" && r.of.Erasure(r.key).At.Time().UnixMilli() >= r.firstMS
 }
 
-// addUp combines the rows that several nodes have. The latest of each supplies the cost and the sample.
+// addUp merges the rows with the same rowID that come from different nodes. The most recent row supplies the cost and the sample.
 func addUp(rows []api.Denial) []api.Denial {
 	slices.SortFunc(rows, func(a, b api.Denial) int { return b.LastAt.Compare(a.LastAt) })
 	sums, at := []api.Denial{}, map[rowID]int{}

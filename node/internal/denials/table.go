@@ -5,7 +5,7 @@
 //	sample.go   the request that a row shows
 //	service.go  reading the tables of the cluster
 //	query.go    which rows a request asks for
-//	log.go      log lines, and the end of rows
+//	log.go      log lines, and the expiry of rows
 //	metrics.go  the counts by limit and reason
 package denials
 
@@ -36,7 +36,7 @@ type Denial struct {
 	Cost   int64
 }
 
-// Table is the denials of one node. It is safe for concurrent use.
+// Table counts the denials of one node, in a set-associative table of fixed size. It is safe for concurrent use.
 type Table struct {
 	seed    maphash.Seed
 	nowMS   atomic.Int64 // see SetTime
@@ -48,7 +48,7 @@ type Table struct {
 	totals map[series]*atomic.Uint64
 }
 
-// rowID has Shadow, so that the counts of a limit start again when it is enforced.
+// rowID identifies a row. It includes shadow, so that counting restarts when a limit leaves shadow mode.
 type rowID struct {
 	limit, key string
 	reason     api.Reason
@@ -57,10 +57,10 @@ type rowID struct {
 
 type row struct {
 	rowID
-	of      *limit.Limit // as it was defined then, which says whose the key is
+	of      *limit.Limit // the limit's definition when the row was created; needed to interpret the key
 	hash    uint64
 	firstMS int64
-	total   *atomic.Uint64 // of its series
+	total   *atomic.Uint64 // the counter of the row's series
 
 	count  atomic.Uint64
 	lastMS atomic.Int64
@@ -78,7 +78,7 @@ func NewTable(now time.Time) *Table {
 	return t
 }
 
-// SetTime sets the time of the next denials. Reading a clock would cost as much as the decision.
+// SetTime sets the timestamp for subsequent denials. Record does not read the clock, because that would cost as much as the decision itself.
 func (t *Table) SetTime(now time.Time) { t.nowMS.Store(now.UnixMilli()) }
 
 // Record counts a denial. It copies the key and the request.
@@ -119,7 +119,7 @@ func (t *Table) find(d *Denial, hash uint64) *row {
 	return nil
 }
 
-// add makes a row. In a full set, it replaces the one with the lowest count, so a flood of new keys displaces only its own.
+// add creates the row for a denial. If its set is full, it evicts the row with the lowest count, so a flood of new keys mostly evicts other new keys.
 func (t *Table) add(d *Denial, hash uint64) *row {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -144,7 +144,7 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	return r
 }
 
-// isWeaker orders rows by count, and then by their last denial. nil is the weakest.
+// isWeaker reports whether a should be evicted before b. Empty slots come first, then lower counts, then older last denials.
 func isWeaker(a, b *row) bool {
 	switch {
 	case a == nil || b == nil:
@@ -155,7 +155,7 @@ func isWeaker(a, b *row) bool {
 	return a.lastMS.Load() < b.lastMS.Load()
 }
 
-// rows visits all rows.
+// rows returns an iterator over all rows.
 func (t *Table) rows() iter.Seq[*row] {
 	return func(yield func(*row) bool) {
 		if t.size.Load() == 0 {

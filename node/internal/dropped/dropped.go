@@ -15,22 +15,22 @@ type Cause struct{ Kind, Reason string }
 
 // The causes. alerts/RUNBOOK.md explains each.
 var (
-	BucketNoMemory      = cause("bucket", "no_memory")      // from a peer or a store, at max_buckets
+	BucketNoMemory      = cause("bucket", "no_memory")      // received from a peer or a store while the node is at max_buckets
 	BucketInvalid       = cause("bucket", "invalid")        // values that no node can have written
-	BucketLimitRemoved  = cause("bucket", "limit_removed")  // an edit set it aside 30 days ago, or too many are set aside
-	ChargeLate          = cause("charge", "late")           // it waited for the log of strict limits for too long
+	BucketLimitRemoved  = cause("bucket", "limit_removed")  // a config edit set it aside 30 days ago, or too many are set aside
+	ChargeLate          = cause("charge", "late")           // it reached the log of strict limits too late
 	ChargeNoMemory      = cause("charge", "no_memory")      // counted in a shared overflow bucket instead of the customer's own
 	ClockInvalid        = cause("clock", "invalid")         // the file with the refill clock is damaged
-	CustomerNoMemory    = cause("customer", "no_memory")    // from a peer or a store, while the table is full
-	GrantNoMemory       = cause("grant", "no_memory")       // the same
+	CustomerNoMemory    = cause("customer", "no_memory")    // received from a peer or a store while the table is full
+	GrantNoMemory       = cause("grant", "no_memory")       // received from a peer or a store while the table is full
 	JournalInvalid      = cause("journal", "invalid")       // a file lacks entries that had been synced
-	ReservationNoMemory = cause("reservation", "no_memory") // from a peer or a store, while the table is full
-	ReservationInvalid  = cause("reservation", "invalid")   // it ends later than any clock allows
+	ReservationNoMemory = cause("reservation", "no_memory") // received from a peer or a store while the table is full
+	ReservationInvalid  = cause("reservation", "invalid")   // its end is implausibly far in the future
 	SegmentInvalid      = cause("segment", "invalid")       // a stored value that is damaged, or of a newer version or another cluster
 	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with 202, and its reservation never arrived
 	TombstoneNoMemory   = cause("tombstone", "no_memory")   // forgotten before its 35 days were over
 	VoteInvalid         = cause("vote", "invalid")          // dated more than a day ahead
-	VoteNoMemory        = cause("vote", "no_memory")        // from a peer or a store, beyond the bounds of ratings
+	VoteNoMemory        = cause("vote", "no_memory")        // received from a peer or a store while the ratings are at their size limit
 )
 
 var causes []Cause
@@ -40,7 +40,7 @@ func cause(kind, reason string) Cause {
 	return Cause{kind, reason}
 }
 
-// logEvery is how often one cause is logged.
+// logEvery is the minimum interval between log lines for one cause.
 const logEvery = time.Minute
 
 // Recorder is a prometheus.Collector, and safe for concurrent use. A nil Recorder records nothing.

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	maxHops = 32 // of trusted proxies; earlier entries are not read
-	MaxHop  = 64 // bytes of one entry: an IPv6 address with brackets, zone and port has fewer
+	maxHops = 32 // maximum number of trusted proxies to skip; entries further left are not read
+	MaxHop  = 64 // maximum bytes of one entry; enough for an IPv6 address with brackets, zone and port
 )
 
 // Trusts reports whether an address is in one of the networks.
@@ -30,14 +30,15 @@ func Trusts(trusted []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(trusted, func(net netip.Prefix) bool { return net.Contains(a) })
 }
 
-// Walk returns the client's address, given the peer and the values of X-Forwarded-For. It stops before an entry that is no address, such as
-// "unknown": the trusted proxy that wrote it counts as the client.
+// Walk returns the client's address, given the peer and the values of X-Forwarded-For. If it reaches an entry that is not an address, such as
+// "unknown", it returns the trusted proxy that wrote the entry.
 func Walk(peer netip.Addr, forwarded []string, trusted []netip.Prefix) netip.Addr {
 	client, _ := Trace(peer, forwarded, trusted)
 	return client
 }
 
-// Trace is Walk, and also reports whether entries remain. The client has then sent them, as a proxy would.
+// Trace is like Walk, and also reports whether there are unread entries to the left of the client. If so, the client sent X-Forwarded-For itself, and
+// may be an untrusted proxy.
 func Trace(peer netip.Addr, forwarded []string, trusted []netip.Prefix) (client netip.Addr, remain bool) {
 	at := peer.Unmap().WithZone("")
 	for i, hops := len(forwarded)-1, 0; i >= 0; i-- {
@@ -65,7 +66,7 @@ func Trace(peer netip.Addr, forwarded []string, trusted []netip.Prefix) (client 
 	return at, false
 }
 
-// Peer returns the address of a request's connection. That of a Unix socket is 127.0.0.1.
+// Peer returns the remote address of a request's connection. For a Unix socket, it returns 127.0.0.1.
 func Peer(r *http.Request) (netip.Addr, bool) {
 	if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		return at.Addr().Unmap().WithZone(""), true
@@ -77,8 +78,8 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1}), r.RemoteAddr == "@" || local != nil && local.Network() == "unix"
 }
 
-// Client returns a request's client if the application has settled who that is: it names its trusted proxies, or earlier middleware has replaced
-// RemoteAddr by an address without a port, or has called WithClient. Otherwise the result is the zero Addr.
+// Client returns the client's address if the application has determined it: by passing its trusted proxies, or through earlier middleware that called
+// WithClient or replaced RemoteAddr with an address without a port. Otherwise it returns the zero Addr.
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 	peer, ok := Peer(r)
 	if ok && trusted != nil {
@@ -97,7 +98,7 @@ func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 
 type clientKey struct{}
 
-// WithClient returns a request for which later middleware finds the same client, without proxy settings of its own.
+// WithClient returns a copy of r that stores the client's address in its context, so that later middleware needs no proxy settings of its own.
 func WithClient(r *http.Request, trusted []netip.Prefix) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), clientKey{}, Client(r, trusted)))
 }

@@ -19,17 +19,17 @@ import (
 // Options selects the optional fields.
 type Options struct {
 	Legacy     bool // X-RateLimit-Limit, -Remaining and -Reset
-	BlockNote  bool // X-RateLimit-Blocked, for proxies: they answer every denial with 429
+	BlockNote  bool // X-RateLimit-Blocked; for proxies, which respond to every denial with 429
 	OnlyDenied bool // no fields for an allowed request
 }
 
 // Field is a header field.
 type Field struct{ Name, Value string }
 
-// MaxFields is the most fields that a result has.
+// MaxFields is the maximum number of header fields for one result.
 const MaxFields = 8
 
-// Set sets the fields of a result.
+// Set sets the header fields for a result in h.
 func Set(h http.Header, res *decision.Result, opts Options) {
 	var room [MaxFields]Field
 	fields := Append(room[:0], res, opts)
@@ -40,7 +40,7 @@ func Set(h http.Header, res *decision.Result, opts Options) {
 	}
 }
 
-// Append appends the fields of a result.
+// Append appends the header fields for a result to fields.
 func Append(fields []Field, res *decision.Result, opts Options) []Field {
 	l := encode(res, opts)
 	defer lists.Put(l)
@@ -51,7 +51,7 @@ func Append(fields []Field, res *decision.Result, opts Options) []Field {
 	return fields
 }
 
-// Adder is a response that takes header fields without an http.Header, as those of the fast path do. It copies the value.
+// Adder is a response that accepts header fields without an http.Header, as responses on the fast path do. AddHeader must copy the value.
 type Adder interface {
 	AddHeader(name string, value []byte)
 }
@@ -66,7 +66,7 @@ func Add(to Adder, res *decision.Result, opts Options) {
 	lists.Put(l)
 }
 
-// list is the fields of one result, in memory that is reused.
+// list holds the encoded header fields of one result. Lists are pooled.
 type list struct {
 	text   []byte // all values
 	fields []listed
@@ -74,19 +74,20 @@ type list struct {
 
 type listed struct {
 	name string
-	end  int // of its value in text
+	end  int // offset in list.text at which the value ends
 }
 
 var lists = sync.Pool{New: func() any { return new(list) }}
 
-// end adds a field. text is l.text with the value appended.
+// end completes a field. text must be l.text with the field's value appended.
 func (l *list) end(name string, text []byte) {
 	l.text, l.fields = text, append(l.fields, listed{name, len(text)})
 }
 
 func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
 
-// encode returns the fields of a result: the policies of all limits, and the state of the tightest. The caller returns the list to lists.
+// encode returns the header fields for a result: the policies of all limits, and the state of the tightest limit. The caller must put the list back
+// into the pool lists.
 func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
@@ -124,7 +125,7 @@ func encode(res *decision.Result, opts Options) *list {
 	return l
 }
 
-// isShown tells whether clients are told about a limit. One that denies nothing is hidden.
+// isShown reports whether a limit appears in response headers. Shadow and unlimited limits never deny, and are hidden.
 func isShown(a *limiter.Ask) bool { return !a.Limit.Shadow && !a.Limit.Unlimited && !a.Chain.Unlimited }
 
 // WarnedAt returns the value of X-RateLimit-Warned-At.
@@ -136,7 +137,7 @@ func WarnedAt(warnings []decision.Warning) string {
 	return strings.Join(items, ", ")
 }
 
-// policy is a limit's member of RateLimit-Policy. It is rendered once.
+// policy caches each limit's member of the RateLimit-Policy header.
 var policy = limit.NewDerived(func(l *limiter.Limit) string {
 	b := api.AppendPolicy(nil, l.Name, l.Effective().Whole(), l.Period())
 	if l.InFlight {
@@ -145,8 +146,8 @@ var policy = limit.NewDerived(func(l *limiter.Limit) string {
 	return string(b)
 })
 
-// appendPolicies appends the value of RateLimit-Policy. For a batch, it names no more limits than a group can have, and each once: customers with
-// different plans have different policies, of which the tightest is shown.
+// appendPolicies appends the value of RateLimit-Policy. For a batch, it lists at most crdt.MaxGroupSize limits, and each only once. If customers in
+// the batch have different plans for the tightest limit, the policy of the tightest ask is shown.
 func appendPolicies(b []byte, res *decision.Result, tightest *limiter.Ask) []byte {
 	asks, seen := res.Asks(), make([]string, 0, 8)
 	for i := range asks {

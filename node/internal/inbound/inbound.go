@@ -28,14 +28,14 @@ type Source struct {
 	keys       key.Buffer // all keys of this request
 }
 
-// Trust is what a node believes about who has sent a request.
+// Trust holds the node's settings for identifying the sender of a request: its trusted proxies and its JWT verifier.
 type Trust struct {
 	Proxies caller.Proxies
 	Tokens  *token.Verifier // may be nil
 }
 
-// Bind makes req evaluate conditions on r. With ownKeys, req also finds its keys there, and its Key remains only for limits without a key
-// setting. req must have its Name.
+// Bind makes req evaluate its conditions on r. If ownKeys is set, req also reads its keys from r, and req.Key is used only for limits without a key
+// setting. req.Name must already be set.
 func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownKeys bool) {
 	*s = Source{request: r, trusted: trust.Proxies, name: req.Name, keys: s.keys[:0]}
 	req.Attributes, req.Client = caller.Subject(&s.request, trust.Proxies, trust.Tokens), s
@@ -46,7 +46,7 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownK
 
 var specs = limit.NewDerived(func(l *limit.Limit) caller.Spec { return caller.ParseSpec(l.Key) })
 
-// byAddress is how middleware keys a limit without a key setting.
+// byAddress is the key spec that middleware uses for a limit without a key setting.
 var byAddress = key.Parse([]string{"ip"})
 
 // Key implements decision.KeySource.
@@ -101,8 +101,8 @@ func (s *Source) ClientAddress() string {
 	return values[0]
 }
 
-// OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all
-// by the peer's address, as released versions do.
+// OwnKeys reports whether middleware without a key function reads the keys for these limits from the request, as their configs specify. Otherwise it
+// uses the peer's address for all of them, for compatibility with released versions.
 func OwnKeys(limits []*limit.Limit) bool {
 	first := ""
 	for _, l := range limits {
@@ -118,8 +118,8 @@ func OwnKeys(limits []*limit.Limit) bool {
 	return false
 }
 
-// UnusedKey describes the first limit whose config names another key than the client's address, or returns "". It is for middleware that does
-// not use OwnKeys.
+// UnusedKey returns a warning about the first limit whose configured key is a header, the path or the method, or "" if there is none. It is for
+// middleware that ignores the configured keys, because OwnKeys is false.
 func UnusedKey(limits []*limit.Limit) string {
 	for _, l := range limits {
 		if text := *unusedKeys.Of(l); text != "" {
@@ -145,7 +145,7 @@ func IsSet(r *caller.Request, field string) bool {
 	return slices.Contains(values, "1")
 }
 
-// keyed is what the refund of a spending chain needs.
+// keyed asks the client for an idempotency key, without which a take from a spending chain cannot be refunded.
 var keyed = []string{forwarded.AttrKeyed}
 
 // Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
@@ -178,8 +178,8 @@ func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (al
 	return slices.Compact(all)
 }
 
-// ForMiddleware gives the status 422 to an error that the limited request has caused by lacking or repeating a key. Middleware rejects such a
-// request, whereas it may fail open on any other error.
+// ForMiddleware converts an error about a missing or repeated key into a Refusal with status 422, and returns other errors unchanged. Middleware
+// rejects a request on 422, whereas it may fail open on other errors.
 func ForMiddleware(err error) error {
 	if err != nil && errors.As(err, new(*decision.KeyError)) {
 		return &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: err.Error()}

@@ -27,17 +27,17 @@ var (
 	rsaAlgorithms   = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512}
 	curveAlgorithms = map[int]jose.SignatureAlgorithm{256: jose.ES256, 384: jose.ES384, 521: jose.ES512} // by the curve's bits
 
-	// Algorithms are all that a key can have. They do not include none.
+	// Algorithms lists all supported signature algorithms. It excludes the algorithm "none".
 	Algorithms = slices.Concat(hmacAlgorithms, rsaAlgorithms, []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.ES512, jose.EdDSA})
 )
 
-// Key is a public key or an HMAC secret. Its type decides its algorithms, so a token cannot have a public key read as a secret.
+// Key is a public key or an HMAC secret. The key's type determines its algorithms, so a token cannot cause a public key to be used as an HMAC secret.
 type Key struct {
 	ID       string // kid; may be empty
-	Material any    // as jose.JSONWebSignature.Verify takes it
+	Material any    // the key, in the form that jose.JSONWebSignature.Verify takes
 
 	algorithms []jose.SignatureAlgorithm
-	encoded    []byte // of Material
+	encoded    []byte // Material in serialized form, for Equal
 }
 
 // Secret returns the key for an HMAC secret.
@@ -45,7 +45,7 @@ func Secret(secret []byte) Key {
 	return Key{Material: secret, algorithms: hmacAlgorithms, encoded: secret}
 }
 
-// IsSecret reports whether the key can also sign.
+// IsSecret reports whether the key is an HMAC secret, which can also sign tokens.
 func (k Key) IsSecret() bool { return slices.Contains(hmacAlgorithms, k.algorithms[0]) }
 
 // Supports reports whether the key verifies signatures of an algorithm.
@@ -58,10 +58,10 @@ func (k Key) Equal(other Key) bool {
 	return k.ID == other.ID && slices.Equal(k.algorithms, other.algorithms) && bytes.Equal(k.encoded, other.encoded)
 }
 
-// Source says whether a key set may have HMAC secrets.
+// Source is the origin of a key set. It determines whether the set may contain HMAC secrets.
 type Source bool
 
-// The sources. Anybody can read a URL, so a secret in it would let anybody sign.
+// HMAC secrets are accepted only from a file. Anybody can read a URL, so a secret published there would let anybody sign tokens.
 const (
 	FromFile Source = true
 	FromURL  Source = false
@@ -111,7 +111,7 @@ func parseKey(text []byte) (Key, bool) {
 	return Key{ID: jwk.KeyID, Material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
 }
 
-// decodeKey ignores certificates. They add no trust here, and the library would reject a key for a flaw in them.
+// decodeKey parses a JSON Web Key, ignoring its certificate fields. They add no trust here, and go-jose would reject the key for a flaw in them.
 func decodeKey(text []byte) (jwk jose.JSONWebKey, ok bool) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(text, &fields) != nil {

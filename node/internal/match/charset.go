@@ -2,7 +2,7 @@ package match
 
 import "unicode/utf8"
 
-// fromLatin1 reads the bytes that are not UTF-8 as Latin-1.
+// fromLatin1 converts text to valid UTF-8, by interpreting each invalid byte as Latin-1.
 func fromLatin1(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -18,7 +18,7 @@ func fromLatin1(text string) string {
 	return string(b)
 }
 
-// decodeOverlong accepts ASCII that is encoded in two or three bytes, such as C0 AF for a slash, as lax UTF-8 decoders do.
+// decodeOverlong decodes ASCII characters that are encoded in two or three bytes, such as C0 AF for a slash, as lax UTF-8 decoders do.
 func decodeOverlong(text string) string {
 	if utf8.ValidString(text) {
 		return text

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Explain says why Applies decides as it does. It has one sentence for each condition that contributes to the decision.
+// Explain returns the reasons for the result of Applies, with one sentence for each condition that contributes to it.
 func (r *Rule) Explain(req *Request) []string {
 	if r == nil {
 		return []string{"the limit has no conditions"}
@@ -23,7 +23,7 @@ func (r *Rule) Explain(req *Request) []string {
 	return append(when, unless...)
 }
 
-// Conditions returns the rule's when and unless in words, one string for each condition.
+// Conditions returns a readable description of each of the rule's when and unless conditions.
 func (r *Rule) Conditions() (when, unless []string) {
 	if r == nil {
 		return nil, nil
@@ -43,7 +43,7 @@ func inWords(conditions []condition) (all []string) {
 	return all
 }
 
-// words returns what a clause looks at, and what it requires.
+// words returns readable descriptions of the attribute that a clause tests, and of the values that it accepts.
 func (c *clause) words() (subject, want string) {
 	if c.field == addressField {
 		return "ip", networksInWords(c.networks.Networks)

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// If a target is absolute, or has a fragment or white space, each nested router of Express passes the rest of it to Node's url.parse. That takes
-// //user@host for an authority, and escapes some characters. The router then removes a prefix of the wrong length, and so serves
+// If a request target is absolute, or has a fragment or white space, each nested Express router passes the rest of it to Node's url.parse. That
+// function treats //user@host as an authority, and escapes some characters. The router then removes a prefix of the wrong length, and so serves
 // /flats/'/x/lock# as /flats/:id/lock.
 
-// confusesExpress reports whether that can happen to a target.
+// confusesExpress reports whether nested Express routers may misroute target, as described above.
 func confusesExpress(target string) bool {
 	path, _, _ := strings.Cut(target, "?")
 	if !strings.ContainsAny(path, "\"'<>\\^`{|}") && (!strings.Contains(path, "@") || !strings.Contains(path, "//")) {
@@ -26,12 +26,12 @@ func confusesExpress(target string) bool {
 // expressRoutes finds the paths by which Express may route a target, for every way to nest routers.
 type expressRoutes struct {
 	paths []string
-	open  []string // prefixes after which a router skips the whole target, and would go on in a query that follows it
+	open  []string // prefixes at which a router skips the whole target, so that routing would continue in the query
 	seen  map[[2]string]bool
-	work  int // bytes; above maxTotal, the result is incomplete
+	work  int // bytes processed so far; above maxTotal, the result is incomplete
 }
 
-// visit follows a target into a router that is mounted at a prefix.
+// visit records the paths that a router mounted at prefix may see for target, and recurses into the routers that could be nested in it.
 func (e *expressRoutes) visit(prefix, target string) {
 	state := [2]string{prefix, target}
 	if e.work += len(prefix) + len(target); e.seen[state] || e.work > maxTotal {

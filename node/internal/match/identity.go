@@ -11,7 +11,8 @@ import (
 
 // Client is implemented by Attributes that may know the client's address.
 type Client interface {
-	// Client returns the zero address if it is unknown. mayBeProxy means that the address has sent X-Forwarded-For, and is not trusted.
+	// Client returns the client's address, or the zero address if it is unknown. mayBeProxy is true if that address sent X-Forwarded-For, but is not
+	// a trusted proxy.
 	Client() (address netip.Addr, mayBeProxy bool)
 }
 
@@ -50,7 +51,8 @@ func (r *Request) client() (address netip.Addr, mayBeProxy bool) {
 	return netip.Addr{}, false
 }
 
-// matchClaim is certain if any element matches. Unlike the values of a header, all of them come from the issuer.
+// matchClaim matches a JWT claim. For a list, one matching element is enough for yes, because all elements come from the issuer. The values of a
+// repeated header, in contrast, must all match.
 func (c *clause) matchClaim(req *Request) (o outcome) {
 	values, known := req.claim(c.name)
 	if !known {
@@ -65,7 +67,8 @@ func (c *clause) matchClaim(req *Request) (o outcome) {
 	return o
 }
 
-// matchAddress is uncertain for what may be a proxy that is not trusted. Its address would otherwise exempt all of its visitors.
+// matchAddress matches the client's address. A match is only uncertain if the address may be an untrusted proxy, because it would otherwise exempt
+// everyone behind that proxy.
 func (c *clause) matchAddress(req *Request) outcome {
 	address, mayBeProxy := req.client()
 	if !address.IsValid() {
@@ -74,7 +77,7 @@ func (c *clause) matchAddress(req *Request) outcome {
 	return outcomeOf(c.networks.ContainsAddress(key.Unwrap(address)), !mayBeProxy)
 }
 
-// networksInWords names the first few networks.
+// networksInWords describes a list of networks for an explanation. It names the first four, and counts the rest.
 func networksInWords(networks []netip.Prefix) string {
 	const most = 4
 	var names []string

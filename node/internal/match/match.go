@@ -1,7 +1,8 @@
 // Package match decides whether a limit's conditions (when and unless) select an HTTP request.
 //
-// Each clause has three outcomes. It is uncertain if the caller did not supply the attribute, if that is too large, or if only some of its
-// plausible readings match. An uncertain clause counts as true under when and as false under unless.
+// A clause evaluates to yes, no or uncertain. It is uncertain if the caller did not supply the attribute, if the attribute is too large, or if only
+// some of its readings match. A reading is one way in which a server may interpret the attribute. An uncertain clause counts as true under when, and
+// as false under unless.
 //
 //	match.go     rules and their evaluation
 //	request.go   the attributes of a request, each parsed at most once
@@ -39,15 +40,15 @@ type condition []clause
 // clause is one field of a condition. It matches if one of its values does.
 type clause struct {
 	field       field
-	name        string       // of a query parameter or cookie, or the canonical one of a header
-	attribute   string       // its name in a request description
-	raw         string       // the same for the raw form of a query parameter or cookie
-	values      []string     // none, and no expressions: it must be present
+	name        string       // name of a query parameter, cookie or claim, or the canonical name of a header
+	attribute   string       // the attribute's name in a request description
+	raw         string       // the name in a description of the undecoded query parameter or cookie
+	values      []string     // accepted values; without values and expressions, the clause only requires presence
 	patterns    []pattern    // the compiled values of a path clause
-	expressions []expression // further alternatives
+	expressions []expression // accepted in addition to values
 	isKey       bool         // the limit is keyed by the same header, query parameter or cookie
 
-	networks *crdt.Condition // that has the networks of an address clause
+	networks *crdt.Condition // for an address clause, the condition that holds its networks
 }
 
 type field uint8
@@ -104,7 +105,7 @@ func Compile(d *crdt.Definition) *Rule {
 	return r
 }
 
-// compile returns the clauses of each condition. places are the parts of the limit's key, such as query=user,hash.
+// compile returns the clauses of each condition. places lists the sources of the limit's key, such as "query=user,hash".
 func compile(conditions []crdt.Condition, places []string) (all []condition) {
 	for _, c := range conditions {
 		var clauses condition

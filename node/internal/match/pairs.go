@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/param"
 )
 
+// matchQuery matches the clause against every value that a server may read for its parameter from a raw query.
 func (c *clause) matchQuery(query string) outcome {
 	t := tally{clause: c}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -36,7 +37,7 @@ func (c *clause) matchQuery(query string) outcome {
 		if strings.Contains(encoded, "+") {
 			t.addUnlikely(api.Unescape(encoded))
 		}
-		if fromLatin1(value) != value { // qs and Hono keep what they cannot decode
+		if fromLatin1(value) != value { // the qs and Hono libraries keep a value that they cannot decode
 			t.addText(strings.ReplaceAll(encoded, "+", " "))
 		}
 	}
@@ -46,7 +47,7 @@ func (c *clause) matchQuery(query string) outcome {
 	return t.outcome()
 }
 
-// addText adds a value in each character set that it may have.
+// addText adds the outcomes for a value as it is and, if it is not valid UTF-8, as Latin-1 and as overlong UTF-8.
 func (t *tally) addText(value string) {
 	t.add(t.matchSent(value))
 	if latin1 := fromLatin1(value); latin1 != value {
@@ -55,7 +56,8 @@ func (t *tally) addText(value string) {
 	}
 }
 
-// addIrregular adds a pair that some servers ignore, some read whole, and some split at one of the sets of separators.
+// addIrregular adds the outcomes for a pair on which servers disagree: some ignore it, some read it whole, and some split it at one of the sets of
+// separators.
 func (t *tally) addIrregular(pair string, readings func(sent string) []string, separators ...string) {
 	t.add(t.matchValue(""))
 	var values []string
@@ -89,7 +91,7 @@ func piecesOf(pair string, separators []string) []string {
 	return distinct(pieces)
 }
 
-// endOfIndex is where qs splits a pair such as q[a=b]=c.
+// endOfIndex matches the position at which the qs library splits a pair such as q[a=b]=c.
 var endOfIndex = regexp.MustCompile(`(?i)(\]|%5D)=`)
 
 func distinct(texts []string) []string {
@@ -97,7 +99,8 @@ func distinct(texts []string) []string {
 	return slices.Compact(texts)
 }
 
-// queryReadings returns a value decoded, and also as it is if a strict decoder rejects it.
+// queryReadings returns the values that servers may read for an encoded query value: decoded with and without + as a space, and undecoded if a strict
+// decoder would reject it.
 func queryReadings(sent string) []string {
 	spaced := strings.ReplaceAll(sent, "+", " ")
 	values := []string{api.Unescape(spaced), api.Unescape(sent)}
@@ -146,7 +149,7 @@ func IrregularCookies(headers []string, name string) (values []string) {
 	return distinct(values)
 }
 
-// addCookie adds the value of a pair as it is, without quotes, and decoded.
+// addCookie adds the outcomes for the value of a cookie pair: as sent, without quotes, and percent-decoded.
 func (t *tally) addCookie(pair string) {
 	key, sent, _ := strings.Cut(pair, "=")
 	value := unquote(sent)
@@ -155,7 +158,7 @@ func (t *tally) addCookie(pair string) {
 	}
 	if key != t.name || strings.ContainsFunc(value, isCookieSyntax) {
 		t.addIrregular(pair, cookieReadings, cookieSeparators...)
-		// Werkzeug reads on to the closing quote, through pairs that middleware does not send.
+		// After an unclosed quote, Werkzeug continues the value into the following pairs, which middleware does not send to the node.
 		if openQuote.MatchString(sent) && (t.expressions != nil || strings.Contains(strings.Join(t.values, ""), ";")) {
 			t.add(uncertain)
 		}
@@ -173,8 +176,11 @@ func (t *tally) addCookie(pair string) {
 	}
 }
 
-// isCookieSyntax reports the characters that RFC 6265 does not allow in a value. Servers drop, split, trim or unescape a value that has one.
-func isCookieSyntax(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' || r == '\\' || r == ',' }
+// isCookieSyntax reports whether RFC 6265 forbids r in a cookie value. Servers drop, split, trim or unescape a value with such a character.
+func isCookieSyntax(r rune) bool {
+	visibleASCII := ' ' < r && r < 0x7f
+	return !visibleASCII || r == '"' || r == '\\' || r == ','
+}
 
 func unquote(value string) string {
 	if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
@@ -188,12 +194,12 @@ var (
 	backslashEscape = regexp.MustCompile(`\\([0-3][0-7][0-7]|.)`)
 )
 
-// cookieReadings returns what servers make of a value that RFC 6265 does not allow.
+// cookieReadings returns the values that servers may read for a cookie value that RFC 6265 does not allow.
 func cookieReadings(sent string) (values []string) {
 	trimmed := strings.TrimFunc(fromLatin1(sent), isSpace)
 	forms := []string{sent, trimmed, cutAtAny(trimmed, ", \t")}
 	if inner, quoted := strings.CutPrefix(trimmed, `"`); quoted && inner != "" {
-		bare := inner[:len(inner)-1] // Node's cookie package has removed the last character, whatever it is
+		bare := inner[:len(inner)-1] // some versions of Node's cookie package remove the last character, even if it is not a quote
 		forms = append(forms, bare, cutAtAny(inner, `"`), backslashEscape.ReplaceAllStringFunc(bare, unescapeBackslash))
 	}
 	for _, form := range distinct(forms) {

@@ -9,8 +9,8 @@ import (
 // pattern is a compiled path pattern. Matching backtracks only to the last wildcard, both among segments and within one, so its time is at
 // most proportional to the length of the pattern times that of the path.
 type pattern struct {
-	head []segment // before the first **, or all
-	tail []segment // from the first ** on
+	head []segment // the segments before the first **, or all segments if there is none
+	tail []segment // the segments from the first ** on
 }
 
 type segment struct {
@@ -89,7 +89,8 @@ func matchGlob(glob, text string, fold bool) bool {
 	return strings.Trim(glob[i:], "*") == ""
 }
 
-// equal compares two strings that are not empty. Most differ in their last byte, which is much quicker to see than calling EqualFold.
+// equal compares two non-empty strings, ignoring case if fold is set. It checks the last byte first, because most strings differ there, and that is
+// much faster than EqualFold.
 func equal(a, b string, fold bool) bool {
 	if x, y := a[len(a)-1], b[len(b)-1]; x|y < utf8.RuneSelf && x|0x20 != y|0x20 {
 		return false

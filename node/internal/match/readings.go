@@ -16,11 +16,11 @@ const (
 	maxTotal    = 32 * maxPath // bytes of all readings
 )
 
-// A step is a list of alternatives: each server applies one of them.
+// A step is one stage of path normalization. It lists alternative functions, of which each server applies one.
 type step []func(path string) string
 
-// steps is what may happen to a path on its way to a handler. The optional steps come both before and after decoding, because a proxy may
-// decode a path that the application then cleans, or the other way around.
+// steps lists the transformations that a path may undergo on its way to a handler. The optional steps come both before and after decoding, because a
+// proxy may decode a path that the application then cleans, or the other way around.
 var steps = []step{
 	{keep, cutFragment, cutAtSemicolon},
 	{keep, dropLineBreaks},
@@ -75,7 +75,7 @@ var lineBreaks = strings.NewReplacer("\t", "", "\n", "", "\r", "")
 // dropLineBreaks removes tabs and line breaks, as URL parsers do.
 func dropLineBreaks(path string) string { return lineBreaks.Replace(path) }
 
-// cutAtControl ends a path where a C string or a line ends.
+// cutAtControl truncates a path at the first NUL byte or line break.
 func cutAtControl(path string) string { return cutAtAny(path, "\x00\r\n\u2028\u2029") }
 
 func cutAtAny(text, chars string) string {
@@ -96,13 +96,13 @@ func cutFragment(path string) string {
 	return path
 }
 
-// cutAtSemicolon takes a semicolon for the start of the query, as Fastify does with useSemicolonDelimiter.
+// cutAtSemicolon treats a semicolon as the start of the query, as Fastify does with useSemicolonDelimiter.
 func cutAtSemicolon(path string) string {
 	path, _, _ = strings.Cut(cutFragment(path), ";")
 	return path
 }
 
-// cutAuthority reads //host/path as an application does that resolves the target against a base URL.
+// cutAuthority turns //host/path into /path, as happens in an application that resolves the target against a base URL.
 func cutAuthority(path string) string {
 	if !strings.HasPrefix(path, "//") {
 		return path
@@ -135,10 +135,10 @@ func trimSegments(path string) string {
 // trimEnd removes the white space after a path. For example, $ in Python's regular expressions also matches before a final line feed.
 func trimEnd(path string) string { return strings.TrimRightFunc(path, isSpace) }
 
-// isSpace reports the characters that some language's trim function removes.
+// isSpace reports whether the trim function of some common language removes r.
 func isSpace(r rune) bool { return r < ' ' || unicode.IsSpace(r) || r == '\uFEFF' }
 
-// decodeSegments decodes a path as a server does that splits it first. A slash within a segment stays %2F.
+// decodeSegments decodes each segment separately, like a server that splits the path before decoding it. A slash within a segment stays %2F.
 func decodeSegments(path string) string {
 	if !strings.Contains(path, "%") {
 		return path
@@ -146,7 +146,7 @@ func decodeSegments(path string) string {
 	return mapSegments(path, func(segment string) string { return strings.ReplaceAll(api.Unescape(segment), "/", "%2F") })
 }
 
-// decodeTwice is what an application sees behind a proxy that forwards the decoded path.
+// decodeTwice returns the path that an application sees behind a proxy that forwards the decoded path.
 func decodeTwice(path string) string { return api.Unescape(api.Unescape(path)) }
 
 func mapSegments(path string, change func(segment string) string) string {
@@ -157,7 +157,7 @@ func mapSegments(path string, change func(segment string) string) string {
 	return strings.Join(segments, "/")
 }
 
-// resolveDots follows RFC 3986, where .. also removes an empty segment.
+// resolveDots removes . and .. segments according to RFC 3986, where .. also removes an empty segment.
 func resolveDots(path string) string {
 	if !strings.Contains(path, "/.") {
 		return path

@@ -15,8 +15,9 @@ type expression struct {
 	source string
 	exact  *regexp.Regexp
 
-	// A text that matches only loose is uncertain. Its dot matches a line feed, which a client could otherwise insert to evade the expression.
-	// For a path, it also ignores case; for a value, its ^ and $ also match at a line feed.
+	// loose is a more permissive variant of exact. Text that matches only loose is uncertain. In loose, a dot matches a line feed, which a client
+	// could otherwise insert to evade the expression. For a path, it also ignores case; for a value, ^ and $ also match at a line feed. It is nil for
+	// a host.
 	loose *regexp.Regexp
 }
 

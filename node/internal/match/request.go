@@ -27,7 +27,7 @@ type AppView interface {
 	AppPaths() []string
 }
 
-// maxAppPaths is how many other paths are matched. With more, the path is unknown.
+// maxAppPaths is the maximum number of paths from an AppView that are matched. With more, they are treated as one unknown path.
 const maxAppPaths = 8
 
 // Request evaluates the rules of several limits on the same Attributes. It reads and parses each attribute when a rule first needs it.
@@ -39,14 +39,14 @@ type Request struct {
 
 	ordinary bool // the path has one reading, which is segments[:depth]
 	depth    int
-	segments [24]string
-	readings [][]string // of any other path; none: it is unknown
-	open     [][]string // readings that may continue in a query which the node was not told
+	segments [24]string // storage for the segments of an ordinary path
+	readings [][]string // the segments of each reading of a path that is not ordinary; empty if the path is unknown
+	open     [][]string // path prefixes whose route may continue in a query that was not sent to the node
 
 	variants [pathField + 1][]Request // see variantsOf
 
 	hasAppPaths bool
-	appPaths    []Request // of which only the path is set
+	appPaths    []Request // one for each path of the AppView; only their path fields are set
 
 	// The last header that was read. The limits of a group tend to test the same one.
 	headerName   string
@@ -152,7 +152,10 @@ func (r *Request) setExpressPaths(target string, partial bool) {
 // isPlain reports whether a path has only characters that all servers leave as they are.
 func isPlain(path string) bool {
 	for i := range len(path) {
-		if c := path[i]; c <= ' ' || c > '~' || c == '%' || c == '\\' || c == ';' || c == '#' {
+		switch c := path[i]; {
+		case c <= ' ' || c > '~': // not visible ASCII
+			return false
+		case c == '%' || c == '\\' || c == ';' || c == '#': // some servers decode it, convert it, or cut the path there
 			return false
 		}
 	}

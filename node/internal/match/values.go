@@ -20,18 +20,20 @@ func (r *Request) attribute(name string) (values []string, described bool) {
 	return nil, false
 }
 
-// tally combines the outcomes of a clause for all values that an application may read.
+// tally combines the outcomes of a clause for all values that an application may read. The result is yes if all match, no if none does, and otherwise
+// uncertain.
 type tally struct {
 	*clause
 	seen, some, notAll bool
-	length             int // of the values so far
+	length             int // total bytes of the values so far
 }
 
 func (t *tally) add(o outcome) {
 	t.seen, t.some, t.notAll = true, t.some || o != no, t.notAll || o != yes
 }
 
-// fits counts the length of a value. If it is too much for regular expressions, it makes the result uncertain and returns false.
+// fits adds the length of a value to the total. If the clause has regular expressions and the total exceeds maxValue, it makes the result uncertain
+// and returns false.
 func (t *tally) fits(value string) bool {
 	if t.length += len(value) + 1; t.expressions != nil && t.length > maxValue+1 {
 		t.add(uncertain)
@@ -40,7 +42,7 @@ func (t *tally) fits(value string) bool {
 	return true
 }
 
-// addUnlikely adds a value that only few servers read. It counts for when, but does not prevent an exemption.
+// addUnlikely adds a value that few servers would read. The value can satisfy a when condition, but does not prevent an exemption by unless.
 func (t *tally) addUnlikely(value string) { t.some = t.some || t.matchValue(value) != no }
 
 func (t *tally) outcome() outcome {
@@ -52,8 +54,8 @@ func (t *tally) outcome() outcome {
 
 func (c *clause) requiresOnlyPresence() bool { return len(c.values)+len(c.expressions) == 0 }
 
-// matchValue matches one value. An empty one stands for a missing one too, because a description does not distinguish them. It never exempts a
-// request, and never selects a limit that would then reject the request for lack of a key.
+// matchValue matches one value. An empty value also stands for a missing one, because a description does not distinguish them. An empty value never
+// exempts a request, and never selects a limit that would then reject the request for lack of a key.
 func (c *clause) matchValue(value string) outcome {
 	switch {
 	case value == "" && c.isKey:
@@ -128,7 +130,8 @@ func (c *clause) matchParameter(req *Request) outcome {
 	return c.matchCookies(headers)
 }
 
-// matchDescribed matches a parameter in a description, which has the raw pairs only if they are not spelled plainly.
+// matchDescribed matches a query parameter or cookie in a request description. raw holds the undecoded pairs, which middleware sends only if their
+// spelling is unusual.
 func (c *clause) matchDescribed(decoded, raw []string) (o outcome) {
 	switch {
 	case raw == nil:
@@ -141,6 +144,6 @@ func (c *clause) matchDescribed(decoded, raw []string) (o outcome) {
 	if len(raw[0]) < param.MaxRaw {
 		return o
 	}
-	// The pairs were cut, which leaves enough only to tell that a long value is present.
+	// The raw pairs were truncated at MaxRaw, so only a clause that merely requires presence can still be certain.
 	return outcomeOf(true, o == yes && c.requiresOnlyPresence() && c.matchValues(decoded, true) == yes)
 }

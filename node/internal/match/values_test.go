@@ -118,7 +118,8 @@ func TestHostAndHeaderExpressions(t *testing.T) {
 	}
 }
 
-// What net/http reads is selected, nothing else is exempt, and middleware is never more certain than a proxy check.
+// A value that net/http would read is always selected, no other value is exempt, and a middleware description is never more certain than a proxy
+// check.
 func FuzzParameters(f *testing.F) {
 	for _, seed := range []string{"q=a", "%71=%61&q", "b=1;q=a", `q="a"; Q[]=+`, "q=a#"} {
 		f.Add(seed)
@@ -132,7 +133,10 @@ func FuzzParameters(f *testing.F) {
 		}
 		for i, c := range []crdt.Condition{query(h), cookie(h)} {
 			direct, middleware := judgeParameter(t, c, "", text)
-			if matches := []string{form.Get("q"), read}[i] == "a"; matches && direct == no || !matches && direct == yes || middleware != direct && middleware != uncertain {
+			matches := []string{form.Get("q"), read}[i] == "a"
+			directIsWrong := matches && direct == no || !matches && direct == yes
+			middlewareIsWrong := middleware != direct && middleware != uncertain
+			if directIsWrong || middlewareIsWrong {
 				t.Errorf("%+v on %q: outcome %d, and %d through middleware", c, text, direct, middleware)
 			}
 		}

@@ -15,7 +15,7 @@ func Limit() float64 {
 	return lowest(memlimit.FromCgroup, memlimit.FromSystem, fromEnvironment, available(procfs.DefaultMountPoint))
 }
 
-// lowest ignores sources that fail, because most systems lack some of them.
+// lowest returns the smallest limit that any source reports, or +Inf. It ignores sources that fail, because most systems lack some of them.
 func lowest(sources ...memlimit.Provider) float64 {
 	limit := math.Inf(1)
 	for _, source := range sources {
@@ -26,7 +26,8 @@ func lowest(sources ...memlimit.Provider) float64 {
 	return limit
 }
 
-// fromEnvironment returns GOMEMLIMIT. Without that variable, the runtime's limit is derived from the cgroup's, and is no limit of its own.
+// fromEnvironment returns the limit set by GOMEMLIMIT. If that variable is unset, the runtime's memory limit is derived from the cgroup's limit, and
+// so is ignored here.
 func fromEnvironment() (uint64, error) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		return 0, memlimit.ErrNoLimit
@@ -34,7 +35,8 @@ func fromEnvironment() (uint64, error) {
 	return uint64(debug.SetMemoryLimit(-1)), nil
 }
 
-// available returns a source for what other processes leave of the machine's memory. proc is the mount point of Linux's proc file system.
+// available returns a source that reports the machine's available memory plus this process's resident memory. proc is the mount point of Linux's proc
+// file system.
 func available(proc string) memlimit.Provider {
 	return func() (uint64, error) {
 		fs, err := procfs.NewFS(proc)

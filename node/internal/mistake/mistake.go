@@ -1,4 +1,4 @@
-// Package mistake describes the values of a config file that the parser has to ignore, and decides whether that would replace a working value.
+// Package mistake describes invalid values that the config parser ignores, and detects when ignoring one would replace a value that currently works.
 package mistake
 
 import (
@@ -14,10 +14,11 @@ type Mistake struct {
 	setting Setting
 }
 
-// New returns a mistake in a setting. text has its position and the advice.
+// New returns a Mistake that affects setting. text is the message for the user, with the position in the file and advice.
 func New(text string, setting Setting) Mistake { return Mistake{text, setting} }
 
-// Check returns an error with a line for each mistake of file that would replace a value of working.
+// Check returns an error with one line for each mistake that would replace a working value. working holds the limits currently in use, and file those
+// parsed from the new config.
 func Check(mistakes []Mistake, working, file *crdt.Set) error {
 	var all []error
 	for _, m := range mistakes {

@@ -12,7 +12,7 @@ type Setting interface {
 	isReplaced(working, file *crdt.Set) bool
 }
 
-// Key is the key of a limit.
+// Key is the Setting for the key of a limit.
 type Key struct{ Limit string }
 
 func (k Key) isReplaced(working, _ *crdt.Set) bool {
@@ -20,7 +20,7 @@ func (k Key) isReplaced(working, _ *crdt.Set) bool {
 	return old != nil && old.Key != ""
 }
 
-// Measure is the counts or in_flight of a limit. A mistake in them changes the unit, or turns the limit off.
+// Measure is the Setting for the counts or in_flight field of a limit. A mistake there changes the limit's unit, or turns the limit off.
 type Measure struct{ Limit string }
 
 func (m Measure) isReplaced(working, file *crdt.Set) bool {
@@ -34,7 +34,7 @@ func (m Measure) isReplaced(working, file *crdt.Set) bool {
 	return slices.ContainsFunc(namesThatReach(file, next), func(name string) bool { return isEnforced(working, name) })
 }
 
-// namesThatReach returns the limits and groups whose requests need d.
+// namesThatReach returns the names of the limits and groups whose requests can use d, directly or through a spending chain.
 func namesThatReach(set *crdt.Set, d *crdt.Definition) []string {
 	names := append([]string{d.Name}, d.Groups...)
 	for i := range set.Limits {
@@ -45,7 +45,7 @@ func namesThatReach(set *crdt.Set, d *crdt.Definition) []string {
 	return names
 }
 
-// isEnforced reports whether a limit or group exists, and needs no limit that is turned off.
+// isEnforced reports whether a limit or group exists, and none of its limits or their spending chains is turned off.
 func isEnforced(set *crdt.Set, name string) bool {
 	exists := false
 	for i := range set.Limits {
@@ -63,7 +63,7 @@ func isEnforced(set *crdt.Set, name string) bool {
 	return exists
 }
 
-// Entry is the capacity and the rate that a plan gives a limit. After a mistake, the plan's customers get the limit's defaults.
+// Entry is the Setting for the capacity and rate that a plan gives a limit. After a mistake there, the plan's customers get the limit's defaults.
 type Entry struct{ Plan, Limit string }
 
 func (e Entry) isReplaced(working, file *crdt.Set) bool {
@@ -71,7 +71,8 @@ func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	if nextDefault == nil {
 		return false
 	}
-	if oldDefault == nil { // it may be an allowance under a new name, for which a working quota would pay
+	// A new limit may be a renamed allowance. If the plan's entry were ignored, the next quota of the chain would be spent instead.
+	if oldDefault == nil {
 		return nextDefault.Then != "" && working.Find(nextDefault.Then) != nil && plansOf(working)[e.Plan]
 	}
 	name := oldDefault.ForPlan(e.Plan).Name
@@ -87,7 +88,7 @@ func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	return spendsNextSooner && plansOf(working)[e.Plan]
 }
 
-// Plans is all entries of some plans.
+// Plans is the Setting for all entries of the named plans.
 type Plans struct{ Names []string }
 
 func (p Plans) isReplaced(working, file *crdt.Set) bool {
@@ -104,14 +105,14 @@ func (p Plans) isReplaced(working, file *crdt.Set) bool {
 	return false
 }
 
-// Groups is all groups.
+// Groups is the Setting for all group definitions.
 type Groups struct{}
 
 func (Groups) isReplaced(working, _ *crdt.Set) bool {
 	return slices.ContainsFunc(working.Limits, func(d crdt.Definition) bool { return len(d.Groups) > 0 })
 }
 
-// PlanName is the name of a plan. An invalid name may stand for any plan that the file lacks.
+// PlanName is the Setting for the name of a plan. An invalid name may have been meant as any working plan that the file lacks.
 type PlanName struct{}
 
 func (PlanName) isReplaced(working, file *crdt.Set) bool {

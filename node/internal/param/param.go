@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// MaxRaw is the length in bytes at which RawQuery and RawCookies cut their result.
+// MaxRaw is the length in bytes at which RawQuery and RawCookies truncate their result.
 const MaxRaw = 1024
 
-// maxPairs is how many pairs of a query Node.js and PHP read.
+// maxPairs is the number of query pairs after which Node.js and PHP stop reading.
 const maxPairs = 1000
 
 // InQuery reports whether a pair of a query, which is the text between two &, may set the parameter. A semicolon or # may also end a pair.
@@ -40,8 +40,8 @@ func inPair(pair, name, separators string) bool {
 	}
 }
 
-// IsAlias reports whether some framework reads an undecoded key as the name. ASP.NET ignores case; qs, Rack and PHP read q[], q[a] or [q] as q;
-// PHP reads a dot, a space or a bracket as an underscore; and several remove white space.
+// IsAlias reports whether some framework would read the undecoded key as name. ASP.NET ignores case; qs, Rack and PHP read q[], q[a] or [q] as q; PHP
+// reads a dot, a space or a bracket as an underscore; and several remove white space.
 func IsAlias(key, name string) bool {
 	name = strings.TrimSuffix(name, "[]")
 	for matched := 0; key != ""; {
@@ -74,7 +74,11 @@ func next(text string) (c byte, rest string) {
 	return text[0], text[1:]
 }
 
-func isPadding(c byte) bool { return c <= ' ' || c >= 0x7f || c == '[' || c == ']' || c == '#' }
+// isPadding reports whether some framework ignores c before a parameter's name, or ends the name at c.
+func isPadding(c byte) bool {
+	visibleASCII := ' ' < c && c < 0x7f
+	return !visibleASCII || c == '[' || c == ']' || c == '#'
+}
 
 func fold(c byte) byte {
 	switch {
@@ -91,7 +95,8 @@ func Truncated(query string) bool {
 	return strings.Contains(query, "#") || strings.Count(query, "&") >= maxPairs
 }
 
-// RawQuery returns a query with only the pairs that may set the parameter. unusual is false if their decoded values say everything about them.
+// RawQuery returns a query with only the pairs that may set the parameter. unusual is false if all of them are spelled plainly, so that their decoded
+// values are enough to evaluate a condition.
 func RawQuery(query, name string) (raw string, unusual bool) {
 	var pairs []string
 	for pair := range strings.SplitSeq(query, "&") {
@@ -100,7 +105,7 @@ func RawQuery(query, name string) (raw string, unusual bool) {
 		}
 	}
 	if pairs != nil && Truncated(query) {
-		pairs = append([]string{"#"}, pairs...) // keeps the result Truncated
+		pairs = append([]string{"#"}, pairs...) // so that Truncated is also true for the result
 	}
 	return join(pairs, "&", name)
 }

@@ -1,5 +1,6 @@
-// Package private gives internal packages, mainly the log of strict limits, access to the packages limiter and reserve. Those can be imported by users, so any name that
-// they exported for this purpose would have to be kept forever. Each sets its variables when it is initialized.
+// Package private gives internal packages, mainly the log of strict limits, access to the internals of packages limiter and reserve. Users can import
+// those two packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets the variables below in an
+// init function.
 package private
 
 import (
@@ -15,16 +16,17 @@ var (
 	Store func(limiter any) *store.Store
 	// Denials returns the denial log of a *limiter.Limiter.
 	Denials func(limiter any) *denials.Table
-	// LimiterOn returns a *limiter.Limiter with the limits and clocks of another one, which works on other buckets and reservations.
+	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
+	// reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
 )
 
-// OpRenew is the limiter.OpKind of a renewal. The operation has the ID and the TTL, and each ask has the usage of one limit as its Cost.
+// OpRenew is the limiter.OpKind of a renewal. The operation holds the reservation's ID and TTL, and the Cost of each ask is the usage of one limit.
 const OpRenew = 7
 
-// Effects is some buckets and records, each in the format that gossip uses.
+// Effects holds the buckets and reservation records that an edit has produced, encoded in the gossip format.
 type Effects struct{ Buckets, Records []byte }
 
 // IsEmpty reports whether there is nothing to merge.
@@ -32,21 +34,23 @@ func (e Effects) IsEmpty() bool { return len(e.Buckets)+len(e.Records) == 0 }
 
 // State is a node's buckets and records. It is safe for concurrent use.
 type State interface {
-	// Apply merges committed effects in one step, and returns an error unless it has kept all of them. With spread, the node gossips them.
+	// Apply merges committed effects in one step, and returns an error unless it has stored all of them. If spread is set, the node also gossips
+	// them.
 	Apply(e Effects, made time.Time, spread bool) error
-	// Owed returns up to so many records that wait for the leader to change a bucket.
+	// Owed returns the IDs of the records that are waiting for the leader to apply them to a bucket. most limits the length of the result.
 	Owed(most int) []reservations.ID
-	// NextHorizon returns the time up to which records could be forgotten now, and whether any record waits for that.
+	// NextHorizon returns the Unix time in seconds up to which ended records could now be forgotten, and whether any record is kept only because the
+	// horizon has not advanced yet.
 	NextHorizon() (at int64, isDue bool)
 	// NewDraft returns an empty working copy.
 	NewDraft() Draft
 }
 
-// Draft is the leader's working copy. It reads through to the State, and keeps its own changes. It is for one goroutine at a time.
+// Draft is the leader's working copy. Reads fall through to the State, and changes stay in the Draft. It is not safe for concurrent use.
 type Draft interface {
-	// Edit calls change with a *reserve.Reservations whose Takes is the limiter of the working copy. It returns all items that were used, and
-	// whether a record has changed. The records of the State are locked meanwhile. Numbers must ascend.
+	// Edit calls change with a *reserve.Reservations whose Takes is the working copy's limiter. It returns all buckets and records that change has
+	// used, and whether a record has changed. The State's records are locked during the call. number must increase with each call.
 	Edit(number uint64, change func(reservations any)) (e Effects, changed bool)
-	// Release forgets the effects of the edits up to a number, which have been applied.
+	// Release discards the effects of the edits up to number, once they have been applied to the State.
 	Release(number uint64)
 }

@@ -26,7 +26,7 @@ type conn struct {
 	t     *Transport
 	ctx   context.Context
 	abort context.CancelCauseFunc
-	heard atomic.Bool   // since the last tick
+	heard atomic.Bool   // data has arrived since the last tick
 	tick  chan struct{} // signaled every keepaliveInterval
 
 	// The handshake sets these.
@@ -58,7 +58,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// watchdog counts ticks instead of setting deadlines. That costs nothing per message, and a pause of this process does not count as silence.
+// watchdog closes the connection when its context ends, or after silenceTimeout without data. It counts ticks instead of setting deadlines, which
+// costs nothing per message, and keeps a pause of this process from counting as silence.
 func (c *conn) watchdog() {
 	defer c.Close()
 	ticker := time.NewTicker(keepaliveInterval)

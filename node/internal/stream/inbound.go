@@ -10,11 +10,11 @@ import (
 
 var errReplaced = errors.New("the peer has opened a newer connection")
 
-// inbound is a connection on which a peer sends.
+// inbound is a connection that a peer has opened to send messages to this node.
 type inbound struct {
 	hello
 	conn *conn
-	done chan struct{} // closed after its last call of Receive
+	done chan struct{} // closed after the connection's last call of Config.Receive
 }
 
 // accept authenticates a connection, and serves it in the background.
@@ -35,7 +35,7 @@ func (t *Transport) accept(raw net.Conn) bool {
 	return err == nil
 }
 
-// enter makes Run wait for the caller, unless it is too late for that.
+// enter adds the caller to the WaitGroup that Run waits for. It returns false if the Transport is already stopping.
 func (t *Transport) enter() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +64,8 @@ func (t *Transport) authenticate(c *conn) (hello, error) {
 	return h, nil
 }
 
-// serve replaces the peer's previous connection. That ends first, so messages stay in order.
+// serve starts the goroutines for an authenticated connection, which replaces the peer's previous one. Reading starts only after the previous
+// connection has ended, so messages stay in order.
 func (t *Transport) serve(in *inbound) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +100,8 @@ func (t *Transport) receive(in *inbound) error {
 	}
 }
 
-// writeKeepalives runs for as long as the peer may use the connection.
+// writeKeepalives sends a keepalive at every tick. It returns when the connection ends, the peer is no longer a member, or its key is no longer
+// accepted.
 func (t *Transport) writeKeepalives(in *inbound) error {
 	c, keepalive := in.conn, []byte{0}
 	for {

@@ -22,14 +22,14 @@ type outbound struct {
 	to        uint64
 	wake      chan struct{}
 	connected atomic.Bool
-	minDelay  time.Duration // of the next backOff
+	minDelay  time.Duration // minimum duration of the next backOff
 
 	// Transport.mu guards these.
 	queue [][]byte
 	bytes int
 }
 
-// push requires Transport.mu.
+// push queues a message, or drops it if it is too large or the queue is full. The caller must hold Transport.mu.
 func (o *outbound) push(msg []byte) {
 	full := len(o.queue) >= maxQueued || o.bytes+len(msg) > maxQueuedBytes
 	if full || len(msg) > MaxMessage {
@@ -41,7 +41,7 @@ func (o *outbound) push(msg []byte) {
 	signal(o.wake)
 }
 
-// take empties the queue, which reuses the memory of spare.
+// take removes and returns all queued messages. spare becomes the backing array of the new, empty queue.
 func (o *outbound) take(spare [][]byte) [][]byte {
 	o.t.mu.Lock()
 	defer o.t.mu.Unlock()
@@ -77,8 +77,8 @@ func (o *outbound) run(ctx context.Context) {
 	}
 }
 
-// backOff waits until gossip has seen the link work since the failure, or for maxRedialDelay. The wait grows while gossip works and
-// connections still fail. It returns false if ctx ends.
+// backOff waits before the next dial: until gossip has confirmed the link since the failure, or for at most maxRedialDelay. The minimum wait grows
+// while gossip works but connections keep failing. It returns false if ctx ends.
 func (o *outbound) backOff(ctx context.Context) bool {
 	failedAt := time.Now()
 	for time.Since(failedAt) < maxRedialDelay {
@@ -96,7 +96,7 @@ func (o *outbound) backOff(ctx context.Context) bool {
 	return true
 }
 
-// connect serves one connection. It returns nil if this node ended it on purpose.
+// connect dials the peer, and sends messages until the connection ends. It returns nil if this node ended the connection on purpose.
 func (o *outbound) connect(ctx context.Context) error {
 	t := o.t
 	peer, ok := t.member(o.to)
@@ -137,7 +137,8 @@ func (o *outbound) readKeepalives(c *conn) error {
 	}
 }
 
-// write sends all that is queued with one flush, again and again. It ends the connection when that is idle, or its key is no longer the first.
+// write sends the hello, and then the queued messages in batches, with one flush per batch. It ends the connection after idleTimeout without
+// messages, or when the gossip key for sending has changed.
 func (o *outbound) write(c *conn, h hello) error {
 	w := bufio.NewWriterSize(c.rw, bufferSize) // Flush reports the errors of earlier writes
 	_, _ = w.Write(h.encode())

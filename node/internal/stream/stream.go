@@ -23,7 +23,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Transport is one node's connections. Peers are identified by their gossip writers.
+// Transport manages one node's stream connections. Peers are identified by their gossip writer IDs.
 type Transport struct {
 	cfg     Config
 	dials   atomic.Uint64 // numbers the connections that this node opens
@@ -82,7 +82,7 @@ func (t *Transport) Send(to uint64, msg []byte) {
 	o.push(msg)
 }
 
-// Connected reports whether a peer has accepted this node's connection, and that has not broken since. It does not connect.
+// Connected reports whether a peer has accepted this node's connection, and the connection is still up. It does not dial.
 func (t *Transport) Connected(to uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,10 +90,10 @@ func (t *Transport) Connected(to uint64) bool {
 	return o != nil && o.connected.Load()
 }
 
-// Dropped counts the messages that were discarded before they were written.
+// Dropped returns the number of messages that were discarded before they were written.
 func (t *Transport) Dropped() uint64 { return t.dropped.Load() }
 
-// Bytes counts what all connections have written and read, including handshakes, keepalives and the overhead of TLS.
+// Bytes returns the total bytes that all connections have written and read, including handshakes, keepalives and TLS overhead.
 func (t *Transport) Bytes() (sent, received uint64) { return t.sent.Load(), t.received.Load() }
 
 func (t *Transport) member(writer uint64) (gossip.Member, bool) {

@@ -43,7 +43,7 @@ type peer struct {
 
 func address(writer uint64) string { return fmt.Sprintf("10.0.0.%d:7946", writer) }
 
-// start runs a member. It has oldKey unless encryption is empty.
+// start runs a cluster member. It uses oldKey as its gossip key, unless encryption is empty.
 func start(t *testing.T, network *memnet.Network, writer uint64, encryption gossip.Encryption) peer {
 	cfg := gossip.Config{Encryption: encryption, Logger: slog.New(slog.DiscardHandler)}
 	cfg.Protocol = gossip.Protocol{Cluster: "test", Node: fmt.Sprint("n", writer), Writer: writer, State: noState{},
@@ -72,7 +72,7 @@ func start(t *testing.T, network *memnet.Network, writer uint64, encryption goss
 	return p
 }
 
-// withPair runs f in virtual time, with the writers 1 and 2.
+// withPair runs f in virtual time, with two members whose writer IDs are 1 and 2.
 func withPair(t *testing.T, first, second gossip.Encryption, f func(t *testing.T, network *memnet.Network, a, b peer)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(1)

@@ -25,7 +25,7 @@ const (
 var errMalformed = errors.New("malformed stream")
 
 type hello struct {
-	from, to uint64 // writers
+	from, to uint64 // gossip writer IDs
 	number   uint64 // grows with each connection that the sender opens
 	cluster  string
 }
@@ -64,7 +64,7 @@ func writeFrame(w *bufio.Writer, msg []byte) {
 	_, _ = w.Write(msg)
 }
 
-// readFrame returns io.EOF at the end of the stream.
+// readFrame returns the next message, which is empty for a keepalive. It returns io.EOF at the end of the stream.
 func readFrame(r *bufio.Reader) ([]byte, error) {
 	head, err := r.Peek(4)
 	if err != nil {

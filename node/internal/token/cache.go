@@ -9,13 +9,13 @@ import (
 const (
 	maxCacheBytes = 32 << 20
 
-	// Estimates of memory, with the spare room of maps, slices and size classes:
+	// Estimated memory overheads in bytes, including the unused capacity of maps, slices and allocator size classes.
 	tokenOverhead = 192
 	claimOverhead = 96
 	valueOverhead = 48
 )
 
-// cache has tokens with a valid signature, issuer and audience, by their whole text. When it is full, it drops tokens at random.
+// cache holds the tokens whose signature, issuer and audience are valid, keyed by their whole text. When it is full, it evicts tokens at random.
 type cache struct {
 	mu     sync.RWMutex // guards the rest
 	tokens map[string]*claims
@@ -24,7 +24,7 @@ type cache struct {
 
 func newCache() *cache { return &cache{tokens: map[string]*claims{}} }
 
-// withSizeClass returns the most memory that the allocator uses for a text.
+// withSizeClass estimates the bytes that the allocator uses for text, allowing 25% for rounding up to a size class.
 func withSizeClass(text string) int { return len(text) + len(text)/4 }
 
 func (c *cache) get(token string) *claims {
@@ -33,7 +33,7 @@ func (c *cache) get(token string) *claims {
 	return c.tokens[token]
 }
 
-// add keeps token, which must not share memory with a request.
+// add caches a verified token, and returns its entry. It retains token, which must not share memory with a request.
 func (c *cache) add(token string, l lifetime) *claims {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,7 +46,7 @@ func (c *cache) add(token string, l lifetime) *claims {
 	return added
 }
 
-// remember adds a claim to those that are kept of a token.
+// remember stores a decoded claim in a token's cache entry.
 func (c *cache) remember(of *claims, wanted claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +65,7 @@ func (c *cache) remember(of *claims, wanted claim) {
 	c.grow(of, bytes)
 }
 
-// grow accounts for more memory of a token, and makes room. Caller holds mu.
+// grow adds bytes to the size of a token's entry, and evicts entries until the cache fits in maxCacheBytes. The caller must hold mu.
 func (c *cache) grow(of *claims, bytes int) {
 	of.bytes += bytes
 	c.bytes += bytes

@@ -20,7 +20,7 @@ const leeway = 60 * time.Second
 // payload is the decoded claims of a token. Numbers keep their text, because a float64 would round large IDs.
 type payload map[string]any
 
-// decodePayload reads the middle part of a token, and verifies nothing.
+// decodePayload decodes the payload, which is the middle part of a token. It does not verify the token.
 func decodePayload(token string) (p payload, ok bool) {
 	_, rest, _ := strings.Cut(token, ".")
 	encoded, _, _ := strings.Cut(rest, ".")
@@ -34,7 +34,7 @@ func decodePayload(token string) (p payload, ok bool) {
 	return p, err == nil && p != nil
 }
 
-// lifetime is when a token is valid, in Unix seconds and with the leeway.
+// lifetime is the interval in which a token is valid, in Unix seconds, including the leeway.
 type lifetime struct{ from, until float64 }
 
 func (l lifetime) resultAt(now time.Time) Result {
@@ -76,7 +76,7 @@ func (p payload) checkParties(cfg *config.JWT) Result {
 	return Valid
 }
 
-// claim is the texts of one claim. Objects, nulls and empty strings have none.
+// claim holds the values of one claim as strings. Objects, nulls and empty strings yield no value.
 type claim struct {
 	name   string
 	values []string
@@ -100,7 +100,7 @@ func (p payload) claim(name string) claim {
 
 var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
 
-// lookup follows a JSON Pointer, as in RFC 6901. Any other name is literal.
+// lookup returns the value of a claim. A name that starts with a slash is a JSON Pointer (RFC 6901); any other name is literal.
 func (p payload) lookup(name string) any {
 	pointer, isPointer := strings.CutPrefix(name, "/")
 	if !isPointer {
@@ -142,7 +142,7 @@ func textOf(value any) string {
 type claims struct {
 	token string
 	lifetime
-	cache *cache // that accounts for its memory
+	cache *cache // the cache that accounts for this entry's memory
 
 	found atomic.Pointer[[]claim] // replaced under cache.mu
 	bytes int                     // guarded by cache.mu
@@ -156,7 +156,7 @@ func (c *claims) find(name string) claim {
 			}
 		}
 	}
-	p, _ := decodePayload(c.token) // it has been decoded before
+	p, _ := decodePayload(c.token) // cannot fail, because the token was decoded when it was verified
 	wanted := p.claim(name)
 	c.cache.remember(c, wanted)
 	return wanted

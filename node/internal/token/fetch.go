@@ -22,9 +22,9 @@ const (
 	maxRedirects = 5
 )
 
-// fetched is an issuer's key set. The zero value has no keys. The file in the data directory has its exported fields, in JSON.
+// fetched is a key set downloaded from the issuer. The zero value has no keys. Its exported fields are saved as JSON in the data directory.
 type fetched struct {
-	URLHash string          `json:"url_sha256"` // the URL itself may have a credential
+	URLHash string          `json:"url_sha256"` // hashed because the URL may contain a credential
 	At      time.Time       `json:"fetched_at"`
 	Set     json.RawMessage `json:"key_set"`
 
@@ -33,7 +33,7 @@ type fetched struct {
 
 func hashOf(address config.Secret) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(address))) }
 
-// fetch returns no keys for the address "".
+// fetch downloads and parses the key set at address. If address is empty, it returns no keys and no error.
 func fetch(ctx context.Context, transport http.RoundTripper, address config.Secret) (fetched, error) {
 	if address == "" {
 		return fetched{}, nil
@@ -52,7 +52,7 @@ func fetch(ctx context.Context, transport http.RoundTripper, address config.Secr
 	return fetched{URLHash: hashOf(address), At: time.Now(), Set: text, keys: keys}, nil
 }
 
-// download returns up to one byte more than a key set may have.
+// download returns the body at address. It reads at most jwks.MaxBytes+1 bytes, so that jwks.Parse can detect an oversized key set.
 func download(ctx context.Context, transport http.RoundTripper, address string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -72,7 +72,7 @@ func download(ctx context.Context, transport http.RoundTripper, address string) 
 	return io.ReadAll(io.LimitReader(response.Body, jwks.MaxBytes+1))
 }
 
-// checkRedirect allows plain HTTP only within the loopback host that the config names.
+// checkRedirect limits the number of redirects, and requires HTTPS. Plain HTTP is allowed only within the loopback host that the config names.
 func checkRedirect(next *http.Request, earlier []*http.Request) error {
 	first := earlier[0].URL
 	staysLocal := first.Scheme == "http" && next.URL.Host == first.Host
@@ -85,7 +85,7 @@ func checkRedirect(next *http.Request, earlier []*http.Request) error {
 	return nil
 }
 
-// save does nothing without keys or a file.
+// save writes the key set to file. It does nothing if there are no keys, or file is empty.
 func (f fetched) save(file string) error {
 	if f.keys == nil || file == "" {
 		return nil
@@ -97,7 +97,7 @@ func (f fetched) save(file string) error {
 	return datafile.WriteSynced(file, text, 0o600)
 }
 
-// loadFetched returns no keys if the file is missing or damaged, or is that of another address.
+// loadFetched reads a key set that save has written. It returns no keys if the file is missing or damaged, or was saved for another address.
 func loadFetched(file string, address config.Secret) (f fetched) {
 	text, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(text, &f) != nil || f.URLHash != hashOf(address) {

@@ -19,7 +19,7 @@ type fixture struct {
 	*Verifier
 	t      *testing.T
 	issuer *issuer.Server
-	key    issuer.Key // published at first
+	key    issuer.Key // the key that the issuer publishes initially
 	file   string
 	stop   func()
 }

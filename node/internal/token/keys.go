@@ -18,19 +18,19 @@ import (
 
 const (
 	refreshEvery = 5 * time.Minute
-	minRefresh   = 10 * time.Second // between the refreshes that tokens cause
+	minRefresh   = 10 * time.Second // minimum time before a token with an unknown key can trigger another refresh
 )
 
-// state is a config and its keys. Only its cache changes.
+// state is a snapshot of the jwt config and its keys. It is immutable, except for the contents of its cache.
 type state struct {
 	cfg       *config.JWT
 	carrier   Carrier
-	hasScheme bool // the carrier's value starts with one, such as Bearer
+	hasScheme bool // the carrier's value starts with an authentication scheme, such as Bearer
 	needs     []string
 
 	fetched  fetched
 	fromFile []jwks.Key
-	keys     []jwks.Key // of all sources
+	keys     []jwks.Key // the configured secrets, and the keys from the file and the URL
 	cache    *cache
 }
 
@@ -45,7 +45,7 @@ func newState(cfg *config.JWT) state {
 	return state{cfg: cfg, carrier: carrier, hasScheme: carrier.Header == "Authorization", needs: needs}
 }
 
-// Configure applies a jwt section, which may be nil, and has Run refresh the keys. It reads files, but does not call the issuer.
+// Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads files, but does not contact the issuer.
 func (v *Verifier) Configure(cfg *config.JWT) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -59,7 +59,7 @@ func (v *Verifier) Configure(cfg *config.JWT) {
 		return
 	}
 	next := newState(cfg)
-	next.fromFile, _ = readKeys(cfg.KeysFile) // the refresh reports an error
+	next.fromFile, _ = readKeys(cfg.KeysFile) // the next refresh reports any error
 	if before != nil && before.cfg.KeysURL == cfg.KeysURL {
 		next.fetched = before.fetched
 	} else {
@@ -68,7 +68,7 @@ func (v *Verifier) Configure(cfg *config.JWT) {
 	v.install(next)
 }
 
-// Open names the file that keeps the issuer's keys across restarts, and loads them. With "", there is none.
+// Open sets the file that stores the issuer's keys across restarts, and loads the keys from it. If file is empty, keys are not stored.
 func (v *Verifier) Open(file string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,7 +80,8 @@ func (v *Verifier) Open(file string) {
 	}
 }
 
-// install keeps the cache only if every key of the earlier state remains. Caller holds mu.
+// install makes next the current state, after combining its keys from all sources. It discards the token cache if any key was removed. The caller
+// must hold mu.
 func (v *Verifier) install(next state) {
 	before := next.keys
 	next.keys = nil
@@ -95,7 +96,8 @@ func (v *Verifier) install(next state) {
 	v.state.Store(&next)
 }
 
-// IsReady is false while a node that has no keys of its issuer makes its first attempt to get them.
+// IsReady reports whether the node can start serving. It is false only while the node has no keys from its issuer, and the first attempt to fetch
+// them has not finished.
 func (v *Verifier) IsReady() bool {
 	s := v.current()
 	return s == nil || s.cfg.KeysURL == "" || s.fetched.keys != nil || v.attempted.Load()
@@ -134,7 +136,7 @@ func (v *Verifier) awaitRefresh(ctx context.Context, last time.Time) {
 	}
 }
 
-// Refresh reads the key file and calls the issuer. A source that fails keeps its keys.
+// Refresh reloads the key file, and fetches the issuer's keys. If a source fails, its previous keys stay in use.
 func (v *Verifier) Refresh(ctx context.Context) error {
 	s := v.current()
 	if s == nil {
@@ -146,7 +148,7 @@ func (v *Verifier) Refresh(ctx context.Context) error {
 
 	v.mu.Lock()
 	file, current := v.file, v.state.Load()
-	if current == nil || current.cfg != s.cfg { // the next refresh is due already
+	if current == nil || current.cfg != s.cfg { // the config has changed meanwhile, which triggers another refresh
 		v.mu.Unlock()
 		return nil
 	}
@@ -166,7 +168,7 @@ func (v *Verifier) Refresh(ctx context.Context) error {
 	return errors.Join(fileErr, urlErr)
 }
 
-// readKeys returns no keys for the path "".
+// readKeys reads the key set in a file. If path is empty, it returns no keys and no error.
 func readKeys(path string) ([]jwks.Key, error) {
 	if path == "" {
 		return nil, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// signWithJose has the npm package jose sign each payload with each algorithm.
+// signWithJose is a script that signs each payload with each algorithm, using the npm package jose.
 const signWithJose = `
 import { CompactSign, exportJWK, generateKeyPair, generateSecret } from "jose";
 const keys = [], tokens = {};
@@ -26,7 +26,7 @@ for (const alg of ["RS256", "PS256", "ES256", "EdDSA", "HS256"]) {
 console.log(JSON.stringify({ keys, tokens }));
 `
 
-// Payloads in the shapes that providers document, and the values of some claims. A list or an object is no key.
+// shapes lists payloads as identity providers document them, with the expected keys and values of some claims. A list or an object cannot be a key.
 var shapes = []struct {
 	provider, payload string
 	keys              map[string]string

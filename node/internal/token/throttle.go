@@ -8,16 +8,18 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-const maxFailures = 100 // of one client in a second
+const maxFailures = 100 // failed signature checks that one client may cause per second
 
-// throttle counts failed verifications by client. It starts afresh each second, so the time that a verification takes bounds its size.
+// throttle counts failed verifications per client. The counts are cleared every second, so the map cannot hold more clients than the node can verify
+// tokens in one second.
 type throttle struct {
 	mu       sync.Mutex // guards the rest
 	second   int64
 	failures map[netip.Addr]int
 }
 
-// clientOf groups addresses as key: ip does. All requests without an address are one client.
+// clientOf returns the address under which a client is throttled. Like key: ip, it groups IPv6 addresses by prefix. All requests without an address
+// count as one client.
 func clientOf(a netip.Addr) netip.Addr {
 	a = key.Unwrap(a)
 	if a.Is6() {

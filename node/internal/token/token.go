@@ -2,7 +2,7 @@
 // request without one. No error, log line or metric has a token or a part of one.
 //
 //	token.go     the result for one request
-//	verifier.go  from a request's text to that result
+//	verifier.go  verification of a header or cookie value
 //	claims.go    the payload of a verified token
 //	cache.go     tokens that have been verified
 //	throttle.go  clients that send forged tokens
@@ -11,10 +11,10 @@
 //	metrics.go
 package token
 
-// Result says whether a request's token counts, or why not.
+// Result is the outcome of verifying a request's token: Valid, or the reason why the token is not accepted.
 type Result uint8
 
-// The results. Those from Valid on are counted.
+// The possible results. Valid and the results after it are counted in openclaw_jwt_tokens_total.
 const (
 	Unknown Result = iota // the front end does not supply the token, or the node has no jwt section
 	Absent
@@ -51,10 +51,10 @@ var descriptions = [results]struct{ label, text string }{
 // String returns a sentence without a period.
 func (r Result) String() string { return descriptions[r].text }
 
-// Token is what a request says about its user.
+// Token is the result of verifying a request's JWT, with its claims if it is valid.
 type Token struct {
 	Result Result
-	claims *claims // nil unless it is valid
+	claims *claims // nil unless Result is Valid
 }
 
 // IsKnown reports whether conditions can rely on the token's claims, or on their absence.

@@ -21,7 +21,8 @@ const (
 	maxKeysTried  = 3
 )
 
-// Verifier verifies tokens by the jwt section of a config. It is safe for concurrent use, and a nil Verifier has no such section.
+// Verifier verifies tokens according to the jwt section of a config. It is safe for concurrent use. A nil Verifier behaves as if there were no jwt
+// section.
 type Verifier struct {
 	log       *slog.Logger
 	transport http.RoundTripper
@@ -34,7 +35,7 @@ type Verifier struct {
 	unknownKey chan struct{} // a token may need a new key
 
 	mu   sync.Mutex // serializes changes of state, and guards file
-	file string     // the copy of the issuer's keys; "": there is none
+	file string     // where the issuer's keys are saved; "" if they are not
 }
 
 // New returns a Verifier without a config.
@@ -45,13 +46,13 @@ func New(log *slog.Logger) *Verifier {
 	}
 }
 
-// Carrier is where a request has its token. One field is set.
+// Carrier names the header or cookie that holds a request's token. Exactly one field is set.
 type Carrier struct {
 	Header string // the canonical name
 	Cookie string
 }
 
-// Carrier returns false if there is no jwt section.
+// Carrier returns the configured location of the token, or false if there is no jwt section.
 func (v *Verifier) Carrier() (Carrier, bool) {
 	s := v.current()
 	if s == nil {
@@ -60,8 +61,8 @@ func (v *Verifier) Carrier() (Carrier, bool) {
 	return s.carrier, true
 }
 
-// Needs returns the attributes that middleware has to describe: the token, and the address that a forged one counts for.
-// The result must not be changed.
+// Needs returns the request attributes that middleware must send for verification: the token, and the client's address, by which forged tokens are
+// throttled. The result must not be changed.
 func (v *Verifier) Needs() []string {
 	if s := v.current(); s != nil {
 		return s.needs
@@ -76,8 +77,8 @@ func (v *Verifier) current() *state {
 	return v.state.Load()
 }
 
-// Verify returns the token in the values of a request's Carrier. It never waits, and for a known token it does not allocate.
-// client is called only for a token that is not known, and may return the zero address.
+// Verify verifies the token in values, which are the values of the request's Carrier. It never waits for the issuer, and does not allocate for a
+// cached token. client is called only for a token that is not cached, and may return the zero address.
 func (v *Verifier) Verify(values []string, client func() netip.Addr) Token {
 	s := v.current()
 	if s == nil {
@@ -112,8 +113,8 @@ func (v *Verifier) verify(s *state, values []string, client func() netip.Addr) T
 	return Token{Valid, known}
 }
 
-// find returns the token in a value, and its entry in the cache. It tries the usual spelling first, because looking for white space in a
-// token takes longer than all the rest of a check.
+// find extracts the token from a header or cookie value, and returns it with its cache entry, or nil. It first tries the usual "Bearer " prefix,
+// because scanning a token for white space takes longer than the rest of a check.
 func (s *state) find(value string) (text string, known *claims) {
 	if s.hasScheme {
 		text = strings.TrimPrefix(value, "Bearer ")
@@ -125,7 +126,7 @@ func (s *state) find(value string) (text string, known *claims) {
 	return text, s.cache.get(text)
 }
 
-// verifyNew checks the signature last, because everything else is cheap.
+// verifyNew verifies a token that is not cached. It checks the signature last, because the other checks are much cheaper.
 func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.Time) (lifetime, Result) {
 	switch {
 	case len(text) > maxTokenBytes:
@@ -155,7 +156,7 @@ func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.
 	return l, result
 }
 
-// checkSignature uses only the configured keys, and none that the token names or contains.
+// checkSignature verifies the signature with the configured keys. It never uses a key or key URL that is embedded in the token.
 func (v *Verifier) checkSignature(s *state, signed *jose.JSONWebSignature) Result {
 	header := signed.Signatures[0].Header
 	candidates := s.keysFor(header.KeyID, header.Algorithm)
@@ -174,7 +175,8 @@ func (v *Verifier) checkSignature(s *state, signed *jose.JSONWebSignature) Resul
 	return BadSignature
 }
 
-// keysFor returns the keys that may have signed a token, the likeliest first. A key or a token without an ID fits any.
+// keysFor returns the keys that may have signed a token, with exact matches of the key ID first. An empty ID, on the key or in the token, matches any
+// ID.
 func (s *state) keysFor(id, algorithm string) []jwks.Key {
 	var named, others []jwks.Key
 	for _, k := range s.keys {
