@@ -1,4 +1,4 @@
-// Package cli reads command lines into structs, whose tags say what there is:
+// Package cli parses command lines into structs. Struct tags declare the flags, arguments and commands:
 //
 //	type program struct {
 //		Addr string  `env:"OPENCLAW_ADDR" default:":8080" help:"Node to ask (default ${default})."` // --addr=":8080"
@@ -9,22 +9,22 @@
 //		Cost  int64  `placeholder:"N" help:"Tokens to take."` // --cost=N
 //	}
 //
-// A field is a flag, unless it has the tag arg or cmd. A command may have commands. The other tags:
+// A field is a flag, unless it has the tag arg or cmd. A command may have subcommands. The other tags are:
 //
-//	name         if it is not the field's: DataDir is --data-dir
+//	name         overrides the name derived from the field, such as --data-dir for DataDir
 //	short        one letter: -o
-//	env          the variable that counts if the flag is not given
-//	default      of a flag; else what the field holds when it is described. Of a command: it is meant if none is named
-//	enum         the words to choose from
+//	env          the environment variable that is read if the flag is not given
+//	default      on a flag: its default, instead of the field's initial value; on a command: selects it if no command is named
+//	enum         the allowed values, separated by commas
 //	placeholder  what stands for the value in the help
 //	required     a flag that must be given
 //	optional     an argument that need not be given
-//	group        of a command: the heading under which a Compact help lists it and the commands that follow it
-//	requires     of a command and its commands: completes the sentence "Requires …" at the end of the help
-//	complete     what the shell may complete it with; the program knows these names
+//	group        on a command: the heading under which a Compact help lists it and the commands that follow it
+//	requires     on a command, inherited by its subcommands: completes the sentence "Requires …" at the end of the help
+//	complete     the kind of value for shell completion, which Complete passes to its callback
 //
-// Why not a library: those that read structs look methods up by name. Then the linker keeps every method of every
-// package, and openclaw-edge is half as large again.
+// The libraries that parse into structs look up methods by name. That makes the linker keep every method of every package, which would make the
+// openclaw-edge binary about 50% larger.
 package cli
 
 import (
@@ -39,11 +39,11 @@ import (
 // Command is a program, or one of its commands.
 type Command struct {
 	Name, Help string
-	Group      string      // heading in the list of commands; "": none
-	Struct     any         // pointer to what it is read into; see Details and Examples for its optional methods
-	Compact    bool        // a program's help has its flags last, and one line a command
-	Env        [][2]string // of a program: variables that belong to no flag, each with its help
-	ExitCodes  [][2]string // of a program: each with its meaning
+	Group      string      // heading in the list of commands; empty for no heading
+	Struct     any         // pointer to the struct that Parse fills; see Details and Examples for its optional methods
+	Compact    bool        // on the root command: help lists the flags last, and uses one line per command
+	Env        [][2]string // on the root command: name and help text of each environment variable that has no flag
+	ExitCodes  [][2]string // on the root command: each exit code and its meaning
 	Parent     *Command
 	Flags      []*Value
 	Args       []*Value
@@ -65,7 +65,7 @@ type Value struct {
 	field                reflect.Value
 }
 
-// New describes a program by a pointer to its struct.
+// New returns the root command of a program. target is a pointer to the struct that declares its flags, arguments and commands.
 func New(name, help string, target any) *Command {
 	c := &Command{Name: name, Help: help, Struct: target}
 	c.Flags = []*Value{{Name: "help", Short: "h", Help: "Show context-sensitive help.", field: reflect.ValueOf(&c.help).Elem()}}
@@ -79,7 +79,7 @@ func (c *Command) describe(fields reflect.Value) {
 		field, kind := fields.Field(i), fields.Type().Field(i)
 		_, isCommand := kind.Tag.Lookup("cmd")
 		switch {
-		case kind.Anonymous: // what several commands have
+		case kind.Anonymous: // an embedded struct holds fields that several commands share
 			c.describe(field)
 		case isCommand:
 			group = cmp.Or(kind.Tag.Get("group"), group)
@@ -120,7 +120,7 @@ func newValue(field reflect.Value, kind reflect.StructField) *Value {
 
 var wordEnd = regexp.MustCompile("([a-z])([A-Z])")
 
-// nameOf is data-dir for DataDir.
+// nameOf returns the command-line name of a field: its name tag, or else its Go name in kebab case, such as data-dir for DataDir.
 func nameOf(field reflect.StructField) string {
 	if name := field.Tag.Get("name"); name != "" {
 		return name
@@ -128,7 +128,7 @@ func nameOf(field reflect.StructField) string {
 	return strings.ToLower(wordEnd.ReplaceAllString(field.Name, "$1-$2"))
 }
 
-// Path is what to type for the command: openclaw-edge take.
+// Path returns the words that invoke the command, such as "openclaw-edge take".
 func (c *Command) Path() string {
 	if c.Parent == nil {
 		return c.Name
@@ -168,7 +168,7 @@ func (c *Command) Groups() (groups [][]*Command) {
 	return groups
 }
 
-// Program is the command that all others belong to.
+// Program returns the root command.
 func (c *Command) Program() *Command {
 	if c.Parent == nil {
 		return c
@@ -176,7 +176,7 @@ func (c *Command) Program() *Command {
 	return c.Parent.Program()
 }
 
-// allFlags are the program's, then those of the command.
+// allFlags returns the flags that c inherits from its parents, followed by its own.
 func (c *Command) allFlags() []*Value {
 	if c.Parent == nil {
 		return c.Flags

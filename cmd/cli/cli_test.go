@@ -94,7 +94,7 @@ func TestCommandsOfCommandsAreCompleted(t *testing.T) {
 	}
 }
 
-// docker's --env-file keeps the quotes of a line, and the end of line of a file from Windows.
+// docker's --env-file keeps the quotes around a value, and the carriage return of a file written on Windows.
 func TestVariablesMayComeFromAnEnvFile(t *testing.T) {
 	for _, saved := range []string{"edge-7", `"edge-7"`, "'edge-7'", "edge-7 ", "edge-7\r"} {
 		t.Setenv("CLI_TEST_NODE", saved)
@@ -128,7 +128,8 @@ func TestLeadingZerosAreNotOctal(t *testing.T) {
 			Count int `arg:""`
 		}
 		_, err := cli.New("edge", "A program.", &p).Parse([]string{"--cost=-" + text, "--seed", text, text})
-		if err != nil || p.Port != want || p.Cost != int64(-want) || p.Seed != uint64(want) || p.Count != want {
+		allMatch := p.Port == want && p.Cost == int64(-want) && p.Seed == uint64(want) && p.Count == want
+		if err != nil || !allMatch {
 			t.Errorf("%s is read as %+v, want %d: %v", text, p, want, err)
 		}
 	}

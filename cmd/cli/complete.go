@@ -2,8 +2,8 @@ package cli
 
 import "strings"
 
-// Complete lists what the last of these words may become, each with its help. names are those of what a tag complete asks
-// for, where only the program knows them. Nothing means a file, or a word that nobody knows.
+// Complete returns the shell completions for the last of words, as pairs of a candidate and its help text. For a flag or argument with a complete
+// tag, it gets the candidates by calling names with the tag's value. An empty result means that the word is a file name or free text.
 func (c *Command) Complete(words []string, names func(at *Command, what string) []string) (all [][2]string) {
 	if len(words) == 0 {
 		words = []string{""}
@@ -13,7 +13,7 @@ func (c *Command) Complete(words []string, names func(at *Command, what string) 
 	}
 	l, last := line{at: c}, words[len(words)-1]
 	for _, word := range words[:len(words)-1] {
-		_ = l.read(word) // it is said when the line is run
+		_ = l.read(word) // errors are reported when the command is run
 	}
 	for _, candidate := range l.candidates(last, names) {
 		if strings.HasPrefix(candidate[0], last) {
@@ -42,7 +42,7 @@ func (l *line) candidates(word string, names func(*Command, string) []string) (a
 	}
 	words := value.Enum
 	if value.Complete != "" {
-		_ = l.at.fill() // --addr, from wherever it comes
+		_ = l.at.fill() // names may need flags such as --addr, which can also come from the environment or a default
 		words = names(l.at, value.Complete)
 	}
 	for _, w := range words {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/term"
 )
 
-// PrintHelp says what the command does, and lists its examples, arguments, flags and commands.
+// PrintHelp writes the command's description, examples, arguments, flags and subcommands to out.
 func (c *Command) PrintHelp(out io.Writer) {
 	program := c.Program()
 	p := printer{out, width(out)}
@@ -51,7 +51,7 @@ func (c *Command) PrintHelp(out io.Writer) {
 // Usage returns the synopsis: openclaw-edge take <limit> <key> ... [flags].
 func (c *Command) Usage() string { return c.Path() + c.usage() }
 
-// usage is what follows the command's name.
+// usage returns the part of the synopsis that follows the command's name.
 func (c *Command) usage() (text string) {
 	some := false
 	for _, f := range c.allFlags() {
@@ -73,7 +73,7 @@ func (c *Command) usage() (text string) {
 	return text
 }
 
-// rows are pairs of a flag or argument and its help.
+// rows returns the name and the help text of each flag or argument, as the two columns of a help table.
 func rows(values []*Value) (all [][2]string) {
 	for _, v := range values {
 		left, help := v.Summary(), v.Help
@@ -104,7 +104,7 @@ func (p *printer) section(title string, rows [][2]string) {
 	}
 }
 
-// flagRows are the program's, an empty line, and those of the command.
+// flagRows returns the help rows of the inherited flags, an empty row, and the rows of the command's own flags.
 func (c *Command) flagRows() [][2]string {
 	switch {
 	case c.Parent == nil:
@@ -148,7 +148,7 @@ func (p *printer) groups(c *Command) {
 	}
 }
 
-// columns prints rows of two. What is too long for the left column has a line of its own.
+// columns prints a table with two columns. An entry that is too wide for the left column gets a line of its own.
 func (p *printer) columns(rows [][2]string) {
 	const indent, gap = 2, 4
 	widest, left := max(30, (p.width-indent)*3/8), 0
@@ -171,7 +171,7 @@ func (p *printer) columns(rows [][2]string) {
 	}
 }
 
-// text prints paragraphs. Lines that are indented stay as they are.
+// text prints paragraphs, wrapped to the printer's width. Indented lines are not wrapped.
 func (p *printer) text(indent, text string) {
 	for _, line := range wrapped(text, p.width-len(indent)) {
 		fmt.Fprintln(p.out, strings.TrimRight(indent+line, " "))
@@ -183,7 +183,7 @@ func wrapped(text string, width int) []string {
 	return strings.Split(strings.TrimSpace(string(p.Text(new(comment.Parser).Parse(text)))), "\n")
 }
 
-// width is that of the terminal, or 80.
+// width returns the output width in columns: $COLUMNS if it is set, else the terminal's width, else 80.
 func width(out io.Writer) int {
 	if n, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil && n > 0 {
 		return n

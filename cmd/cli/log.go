@@ -5,8 +5,8 @@ import (
 	"log/slog"
 )
 
-// Logger writes in a format, text or json, what is of a level, debug, info, warn or error, or above. The tags of the
-// flags have made sure of these words.
+// Logger returns a logger that writes records of the given level (debug, info, warn or error) and above, in the given format (text or json). It does
+// not validate its arguments, because the enum tags of the flags have done so.
 func Logger(out io.Writer, level, format string) *slog.Logger {
 	var least slog.Level
 	_ = least.UnmarshalText([]byte(level))

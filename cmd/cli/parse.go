@@ -11,13 +11,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// ErrHelp is what Parse returns for --help. PrintHelp shows it.
+// ErrHelp is returned by Parse if --help was given. The caller should then call PrintHelp.
 var ErrHelp = errors.New("help requested")
 
-// EnvError is a variable that cannot be read.
+// EnvError reports an environment variable with an invalid value.
 type EnvError struct{ error }
 
-// Typed translates what people try first: "help take" is "take --help", and "--version" is "version".
+// Typed rewrites two forms that users commonly try: "help take" becomes "take --help", and "--version" becomes "version".
 func Typed(args []string) []string {
 	switch {
 	case len(args) == 1 && args[0] == "--version":
@@ -28,8 +28,8 @@ func Typed(args []string) []string {
 	return args
 }
 
-// Parse reads a command line, the environment and the defaults, in this order. It returns the command that is meant, also with
-// an error, as far as it was named. It is called once.
+// Parse fills the program's struct from args, the environment and the defaults, in that order of precedence. It returns the selected command. With an
+// error, it returns the innermost command that was recognized. Parse must be called only once.
 func (c *Command) Parse(args []string) (*Command, error) {
 	l := line{at: c}
 	for _, word := range args {
@@ -51,12 +51,12 @@ func (c *Command) Parse(args []string) (*Command, error) {
 	return l.at, l.at.check()
 }
 
-// line is a command line, as far as it has been read.
+// line is the parser's state while it reads a command line.
 type line struct {
 	at    *Command
-	flag  *Value // that wants its value next
-	words bool   // after --, all are arguments
-	arg   *Value // that the last word was; nil: it was none
+	flag  *Value // the flag whose value is the next word, or nil
+	words bool   // -- has been read, so the remaining words are not flags
+	arg   *Value // the argument that the previous word set, or nil
 }
 
 func (l *line) read(word string) error {
@@ -102,8 +102,8 @@ func (l *line) readFlag(word string) error {
 	return unknown("unknown flag", name, known)
 }
 
-// nextArg is the argument that the next word is; nil: none. Those of one name stand together: "forget edge-1 --force false"
-// must not forget a node called false.
+// nextArg returns the argument that the next word would set, or nil. The values of a list argument must be adjacent, so that "forget edge-1 --force
+// false" does not forget a node called false.
 func (l *line) nextArg() *Value {
 	for _, a := range l.at.Args {
 		if !a.given || a.many() && a == l.arg {
@@ -131,7 +131,7 @@ func (l *line) readWord(word string) error {
 	return fmt.Errorf("unexpected argument %s", api.Redact(word))
 }
 
-// unknown adds the words that may have been meant.
+// unknown returns the error for an unknown flag or command, and suggests similar names from known.
 func unknown(what, word string, known []string) error {
 	var near []string
 	for _, k := range known {
@@ -151,11 +151,11 @@ func unknown(what, word string, known []string) error {
 	return fmt.Errorf("%s %s, did you mean one of %s?", what, word, strings.Join(near, ", "))
 }
 
-// fill takes from the environment, or by default, what was not given.
+// fill sets each flag and argument that was not on the command line from its environment variable, or else to its default.
 func (c *Command) fill() error {
 	for _, v := range slices.Concat(c.allFlags(), c.Args) {
 		text, found := os.LookupEnv(v.Env)
-		text = strings.Trim(strings.TrimSpace(text), `"'`) // docker's --env-file keeps quotes, and Windows' end of line
+		text = strings.Trim(strings.TrimSpace(text), `"'`) // docker's --env-file keeps quotes and Windows line endings
 		switch {
 		case v.given:
 		case found:
@@ -171,7 +171,7 @@ func (c *Command) fill() error {
 	return nil
 }
 
-// check looks for what is missing, or not one of the words to choose from.
+// check returns an error if a required flag, argument or subcommand is missing, or if a value is not in its enum.
 func (c *Command) check() error {
 	var flags, args, commands []string
 	for _, v := range slices.Concat(c.allFlags(), c.Args) {

@@ -15,15 +15,15 @@ import (
 // Repeated is a flag that may be given several times. Unlike with []string, a comma is part of the value.
 type Repeated []string
 
-// set reads a text into the field.
+// set parses text and stores the result in the struct field.
 func (v *Value) set(text string) error {
 	var err error
 	switch field := v.field.Addr().Interface().(type) {
 	case *string:
 		*field = text
-	case **string: // nil unless it is given, which tells an empty value from none
+	case **string: // stays nil unless the flag is given, which distinguishes an empty value from a missing one
 		*field = &text
-	case *[]string: // a flag has several with commas between, or is given several times
+	case *[]string: // a list flag takes comma-separated values, and may be repeated
 		switch {
 		case v.arg:
 			*field = append(*field, text)
@@ -71,7 +71,7 @@ var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d[\d_]*)$`)
 // unpadded removes leading zeros, so that strconv reads 010 as ten and not as octal. 0x10 and 1_000 keep their meaning.
 func unpadded(text string) string { return leadingZeros.ReplaceAllString(text, "$1$2") }
 
-// numberError describes an error of strconv.
+// numberError converts an error from strconv into a message for the user.
 func numberError(err error, want, text string) error {
 	if errors.Is(err, strconv.ErrRange) {
 		return fmt.Errorf("%s is out of range", text)
@@ -81,13 +81,13 @@ func numberError(err error, want, text string) error {
 
 func (v *Value) isBool() bool { return v.field.Kind() == reflect.Bool }
 
-// many tells whether it may be given several times.
+// many reports whether v is a []string, and so accepts several values.
 func (v *Value) many() bool {
 	_, ok := v.field.Interface().([]string)
 	return ok
 }
 
-// label is --cost, <limit>, <key> ... or [<subject>].
+// label returns the name of v as messages show it, such as --cost, <limit>, <key> ... or [<subject>].
 func (v *Value) label() string {
 	if !v.arg {
 		return "--" + v.Name

@@ -17,7 +17,7 @@ import (
 // Bounds on the input. config.ReadFile limits each file to 1 MiB.
 const (
 	maxValues = 500_000 // YAML values read from all files, with aliases expanded
-	maxDepth  = 64      // of nested YAML values, including aliases
+	maxDepth  = 64      // nesting depth of YAML values, including aliases
 	maxErrors = 20
 	maxPlaces = 3 // positions shown for one note
 )
@@ -61,8 +61,8 @@ type converter struct {
 	notes     []*note
 	errs      []error
 	documents int // configs found so far
-	values    int // read so far
-	rules     int // that the trees read so far need at least
+	values    int // YAML values read so far
+	rules     int // lower bound on the number of rules that the descriptors read so far need
 }
 
 type position struct {
@@ -102,7 +102,8 @@ func (c *converter) fail(at position, format string, args ...any) {
 	}
 }
 
-// note adds a comment to the config. The text is one of a few constants, which bounds their number.
+// note records a comment for the generated config. Notes with the same text are merged, and there are only a few distinct texts, which bounds the
+// number of notes.
 func (c *converter) note(at position, text string) *note {
 	i := slices.IndexFunc(c.notes, func(n *note) bool { return n.text == text })
 	if i < 0 {

@@ -167,7 +167,7 @@ func randomTrees(r *rand.Rand, depth int, limits *int) (all []tree) {
 	return all
 }
 
-// lookUp returns the limit that the service finds, or 0.
+// lookUp is a reference implementation of the lookup in envoyproxy/ratelimit. It returns the matching limit's number of requests, or 0.
 func lookUp(level []tree, entries []config.EnvoyEntry) int {
 	e := entries[0]
 	for _, fits := range []func(value string) bool{
@@ -202,7 +202,7 @@ func firstMatch(c *config.Config, entries []config.EnvoyEntry) int {
 	return 0
 }
 
-// This covers wildcards inside a value, which the version of the service in testnet/envoy lacks.
+// This test covers wildcards inside a value, which the version of envoyproxy/ratelimit in testnet/envoy does not support.
 func TestRulesChooseTheSameLimitAsTheTree(t *testing.T) {
 	seeds.SkipSlow(t)
 	values := append([]string{"ba", "aab", "c"}, treeValues...)

@@ -43,7 +43,7 @@ func (c *converter) readPath(path string) {
 
 func isRegular(path string) bool {
 	info, err := os.Stat(path)
-	return err != nil || info.Mode().IsRegular() // reading reports the error
+	return err != nil || info.Mode().IsRegular() // if Stat fails, readFile reports the error
 }
 
 func (c *converter) readFile(path string) {
@@ -73,7 +73,7 @@ func (r *reader) position(line int) position {
 	case r.embedded == nil:
 	case r.embedded.Style&yaml.LiteralStyle != 0:
 		line += r.embedded.Line
-	default: // a quoted string, whose lines are not those of the file
+	default: // a quoted string, whose line numbers do not map to lines of the file
 		line = r.embedded.Line
 	}
 	return position{r.file, line}
@@ -117,7 +117,8 @@ func (r *reader) syntaxError(err error, text string) {
 	r.fail(r.position(line), "invalid YAML: %.200s", message)
 }
 
-// withinBounds counts a document's values with its aliases expanded, so that the code that reads it needs no bounds of its own.
+// withinBounds reports whether a document, with its aliases expanded, stays within maxValues and maxDepth. The code that reads the document therefore
+// needs no limits of its own.
 func (r *reader) withinBounds(n *yaml.Node, depth int) bool {
 	r.values++
 	switch {
@@ -136,7 +137,7 @@ func (r *reader) withinBounds(n *yaml.Node, depth int) bool {
 // configField finds a rate limit config among the values of a ConfigMap, even if it is not valid YAML.
 var configField = regexp.MustCompile(`(?m)^"?(domain|descriptors)"?\s*:|^\s*\{\s*"?domain"?\s*:`)
 
-// readDocument reads a config, or those in a Kubernetes manifest.
+// readDocument reads a YAML document that is either a rate limit config or a Kubernetes manifest with such configs.
 func (r *reader) readDocument(n *yaml.Node) {
 	if isNull(n) {
 		return

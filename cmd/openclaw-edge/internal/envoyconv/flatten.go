@@ -8,9 +8,9 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// On each level of its tree, the service takes the exact value, else the first wildcard, else the key without a value, and it never
-// backtracks. Listing the branches in that order gives the precedence. Where a descriptor that finds nothing in its branch could match a rule
-// of a later one, an exempt rule ends the branch.
+// On each level of its descriptor tree, envoyproxy/ratelimit chooses the exact value, else the first matching wildcard, else the key without a value.
+// It never backtracks. Listing the branches in that order gives our first-match rules the same precedence. If a descriptor that matches nothing in
+// its branch could match a rule of a later branch, an exempt rule is added at the end of its branch.
 
 // rule is a rule of the node config. Of the embedded fields, only Match and Prefix are set.
 type rule struct {
@@ -30,7 +30,7 @@ func (c *converter) flatten() {
 	}
 }
 
-// rulesBelow returns the rules for the entries that follow that of parent.
+// rulesBelow returns the rules for the subtree below parent. Their Match lists start at parent's children.
 func (c *converter) rulesBelow(parent *node) (rules []rule) {
 	children := c.byPrecedence(parent.children)
 	branches := make([][]rule, len(children))
@@ -55,7 +55,7 @@ func (c *converter) rulesBelow(parent *node) (rules []rule) {
 	return rules
 }
 
-// byPrecedence returns the reachable siblings in the order in which the service tries them, with those of one key together.
+// byPrecedence returns the reachable siblings in the order in which envoyproxy/ratelimit tries them, grouped by key.
 func (c *converter) byPrecedence(siblings []*node) (ordered []*node) {
 	var wildcards []config.EnvoyEntry
 	firstOfKey := map[string]int{}
@@ -66,7 +66,7 @@ func (c *converter) byPrecedence(siblings []*node) (ordered []*node) {
 		firstOfKey[n.entry.Key] = cmp.Or(firstOfKey[n.entry.Key], i+1)
 		switch {
 		case n.entry.Pattern == "":
-		case hidden(n): // the service still finds it by an exact lookup
+		case hidden(n): // envoyproxy/ratelimit still finds a hidden wildcard by an exact lookup
 			c.warn(n.at, "an earlier wildcard hides this one, so it applies only to its literal text, as in envoyproxy/ratelimit")
 			n.entry = config.EnvoyEntry{Key: n.entry.Key, Value: n.entry.Pattern}
 		default:
@@ -112,7 +112,8 @@ func mayOverlap(first, later config.EnvoyEntry) bool {
 	return first.Key == later.Key && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
 }
 
-// endBranch returns the rules of a branch, with an exempt rule added if a descriptor of the branch could otherwise reach a limit of later.
+// endBranch returns the rules of a branch. It appends an exempt rule if a descriptor that enters the branch could otherwise fall through to a limit
+// in later, which holds the rules of the overlapping branches that follow.
 func endBranch(branch, later []rule, at position) []rule {
 	var end *rule
 	for i := range later {

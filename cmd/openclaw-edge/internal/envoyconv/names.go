@@ -44,7 +44,7 @@ func (r *rule) nameParts(domain string) []string {
 	}
 	for _, e := range r.Match {
 		key, value := slug(e.Key), slug(e.Value+e.Pattern)
-		if value != "" && (key == value || key == "generic_key" || key == "header_match") { // Envoy's default keys say nothing
+		if value != "" && (key == value || key == "generic_key" || key == "header_match") { // Envoy's default keys add no information
 			key = ""
 		}
 		parts = append(parts, cmp.Or(strings.Trim(key+"-"+value, "-"), "limit"))

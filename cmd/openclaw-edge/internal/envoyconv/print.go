@@ -89,7 +89,8 @@ func limitFieldsOf(r *rule) string {
 	return text
 }
 
-// written returns an entry as the config has it. Only a pattern keeps white space at its ends.
+// written returns an entry as it is written to the node config. A value with leading or trailing white space becomes a pattern, because only patterns
+// keep that white space.
 func written(e config.EnvoyEntry) config.EnvoyEntry {
 	if e.Value != strings.TrimSpace(e.Value) && !strings.Contains(e.Value, "*") {
 		e.Value, e.Pattern = "", e.Value
@@ -146,7 +147,7 @@ func scalar(text string) string {
 	return strconv.Quote(text)
 }
 
-// comment keeps a text, which may contain a file name, on one line.
+// comment replaces unprintable characters, so that text, which may contain a file name, fits in a one-line YAML comment.
 func comment(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {
@@ -156,7 +157,8 @@ func comment(text string) string {
 	}, text)
 }
 
-// verify reads the config as a node does, and reports at its source whatever a node would reject or read differently.
+// verify parses the generated config as a node would. Anything that a node would reject or read differently is reported as an error at the input
+// position that it came from.
 func (c *converter) verify(o *output) {
 	got, problems, err := config.Parse("", o.Bytes())
 	if err != nil {
@@ -172,7 +174,7 @@ func (c *converter) verify(o *output) {
 		return
 	}
 	for _, d := range c.domains {
-		rules := got.Envoy[d.name] // the first is that for overrides
+		rules := got.Envoy[d.name] // rules[0] is the rule for limit overrides
 		if len(rules) != 1+len(d.rules) {
 			c.fail(d.at, "cannot be converted: a node config cannot express the domain %q", d.name)
 			continue

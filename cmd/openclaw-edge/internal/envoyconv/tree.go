@@ -30,22 +30,22 @@ type node struct {
 	entry    config.EnvoyEntry
 	limit    *rateLimit // nil: none
 	children []*node
-	byText   map[string]*node // the children by key_value, which the service requires to be unique
+	byText   map[string]*node // the children by "key_value", which envoyproxy/ratelimit requires to be unique
 }
 
 type rateLimit struct {
 	requests          uint64
-	window            string // in a node config; "" if unlimited
+	window            string // the window setting for the node config; "" if unlimited
 	unlimited, shadow bool
 	name              string
 	replaces          []string
-	ours              string // the name of its limit; set by nameLimits
+	ours              string // the limit's name in the node config; set by nameLimits
 }
 
-// windows has the nearest window for each unit. The service's month has 30 days, and its year 365.
+// windows maps each unit to the closest window setting. In envoyproxy/ratelimit, a month has 30 days and a year has 365.
 var windows = map[string]string{"second": "second", "minute": "minute", "hour": "hour", "day": "day", "week": "7d", "month": "30d", "year": "year"}
 
-// The fields of each level. The service accepts all of them on every level, and ignores those in the wrong place.
+// The field names of each level. envoyproxy/ratelimit accepts all of them on every level, and ignores those on the wrong level.
 var (
 	domainFields     = []string{"domain", "descriptors", "name"} // Envoy Gateway writes a name
 	descriptorFields = []string{"key", "value", "rate_limit", "descriptors", "shadow_mode", "quota_mode", "share_threshold", "detailed_metric", "value_to_metric", "metadata"}
@@ -53,7 +53,7 @@ var (
 	allFields        = slices.Concat(domainFields, descriptorFields, limitFields)
 )
 
-// checkNames reports whether a mapping has only fields that the service knows.
+// checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. here lists the fields that belong on this level.
 func (r *reader) checkNames(all fields, here []string) bool {
 	ok := all != nil
 	for _, f := range all {

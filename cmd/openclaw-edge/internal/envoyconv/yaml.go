@@ -33,7 +33,7 @@ func isNull(n *yaml.Node) bool {
 	return n == nil || n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }
 
-// fields returns the fields of a mapping with merge keys expanded, or nil if n is no mapping. Of fields with one name, the last applies.
+// fields returns the fields of a mapping with merge keys expanded, or nil if n is not a mapping. If a name is repeated, the last value applies.
 func (r *reader) fields(n *yaml.Node, what string) fields {
 	if n = resolve(n); n.Kind != yaml.MappingNode {
 		r.fail(r.at(n), "%s must be a mapping of fields to values", what)
