@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/replica/replicatest"
 )
 
-// block blocks ip=value, for good if d is 0. A value in CIDR notation is blocked as a network. An empty note lifts the block.
+// block blocks ip=value for the duration d, or permanently if d is 0. A value in CIDR notation is blocked as a network. An empty note lifts the block.
 func (n *node) block(t testing.TB, value, note string, d time.Duration) {
 	t.Helper()
 	_, err := netip.ParsePrefix(value)
@@ -102,7 +102,8 @@ func TestNetworkBlocksAgreeWithALinearSearch(t *testing.T) {
 	for step := range 5000 {
 		a := random()
 		network := netip.PrefixFrom(a, []int{8, 15, 16, 31, min(63, a.BitLen())}[r.IntN(5)]).Masked()
-		switch d := time.Duration(1+r.IntN(30)) * time.Second; r.IntN(6) {
+		d := time.Duration(1+r.IntN(30)) * time.Second
+		switch r.IntN(6) {
 		case 0:
 			n.block(t, network.String(), "abuse", 0)
 			ends[network] = n.now.AddDate(1, 0, 0)

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Segments is how many parts customers have in the stores, by a hash of their names.
+// Segments is the number of segments into which customers are divided in the stores, by a hash of their names.
 const (
 	Segments    = 1 << segmentBits
 	segmentBits = 4
@@ -19,10 +19,11 @@ const (
 
 func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 - segmentBits)) }
 
-// RecordsSince is the gossip.Version from which on nodes know Records.
+// RecordsSince is the first gossip.Version that supports Records.
 const RecordsSince = 3
 
-// An item of Records is a kind of record and a place. Erasures come first, so that a node that syncs never holds what they discard.
+// The ID of an item in Records combines the kind of the record with its place, which is its index in the table of that kind. Erasures have
+// the lowest IDs, so that a syncing node receives them before the records that they discard.
 const (
 	erasureItem = iota
 	accountItem
@@ -35,38 +36,39 @@ const (
 
 func itemOf(kind, place uint32) uint32 { return kind<<placeBits | place }
 
-// Records is all accounts, grants and erasures as a collection (node/replica).
+// Records exposes all accounts, grants and erasures as a replica.Collection.
 type Records struct {
 	c      *Customers
 	packer ledger.Packer
 }
 
-// Records makes the collection.
+// Records returns the collection of all records in c.
 func (c *Customers) Records() *Records { return &Records{c: c} }
 
-// touch notes that peers are to hear of an item. Caller holds the lock.
+// touch marks an item as changed, so that it is sent to peers. Caller holds the lock.
 func (c *Customers) touch(item uint32) {
 	c.dirty[item>>placeBits].Add(item & (1<<placeBits - 1))
 }
 
-// touchAccount is touch for older peers, too.
+// touchAccount marks an account as changed in both Records and Values, so that older peers receive it too.
 func (c *Customers) touchAccount(place uint32) {
 	c.touch(itemOf(accountItem, place))
 	c.table.Touch(place)
 }
 
-// entry is a record with what the table knows about it. Record is nil where a place is free.
+// entry is a record together with its metadata from the table. Record is nil for an unused place.
 type entry struct {
 	ledger.Record
 	segment uint8
 	changed int64
-	grant   *grant // if Record is one
+	grant   *grant // set only if Record is a grant
 }
 
 // pack adds an entry to a batch, as ledger.Packer.Add does. Caller holds the lock.
 func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	var room [4]ledger.Record
-	if a, ok := e.Record.(*ledger.Account); ok && c.HasErased() { // the receiver must discard an erased account first, or its name would stay
+	// Send the tombstone first. The receiver must discard its erased account before the merge, or that account's name would survive.
+	if a, ok := e.Record.(*ledger.Account); ok && c.HasErased() {
 		return p.AddAll(append(c.appendErasures(room[:0], identities(a.Name)[0]), a), max)
 	}
 	if e.grant == nil {
@@ -75,9 +77,10 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
-// entry returns an item, which is valid while the caller holds the lock. room is for an account.
+// entry returns the record for an item ID. The result is valid while the caller holds the lock. room provides the storage if the record is an account.
 func (c *Customers) entry(item uint32, room *ledger.Account) entry {
-	switch place := item & (1<<placeBits - 1); item >> placeBits {
+	place := item & (1<<placeBits - 1)
+	switch item >> placeBits {
 	case erasureItem:
 		if e := c.erasures.at(place); e != nil {
 			return entry{&e.Erasure, e.segment(), e.changed, nil}
@@ -96,7 +99,8 @@ func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	return entry{}
 }
 
-// each visits the records from an item on, under the lock. It returns the item for which visit returned false, or 0.
+// each calls visit, under the lock, for each record whose item ID is at least from. It returns the item for which visit returned false, or 0
+// if it visited all of them.
 func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uint32 {
 	ends := [itemKinds]func() int{erasureItem: c.erasures.len, accountItem: func() int { return len(c.table.All) }, grantItem: c.grants.len}
 	var room ledger.Account
@@ -112,7 +116,7 @@ func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uin
 	return 0
 }
 
-// Drain appends the items that were changed here since the last time.
+// Drain appends the IDs of the items that were changed on this node since the previous call.
 func (r *Records) Drain(items []uint32, last bool) []uint32 {
 	if last {
 		return items
@@ -125,7 +129,7 @@ func (r *Records) Drain(items []uint32, last bool) []uint32 {
 	return items
 }
 
-// Scan appends up to max items from one on, and returns where to go on; 0: there are no more.
+// Scan appends up to max item IDs, starting at from. It also returns the ID at which to continue, or 0 if there are no more items.
 func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) {
 	next := r.c.each(from, func(item uint32, _ entry) bool {
 		max--
@@ -137,7 +141,8 @@ func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) 
 	return items, next
 }
 
-// Pack appends a batch with the leading items.
+// Pack appends a batch of at most max bytes to dst, with as many of the first items as fit, but at least one. It returns the number of items
+// that it covered.
 func (r *Records) Pack(dst []byte, items []uint32, max int) (_ []byte, covered int) {
 	r.c.table.RLock()
 	defer r.c.table.RUnlock()
@@ -151,17 +156,17 @@ func (r *Records) Pack(dst []byte, items []uint32, max int) (_ []byte, covered i
 	return r.packer.Take(dst), covered
 }
 
-// Join takes in a peer's batch.
+// Join merges a batch from a peer, and calls learnt for each item that changed.
 func (r *Records) Join(batch []byte, learnt func(item uint32)) error {
 	return r.join(batch, learnt)
 }
 
-// Load takes in a batch that Save made. Peers are told what was new.
+// Load merges a batch that Save produced, and marks the changed items to be sent to peers.
 func (r *Records) Load(batch []byte, _ time.Time, _ crdt.Readings) error {
 	return r.join(batch, r.c.touch)
 }
 
-// join calls learnt under the lock.
+// join merges a batch. It calls learnt for each changed item while holding the lock.
 func (r *Records) join(batch []byte, learnt func(item uint32)) error {
 	return ledger.Each(batch, func(record ledger.Record) { r.c.merge(record, learnt) })
 }
@@ -173,7 +178,7 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	switch in := record.(type) {
 	case *ledger.Account:
 		if place := c.mergeAccount(in); place != 0 {
-			c.table.Touch(place) // an older node may hear of it from here alone
+			c.table.Touch(place) // this node may be an older node's only source for the change
 			item, changed = itemOf(accountItem, place), true
 		}
 	case *ledger.Grant:
@@ -186,7 +191,8 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	}
 }
 
-// mergeAccount returns the account's place if it has changed, and otherwise 0. Caller holds the lock.
+// mergeAccount merges a copy of an account into the table. It returns the account's place if the account changed, and otherwise 0. Caller
+// holds the lock.
 func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	whos := identities(in.Name)
 	if e := c.at(whos[0]); in.IsHash || e != nil && e.isHash && e.Name == in.Name { // the legacy format lacks IsHash
@@ -195,7 +201,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	erasedAt := c.erasedAt(whos[:]...)
 	stored := segment(in.Name)
 	if renamed := erasedAt > 0 && c.dropArrivingSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
-		c.changed.Or(1 << stored) // a store may have it: replace that copy
+		c.changed.Or(1 << stored) // a store may still hold the erased data, so save the segment again
 		c.recorded.Or(1 << stored)
 	}
 	var a ledger.Account
@@ -232,9 +238,10 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	return place
 }
 
-// Sums hashes what has rested on this node.
+// Sums calls each with hashes of the name and the state of every record that has been unchanged for Config.Quiet, so that nodes can compare
+// their records.
 func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
-	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // what expires soon is left out, as some nodes have forgotten it
+	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // skip records that expire soon, which some nodes may have dropped
 	expired := crdt.StampAt(soon.Add(-ledger.TombstoneTTL))
 	var p ledger.Packer
 	var encoded []byte
@@ -246,7 +253,7 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		var stays bool
 		switch record := e.Record.(type) {
 		case *ledger.Account:
-			record.DropTombstones(expired) // it is a copy
+			record.DropTombstones(expired) // record is a copy, so this does not change the table
 
 			// Older releases drop these fields.
 			record.Literal, record.IsHash = false, false
@@ -266,10 +273,10 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 	})
 }
 
-// Changed is the set of segments that have changed since the last time.
+// Changed returns the segments that have changed since the previous call, as a bit set.
 func (r *Records) Changed() uint64 { return r.c.recorded.Swap(0) }
 
-// Save packs all records of some segments.
+// Save packs all records of the given segments into batches of at most max bytes, and passes each batch to emit.
 func (r *Records) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	var wanted [Segments]bool
 	var packers [Segments]ledger.Packer

@@ -1,5 +1,5 @@
-// Package plan holds what operators have decided about customers: plans, blocks, overrides, top-ups and erasures. It does not know what a plan
-// says: that is in the set of limits. The records and how they merge are in node/internal/ledger.
+// Package plan stores operators' settings for customers: plans, blocks, overrides, top-ups and erasures. It knows only the names of plans.
+// Their capacities and rates are defined in the set of limits. Package node/internal/ledger defines the records and how they merge.
 //
 //	customers.go   the table of accounts
 //	lookup.go      reading one account
@@ -8,8 +8,8 @@
 //	temporary.go   blocks and overrides with an expiry
 //	networks.go    blocks of whole networks
 //	grants.go      top-ups
-//	grantlist.go   those of one bucket
-//	expire.go      erasures, and what is forgotten in time
+//	grantlist.go   listing the top-ups of one bucket
+//	expire.go      erasures, and the expiry of tombstones and top-ups
 //	collection.go  all records, as peers and stores see them
 //	legacy.go      plans and blocks, as older nodes see them
 package plan
@@ -28,24 +28,24 @@ import (
 	"github.com/openclaw/edge/node/items"
 )
 
-// Customers is the accounts, grants and erasures that a node knows. It is safe for concurrent use.
+// Customers holds the accounts, grants and erasures that a node knows. It is safe for concurrent use.
 type Customers struct {
 	Config
 	changes      atomic.Uint32 // see Changes
-	changed      atomic.Uint64 // segments of Values, as a set
-	recorded     atomic.Uint64 // segments of Records, as a set
+	changed      atomic.Uint64 // bit set of the changed segments of Values
+	recorded     atomic.Uint64 // bit set of the changed segments of Records
 	hasErased    atomic.Bool
-	erasureCount atomic.Uint64 // tombstones that have arrived or changed
+	erasureCount atomic.Uint64 // counts the tombstones that have arrived or changed
 	newErasure   chan struct{}
 	hasNetworks  atomic.Bool
 	nextEnd      atomic.Uint64 // the earliest expiry in temporary, as a crdt.Stamp; 0: none
-	lastEnd      atomic.Uint64 // the latest expiry that is marked as passed
+	lastEnd      atomic.Uint64 // the latest expiry that has been processed, as a crdt.Stamp; 0: none
 
-	table     items.Table[customer] // its lock guards what follows, too. Its Touch is for Values
+	table     items.Table[customer] // its lock also guards the fields below; its Touch marks changes for Values
 	places    map[ledger.Who]uint32
-	former    map[uint32][]ledger.Who // by place: the identities of a renamed account, which still find it
+	former    map[uint32][]ledger.Who // by place (index in table): the earlier identities of a renamed account, which still find it
 	free      []uint32                // places to reuse
-	live      int                     // accounts that have more than tombstones
+	live      int                     // the number of accounts with a plan, a block or an override
 	temporary expiries
 	networks  []*networkIndex // one for each key with blocked networks
 	grants    keyed[ledger.GrantName, grant]
@@ -54,56 +54,57 @@ type Customers struct {
 	revoked   map[grantedTo]crdt.Milli
 	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
-	dirty     [itemKinds]bitset.Set // places of the records that peers have to hear of
-	ids       map[string]uint16     // of plans, by name; for good
-	names     []string              // of plans, by id
+	dirty     [itemKinds]bitset.Set // for each kind, the places of the changed records to send to peers
+	ids       map[string]uint16     // plan IDs by name; entries are never removed
+	names     []string              // plan names by ID
 
-	most, mostGrants, mostTombstones int // smaller in tests
+	most, mostGrants, mostTombstones int // Most, MostGrants and MostTombstones; tests lower them
 }
 
-// Config is what the customers' table needs to know.
+// Config holds the dependencies and settings of Customers.
 type Config struct {
-	Now     func() time.Time // on which the nodes agree
-	Local   func() int64     // nanoseconds that only go on while the node runs
-	Quiet   time.Duration    // after a change every node has it
+	Now     func() time.Time // returns the wall-clock time on which the nodes agree
+	Local   func() int64     // returns a monotonic time in nanoseconds, which advances only while the node runs
+	Quiet   time.Duration    // the time after which a change is expected to have reached every node
 	Logger  *slog.Logger
 	Dropped *dropped.Recorder
 
-	// Steady moves the clock of strict limits up to a reading, and returns what it shows. It may be nil.
+	// Steady advances the clock of strict limits to at least the given reading, and returns the clock's current reading. It may be nil.
 	Steady func(least crdt.Instant) crdt.Instant
-	// OnlyHashed tells whether all limits with a key keep only the hashes of its values. It must not call Customers, and may be nil.
+	// OnlyHashed reports whether all limits that use the named key store only the hashes of its values. It must not call Customers, and may be nil.
 	OnlyHashed func(key string) bool
 }
 
-// How many records a node accepts from operators. From peers and stores it takes a quarter more.
+// These constants limit how many records a node accepts from operators. From peers and stores, it accepts 25% more customers and
+// grants, and twice as many tombstones.
 const (
 	Most           = 1_000_000 // customers with a plan, a block or an override, at some 250 bytes each
 	MostGrants     = 2_000_000
 	MostTombstones = 2_000_000 // removed and erased customers. Beyond that, the oldest are forgotten early
 )
 
-const maxPlans = 1 << 12 // names that a process ever met
+const maxPlans = 1 << 12 // the maximum number of distinct plan names in the lifetime of a process
 
-// customer is an account in the table. A free place has no name.
+// customer is an account's entry in the table. An unused entry has an empty Name.
 type customer struct {
 	crdt.Customer // see ledger.Account.Legacy; but Blocked is also set for a block with an expiry
 	stamps        [2]struct{ at, replaces crdt.Stamp }
-	overrides     *[]ledger.Override // nil for most
-	changed       int64              // by Local
-	terms         *terms             // nil for most
+	overrides     *[]ledger.Override // nil for most accounts
+	changed       int64              // the time of the last change, from Config.Local
+	terms         *terms             // nil for most accounts
 	plan          uint16
 	segment       uint8
 	literal       bool
 	isHash        bool
 }
 
-// terms is the state of an account that has an expiry, or blocks a network. See Customers.Tick.
+// terms is the additional state of an account that has an expiry, or blocks a network. See Customers.Tick.
 type terms struct {
 	ledger.Terms            // of the block
-	ended        bool       // the block no longer counts as set
-	asOf         crdt.Stamp // nor do the overrides that had ended by then
+	ended        bool       // the block has expired
+	asOf         crdt.Stamp // overrides that expire at or before this time count as expired
 	next         crdt.Stamp // the first expiry after asOf; 0: none
-	index        int        // in Customers.temporary, while there is a next expiry
+	index        int        // the index in the heap Customers.temporary; valid while next is not 0
 }
 
 // legacy returns the customer as older nodes keep it.
@@ -146,7 +147,7 @@ func (e *customer) hasEndedOverride() bool {
 	return e.terms != nil && e.overrides != nil && slices.ContainsFunc(*e.overrides, func(o ledger.Override) bool { return o.Ended(e.terms.asOf) })
 }
 
-// asOf returns the time by which the entry's overrides count as ended.
+// asOf returns the time against which the expiries of the entry's overrides are compared.
 func (e *customer) asOf() crdt.Stamp {
 	if e.terms == nil {
 		return 0
@@ -163,7 +164,7 @@ func New(cfg Config) *Customers {
 	}
 }
 
-// put stores an account at its place, or at a new one if that is 0. Caller holds the lock.
+// put stores an account at the given place (its index in the table), or at a new place if that is 0. It returns the place. Caller holds the lock.
 func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	switch n := len(c.free); {
 	case place != 0:
@@ -189,7 +190,7 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 		e.stamps[i].at, e.stamps[i].replaces = r.At, r.Replaces
 	}
 	if e.plan != 0 {
-		e.Plan = c.names[e.plan] // one text for all who have it
+		e.Plan = c.names[e.plan] // share one string among all customers with this plan
 	}
 	if overrides := a.Overrides; len(overrides) > 0 {
 		e.overrides = &overrides
@@ -226,13 +227,14 @@ func (c *Customers) leave(e *customer) {
 	}
 }
 
-// identities returns how a customer is found. The two are the same, unless the value looks like a hash itself.
+// identities returns the two identities under which the customer with this name is indexed. They differ only if the value looks like a hash:
+// the first then treats it as a hash, and the second as a plain value.
 func identities(name string) [2]ledger.Who {
 	key, value, _ := strings.Cut(name, "=")
 	return [2]ledger.Who{ledger.WhoIs(key, value), ledger.Hashed(key, value)}
 }
 
-// release is called before an entry is overwritten. Caller holds the lock.
+// release removes an entry from the counts and indexes before it is overwritten, and marks its segment as changed. Caller holds the lock.
 func (c *Customers) release(e *customer) {
 	c.leave(e)
 	if e.Name != "" {
@@ -245,7 +247,7 @@ func (c *Customers) noteAccount(e *customer) {
 	c.note(e.segment)
 }
 
-// note follows every change of a record.
+// note marks a segment of Records as changed, and invalidates cached lookups. It must be called after every change of a record.
 func (c *Customers) note(segment uint8) {
 	c.recorded.Or(1 << segment)
 	c.Invalidate()
@@ -265,14 +267,14 @@ func (c *Customers) remove(place uint32) {
 	*e, c.free = customer{}, append(c.free, place)
 }
 
-// ID is the number that a plan's name has in this process. 0: there have been too many names.
+// ID returns the number that identifies a plan name in this process, and assigns one if necessary. It returns 0 if the process has seen too many names.
 func (c *Customers) ID(plan string) uint16 {
 	c.table.Lock()
 	defer c.table.Unlock()
 	return c.id(plan)
 }
 
-// id is ID. Caller holds the lock.
+// id implements ID. Caller holds the lock.
 func (c *Customers) id(plan string) uint16 {
 	id, met := c.ids[plan]
 	if !met && len(c.names) < maxPlans {

@@ -34,7 +34,8 @@ func (n *node) receive(t *testing.T, random *rand.Rand, r ledger.Record) {
 	var p ledger.Packer
 	p.Add(r, 0)
 	var err error
-	switch batch := p.Take(nil); random.IntN(3) {
+	batch := p.Take(nil)
+	switch random.IntN(3) {
 	case 0:
 		err = n.Records().Join(batch, func(uint32) {})
 	case 1:

@@ -11,13 +11,13 @@ import (
 
 type erasure struct {
 	ledger.Erasure
-	changed int64 // by Local
+	changed int64 // the time of the last change, from Config.Local
 }
 
 func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
 
-// Erase discards the accounts of a customer, who may go by several values, up to a time or their latest write. It returns the tombstones.
-// Grants go with the next Purge.
+// Erase discards the accounts of a customer, who may be known under several values, and returns the tombstones. The tombstones cover
+// everything up to at, or up to the accounts' latest write if that is later. The customer's grants are discarded by the next Purge.
 func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt.Readings) (all []ledger.Erasure) {
 	c.table.Lock()
 	defer c.table.Unlock()
@@ -61,7 +61,8 @@ func (c *Customers) steady(least crdt.Instant) crdt.Instant {
 	return c.Steady(least)
 }
 
-// mergeErasure returns the tombstone's item, if it has changed. Caller holds the lock.
+// mergeErasure merges a tombstone and drops the account data that it covers. If the tombstone changed, it returns its item ID and true.
+// Caller holds the lock.
 func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool) {
 	e := c.erasures.get(in.Who)
 	switch {
@@ -74,7 +75,7 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 		c.erasures.add(in.Who, e)
 	}
 	e.changed = c.Local()
-	c.steady(e.Steady) // on a clock that is behind, new usage would look erased
+	c.steady(e.Steady) // advance the strict clock; if it stayed behind the tombstone, new usage would look erased
 	if place := c.placeOf(in.Who); place != 0 {
 		c.dropStoredSecret(place)
 		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
@@ -88,7 +89,7 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	return itemOf(erasureItem, c.erasures.places[in.Who]), true
 }
 
-// RequestPurge signals NewErasure if any customer was erased lately. It is for use within this module.
+// RequestPurge signals NewErasure if c holds any erasure tombstone. It is for use within this module.
 func RequestPurge(c *Customers) {
 	if !c.HasErased() {
 		return
@@ -99,7 +100,8 @@ func RequestPurge(c *Customers) {
 	}
 }
 
-// refusesTombstone bounds what arrives between two calls of Expire.
+// refusesTombstone reports whether a new tombstone must be dropped because the table has twice the maximum, and records the drop. This
+// bounds memory between two calls of Expire.
 func (c *Customers) refusesTombstone() bool {
 	full := c.tombstones() >= 2*c.mostTombstones
 	if full {
@@ -117,13 +119,13 @@ func (c *Customers) shrink(place uint32, a *ledger.Account) {
 	}
 }
 
-// HasErased tells whether any customer was erased lately.
+// HasErased reports whether c holds the tombstone of any erased customer.
 func (c *Customers) HasErased() bool { return c.hasErased.Load() }
 
 // ErasureCount grows whenever a tombstone arrives.
 func (c *Customers) ErasureCount() uint64 { return c.erasureCount.Load() }
 
-// NewErasure receives a value after a tombstone has arrived, and after RequestPurge.
+// NewErasure returns a channel that receives a value after a tombstone has arrived, and after RequestPurge.
 func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }
 
 // Erasure returns a customer's tombstone. Its At is 0 if there is none.
@@ -137,7 +139,7 @@ func (c *Customers) Erasure(key, value string) ledger.Erasure {
 	return ledger.Erasure{}
 }
 
-// erasedAt returns the latest erasure of any of these customers. Caller holds the lock.
+// erasedAt returns the stamp of the latest erasure of any of these customers, or 0. Caller holds the lock.
 func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 	for _, who := range whos {
 		if e := c.erasures.get(who); e != nil {
@@ -157,8 +159,8 @@ func (c *Customers) appendErasures(records []ledger.Record, whos ...ledger.Who) 
 	return records
 }
 
-// Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made. It must
-// not call c, which keeps it for the grants that arrive later.
+// Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made.
+// c retains keysOf to check grants that arrive later. keysOf must not call c.
 func (c *Customers) Purge(keysOf func(limit string) []string) {
 	c.table.Lock()
 	c.keysOf = keysOf
@@ -192,8 +194,8 @@ func (c *Customers) removeGrants(remove func(*grant) bool) {
 	})
 }
 
-// Expire forgets old tombstones, and grants whose time is over. inUse keeps a grant for longer: the config may have given its limit a longer
-// window. It must not call c.
+// Expire removes old tombstones and expired grants. An expired grant is kept while inUse returns true for it, because a config change may
+// have made its limit's window longer. inUse must not call c.
 func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	now := c.Now()
 	c.removeGrants(func(g *grant) bool { return g.Until < now.Unix() && !inUse(g.Limit, g.Window) })
@@ -204,7 +206,8 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	}
 	var stamps []crdt.Stamp
 	c.table.Walk(func(_ uint32, e *customer) {
-		if a := e.account(); e.Name != "" && !e.isSet() {
+		if e.Name != "" && !e.isSet() {
+			a := e.account()
 			stamps = append(stamps, max(a.Changed(), a.LastEnd()))
 		}
 	})
@@ -222,12 +225,12 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	}
 }
 
-// dropTombstones forgets those up to a stamp, and returns how many entries that freed.
+// dropTombstones removes the tombstones with stamps up to until, and returns how many entries that freed.
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
 		before, until := len(c.free), until
 		if e := c.table.All[place]; e.terms != nil && e.terms.next != 0 {
-			until = min(until, e.terms.next-1) // stamps can be ahead of the clock, and the value is still in force
+			until = min(until, e.terms.next-1) // until can be ahead of the clock, so do not drop a value that has not expired yet
 		}
 		if a := c.table.All[place].account(); a.DropTombstones(until) {
 			c.shrink(place, &a)

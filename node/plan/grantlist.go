@@ -2,7 +2,7 @@ package plan
 
 import "github.com/openclaw/edge/node/internal/ledger"
 
-// grantLists has the head of a linked list of grants for each limit and key, so that listing those of one customer does not walk all.
+// grantLists maps each limit and key to the head of a linked list of its grants, so that listing one bucket's grants does not scan all grants.
 type grantLists map[[2]string]*grant
 
 func (l grantLists) add(name ledger.GrantName, g *grant) {
@@ -17,7 +17,8 @@ func (l grantLists) remove(g *grant) {
 	if g.next != nil {
 		g.next.prev = g.prev
 	}
-	switch bucket := [2]string{g.Limit, g.Key}; {
+	bucket := [2]string{g.Limit, g.Key}
+	switch {
 	case g.prev != nil:
 		g.prev.next = g.next
 	case g.next != nil:

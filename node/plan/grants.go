@@ -12,9 +12,9 @@ import (
 )
 
 type grant struct {
-	ledger.Grant                // what counts
-	apart        *ledger.Copies // what that is merged from; nil if there is only one
-	changed      int64          // by Local
+	ledger.Grant                // the effective grant, merged from all copies
+	apart        *ledger.Copies // the individual copies; nil if there is only one
+	changed      int64          // the time of the last change, from Config.Local
 	prev, next   *grant         // see grantLists
 	segment      uint8
 }
@@ -30,13 +30,14 @@ func (g *grant) copies() ledger.Copies {
 	return slices.Clone(*g.apart)
 }
 
-// grantedTo is what grants are added up by.
+// grantedTo identifies a bucket in one window. Grants are summed per grantedTo.
 type grantedTo struct {
 	limit, key string
 	window     uint32
 }
 
-// maxGranted bounds a sum of grants. One node accepts up to crdt.MaxCapacity, but each side of a partition may.
+// maxGranted caps the sum of a bucket's grants. A node accepts top-ups only up to crdt.MaxCapacity, but the sum can be higher after each
+// side of a partition has accepted that much.
 const maxGranted = 16 * crdt.MaxCapacity
 
 // Granted returns the sum of the grants for a bucket in one window.
@@ -46,7 +47,7 @@ func (c *Customers) Granted(limit, key string, window uint32) crdt.Milli {
 	return min(max(0, c.granted[grantedTo{limit, key, window}]), maxGranted)
 }
 
-// Revoked is Granted for the revoked grants. It is for use within this module.
+// Revoked is like Granted, but sums the revoked grants. It is for use within this module.
 func Revoked(c *Customers, limit, key string, window uint32) crdt.Milli {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -86,8 +87,8 @@ func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	return p.Take(nil)
 }
 
-// appendGrant appends the copies of a grant, behind the tombstones of its owners. So the receiver discards an erased copy first, even if it is of a
-// release that does not keep copies apart. The records are valid while the caller holds the lock.
+// appendGrant appends the tombstones of a grant's owners, followed by the grant's copies. In this order, the receiver discards an erased
+// copy first, even if it runs a release that does not store copies separately. The records are valid while the caller holds the lock.
 func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
 	records = c.appendErasures(records, g.Owners...)
 	if g.apart == nil {
@@ -99,7 +100,7 @@ func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Reco
 	return records
 }
 
-// WriteGrant stores a new grant, which it stamps, or revokes one that Grant has returned.
+// WriteGrant stores a new grant and sets its stamp. If g.Revoked is set, it instead revokes an existing grant, which Grant must have returned.
 func (c *Customers) WriteGrant(g *ledger.Grant) error {
 	now := crdt.StampAt(c.Now())
 	c.table.Lock()
@@ -131,7 +132,7 @@ func StageGrant(c *Customers, g *ledger.Grant) ([]byte, error) {
 	return p.Take(nil), nil
 }
 
-// copiesToWrite returns what WriteGrant merges. Caller holds the lock.
+// copiesToWrite returns the copies that WriteGrant has to merge to store or revoke g. Caller holds the lock.
 func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copies, error) {
 	known := c.grants.get(g.GrantName)
 	if g.Revoked {
@@ -158,15 +159,15 @@ func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	return at
 }
 
-// unerased returns the copies that no erasure covers, as Purge may not have run yet. g may be nil. Caller holds the lock.
+// unerased returns the copies of g that no erasure covers. g can still have erased copies if Purge has not run yet. g may be nil. Caller holds the lock.
 func (c *Customers) unerased(g *grant) ledger.Copies {
 	return slices.DeleteFunc(g.copies(), func(g ledger.Grant) bool { return g.At <= c.grantErasedAt(&g) })
 }
 
-// mergeGrant returns the grant's item, if it has changed. Caller holds the lock.
+// mergeGrant merges a copy of a grant. If the grant changed, it returns its item ID and true. Caller holds the lock.
 func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 	if in.At <= c.grantErasedAt(in) {
-		c.recorded.Or(1 << segment(in.Key)) // a store may have it: replace that copy
+		c.recorded.Or(1 << segment(in.Key)) // a store may still hold the erased grant, so save the segment again
 		return 0, false
 	}
 	g := c.grants.get(in.GrantName)
@@ -197,7 +198,7 @@ func (c *Customers) setCopies(g *grant, copies ledger.Copies) {
 	c.note(g.segment)
 }
 
-// count adds a grant to its sum, or takes it out.
+// count adds a grant to its bucket's granted or revoked sum if sign is 1, and subtracts it if sign is -1.
 func (c *Customers) count(g *grant, sign crdt.Milli) {
 	to := grantedTo{g.Limit, g.Key, g.Window}
 	if c.granted[to] += sign * g.Counts(); c.granted[to] == 0 {

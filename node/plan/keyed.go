@@ -1,8 +1,9 @@
 package plan
 
-// keyed holds records by key and by place, which is their number in gossip. The zero value is empty.
+// keyed holds records that can be looked up by key or by place. A place is an index in all, which gossip uses as the record's number. The
+// zero value is empty.
 type keyed[K comparable, T any] struct {
-	all    []*T // by place; nil: free. Place 0 is not used
+	all    []*T // indexed by place; nil for a free place; place 0 is never used
 	places map[K]uint32
 	free   []uint32
 }

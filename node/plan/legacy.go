@@ -11,48 +11,50 @@ import (
 	"github.com/openclaw/edge/node/items"
 )
 
-// Since is the gossip.Version from which on nodes know who has which plan.
+// Since is the first gossip.Version that replicates customers' plans.
 const Since = 2
 
-// Values is the plans and blocks of Records as a collection (node/replica) in the format of nodes before RecordsSince. Loading it is the
-// migration from that format. It is still stored, so that a node that is rolled back finds them.
+// Values exposes the plans and blocks of Records as a replica.Collection in the format of nodes before RecordsSince. Loading it migrates
+// data from that format. It is still saved, so that a node that is rolled back finds the plans and blocks.
 type Values struct {
 	*items.Table[customer]
 	c      *Customers
 	packer crdt.CustomerPacker
 }
 
-// Values makes the collection.
+// Values returns the collection of the plans and blocks in c, in the legacy format.
 func (c *Customers) Values() *Values { return &Values{Table: &c.table, c: c} }
 
-// Pack appends a batch with the leading customers.
+// Pack appends a batch of at most max bytes to dst, with as many of the first customers in ids as fit, but at least one. It returns the
+// number of IDs that it covered.
 func (v *Values) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 	covered := v.Lead(ids, func(e *customer) bool { return e.At == 0 || v.packer.Add(e.legacy(), max) })
 	return v.packer.Take(dst), covered
 }
 
-// Join takes in a peer's batch.
+// Join merges a batch from a peer, and calls learnt for each customer that changed.
 func (v *Values) Join(batch []byte, learnt func(id uint32)) error { return v.join(batch, learnt) }
 
-// Load takes in a batch that Save made. Peers are told what was new.
+// Load merges a batch that Save produced, and marks the changed customers to be sent to peers.
 func (v *Values) Load(batch []byte, _ time.Time, _ crdt.Readings) error {
 	return v.join(batch, v.Touch)
 }
 
-// join calls learnt under the lock.
+// join merges a batch. It calls learnt for each changed customer while holding the lock.
 func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 	return crdt.EachCustomer(batch, func(in crdt.Customer) {
 		a := ledger.FromLegacy(in)
 		v.Lock()
 		defer v.Unlock()
 		if place := v.c.mergeAccount(&a); place != 0 {
-			v.c.touch(itemOf(accountItem, place)) // a newer node may hear of it from here alone
+			v.c.touch(itemOf(accountItem, place)) // this node may be a newer node's only source for the change
 			learnt(place)
 		}
 	})
 }
 
-// Sums hashes what has rested on this node.
+// Sums calls each with hashes of the name and the state of every customer that has been unchanged for Config.Quiet, so that nodes can
+// compare their customers.
 func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
 	now := v.c.Local()
 	v.Walk(func(place uint32, e *customer) {
@@ -63,10 +65,10 @@ func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64))
 	})
 }
 
-// Changed is the set of segments that have changed since the last time.
+// Changed returns the segments that have changed since the previous call, as a bit set.
 func (v *Values) Changed() uint64 { return v.c.changed.Swap(0) }
 
-// Save packs all customers of some segments.
+// Save packs all customers of the given segments into batches of at most max bytes, and passes each batch to emit.
 func (v *Values) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	for _, segment := range which {
 		var p crdt.CustomerPacker

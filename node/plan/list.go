@@ -8,7 +8,7 @@ import (
 // Len is how many records a node has.
 type Len struct{ Customers, Grants, Tombstones int }
 
-// Len returns the numbers that Most, MostGrants and MostTombstones bound.
+// Len returns the current numbers of records, which Most, MostGrants and MostTombstones limit.
 func (c *Customers) Len() Len {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -30,7 +30,8 @@ func (c *Customers) PerPlan() map[string]int {
 	return counts
 }
 
-// Page is up to most customers from a place on who have a plan or a block, and where to go on; 0: there are no more.
+// Page returns up to most customers that have a plan or a block, starting at the table index from. next is the index at which to continue,
+// or 0 if there are no more.
 func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint32) {
 	accounts, next := c.Select(from, most, func(a *ledger.Account) bool { return a.Plan.Value != "" || a.Block.Value != "" })
 	for i := range accounts {
@@ -39,7 +40,7 @@ func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint
 	return page, next
 }
 
-// Select is Page for the accounts that have more than tombstones and for which keep is true. keep must not call c.
+// Select is like Page, but returns the accounts that have a plan, a block or an override and for which keep returns true. keep must not call c.
 func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) bool) (page []ledger.Account, next uint32) {
 	var a ledger.Account
 	next = c.walk(from, func() int { return len(c.table.All) }, false, func(place uint32) bool {
@@ -56,8 +57,8 @@ func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) boo
 	return page, next
 }
 
-// walk visits the places from one on, a few at a time under the lock, which is exclusive if it writes. It returns the place for which visit
-// returned false, or 0.
+// walk calls visit for each place in the range [from, end()). It holds the lock, exclusively if writes is true, and releases it briefly
+// every 256 places. It returns the place for which visit returned false, or 0.
 func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(place uint32) bool) uint32 {
 	const atOnce = 256
 	lock := c.table.RLocker()

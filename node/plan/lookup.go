@@ -5,36 +5,38 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Standing is what a limit needs to know of a customer.
+// Standing summarizes a customer's account for rate limit decisions.
 type Standing struct {
-	Plan    uint16 // its id; 0: none
+	Plan    uint16 // the plan's ID; 0 if the customer has no plan
 	Blocked bool
 	Flags   Flags
 }
 
-// Flags says what else there is to look up.
+// Flags indicates which further records of a customer a limit has to look up.
 type Flags uint8
 
 // The flags.
 const (
-	HasPlan Flags = 1 << iota // even if it has no numbers for a given limit
+	HasPlan Flags = 1 << iota // set even if the plan defines nothing for a given limit
 	HasOverride
 	HasGrant // set by the limit, as grants belong to buckets
 	WasErased
-	HadOverride // one that has expired
+	HadOverride // the customer has an override that has expired
 )
 
-// Changes is another number after each change. What was asked before holds until then. It is 0 until there is a record.
+// Changes returns a counter that changes whenever a record changes. Callers may cache the results of lookups while it stays the same. It is
+// 0 until there is a record.
 func (c *Customers) Changes() uint32 { return c.changes.Load() }
 
-// Invalidate makes everybody ask again: plans have other numbers now.
+// Invalidate advances Changes, so that callers discard their cached lookups. Call it when the definitions of the plans have changed.
 func (c *Customers) Invalidate() {
 	if c.changes.Add(1) == 0 {
 		c.changes.Add(1)
 	}
 }
 
-// Of is how a customer stands, by the name of a key and the value that a limit counts by. It does not consider blocked networks: see NetworkBlock.
+// Of returns the Standing of the customer key=value, where value is normalized as limits count it. It does not consider blocked networks;
+// see NetworkBlock.
 func (c *Customers) Of(key, value string) (s Standing) {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()
@@ -57,7 +59,7 @@ func (c *Customers) Of(key, value string) (s Standing) {
 	return s
 }
 
-// Override returns a customer's override of a limit, even if it has ended, and the time by which to tell that. It allocates nothing.
+// Override returns a customer's override of a limit, even if it has expired, and the time against which to check its expiry. It does not allocate.
 func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf crdt.Stamp) {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()
@@ -69,7 +71,7 @@ func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf 
 	return o, 0
 }
 
-// at is nil for a customer of whom nothing is known. Caller holds the lock.
+// at returns a customer's entry, or nil if there is none. Caller holds the lock.
 func (c *Customers) at(who ledger.Who) *customer {
 	if place := c.placeOf(who); place != 0 {
 		return c.table.All[place]
@@ -97,7 +99,7 @@ func (c *Customers) current(e *customer) ledger.Account {
 		a.Block.Value, a.Block.Terms = "", ledger.Terms{}
 	}
 	a.EndOverrides(e.asOf())
-	if a.Literal { // callers would take the secret for a hash
+	if a.Literal { // otherwise callers would mistake the secret for a hash
 		c.dropSecret(&a)
 	}
 	return a

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// What customers take in memory, in the stores and on the wire. With OPENCLAW_LONG=1 they are a million; -v tells.
+// This test measures the size of customers in memory, in the stores and on the wire. With OPENCLAW_LONG=1 it uses a million customers. Run
+// it with -v to see the sizes.
 func TestAMillionCustomers(t *testing.T) {
 	customers := 10_000
 	if seeds.Long() {

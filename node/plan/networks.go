@@ -22,7 +22,7 @@ func family(network netip.Prefix) int {
 	return 1
 }
 
-// HasBlockedNetworks tells whether any network is blocked. It takes no lock.
+// HasBlockedNetworks reports whether any network is blocked. It takes no lock.
 func (c *Customers) HasBlockedNetworks() bool { return c.hasNetworks.Load() }
 
 // NetworkBlock returns the smallest blocked network that contains a key's value, which is an address or a network as limits count it. The result
@@ -64,7 +64,7 @@ func parseCounted(value string) (network netip.Prefix) {
 	return network
 }
 
-// networksOf returns nil for a key without blocked networks. Caller holds the lock.
+// networksOf returns the index of a key's blocked networks, or nil if the key has none. Caller holds the lock.
 func (c *Customers) networksOf(key string) *networkIndex {
 	for _, index := range c.networks {
 		if strings.EqualFold(index.key, key) {
@@ -81,7 +81,7 @@ func (e *customer) blockedNetwork() (key string, network netip.Prefix, ok bool) 
 	}
 	key, value, _ := strings.Cut(e.Name, "=")
 	network, err := netip.ParsePrefix(value)
-	return key, network, err == nil && network.Masked().String() == value // one spelling, so that a network has one entry
+	return key, network, err == nil && network.Masked().String() == value // only the canonical spelling, so that a network has one entry
 }
 
 // addNetwork indexes an entry's block, if that covers a network. Caller holds the lock.
@@ -111,8 +111,8 @@ func (c *Customers) removeNetwork(e *customer) {
 	index.counts[family(network)][network.Bits()]--
 }
 
-// pruneNetworks drops the indexes that have become empty. It follows a complete change of an entry: in between, a lookup that saw no networks
-// would pass a client whose block is only being replaced. Caller holds the lock.
+// pruneNetworks drops the indexes that have become empty. Call it only after a change of an entry is complete. Otherwise a concurrent lookup
+// could see no blocked networks, and allow a client whose block is only being replaced. Caller holds the lock.
 func (c *Customers) pruneNetworks() {
 	if len(c.networks) > 0 {
 		c.networks = slices.DeleteFunc(c.networks, func(index *networkIndex) bool { return len(index.entries) == 0 })

@@ -53,7 +53,7 @@ func (n *node) want(t testing.TB, value, plan string) {
 	}
 }
 
-// Customers come to other nodes by news, by a whole sync, by an audit and from the stores. A customer that lost a plan does not get it back.
+// Customers reach other nodes through incremental gossip, a full sync, an audit, and the stores. A plan that was removed must not come back.
 func TestCustomersReachOtherNodesAndStores(t *testing.T) {
 	a, b, c := newNode(), newNode(), newNode()
 	for i := range 300 {
@@ -77,14 +77,14 @@ func TestCustomersReachOtherNodesAndStores(t *testing.T) {
 	fresh.want(t, "o7", "")
 	fresh.want(t, "o299", "pro")
 	c.set(t, "o8", "scale")
-	c.Drain(nil) // and so that news is lost
+	c.Drain(nil) // discard the pending change, so that only the audit can deliver it
 	if learnt := replicatest.Mend(t, c.Replica, a.Replica); learnt != 1 {
 		t.Errorf("the audit taught %d customers, want 1", learnt)
 	}
 	a.want(t, "o8", "scale")
 }
 
-// Two people change one customer on two sides of a partition: the later change holds on both, and the log names the other one.
+// Two operators change one customer on opposite sides of a partition. The later change wins on both sides, and the log names the change that lost.
 func TestTheLogNamesAChangeThatIsLost(t *testing.T) {
 	a, b := newNode(), newNode()
 	a.set(t, "acme", "free")
@@ -101,7 +101,7 @@ func TestTheLogNamesAChangeThatIsLost(t *testing.T) {
 	}
 }
 
-// A limit may know no more of a customer than a hash: of an API key, or of a value in a key that was too long.
+// A limit may know only the hash of a customer's value, as for an API key, or for a value that was too long for a bucket key.
 func TestACustomerIsFoundByItsHash(t *testing.T) {
 	n := newNode()
 	n.set(t, "acme", "pro")
@@ -116,7 +116,7 @@ func TestACustomerIsFoundByItsHash(t *testing.T) {
 	}
 }
 
-// Page lists whoever has something, and nobody who has nothing any more.
+// Page lists the customers that have a plan or a block, and omits those whose plan was removed.
 func TestPagesListWhoHasSomething(t *testing.T) {
 	n := newNode()
 	for i := range 10 {

@@ -8,10 +8,10 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// An account from before its key was hashed has the secret in its name. A name has no stamp, so an erasure cannot discard it, and replaces it
-// with the hash instead.
+// An account that was created before its key was hashed has the secret in its name. A name has no stamp, so an erasure cannot discard it
+// like a register. Instead, the erasure replaces the secret in the name with its hash.
 
-// dropSecret names an account by its hash if the key is hashed, and tells whether that changed it.
+// dropSecret replaces the value in an account's name with its hash if the key is hashed, and reports whether the name changed.
 func (c *Customers) dropSecret(a *ledger.Account) bool {
 	was := a.Name
 	if name, _, ok := strings.Cut(was, "="); ok && c.OnlyHashed != nil && c.OnlyHashed(name) {
@@ -20,8 +20,8 @@ func (c *Customers) dropSecret(a *ledger.Account) bool {
 	return a.Name != was
 }
 
-// dropStoredSecret is dropSecret for an entry. If the secret looks like a hash, the table may have a second entry under the real hash, which is
-// merged. Caller holds the lock.
+// dropStoredSecret applies dropSecret to the entry at place. If the secret looks like a hash, the table may have a second entry under the
+// real hash, and the two are merged. Caller holds the lock.
 func (c *Customers) dropStoredSecret(place uint32) bool {
 	a := c.table.All[place].account()
 	if !c.dropSecret(&a) {
@@ -35,9 +35,9 @@ func (c *Customers) dropStoredSecret(place uint32) bool {
 	return true
 }
 
-// dropArrivingSecret is dropSecret for a copy that is about to be merged. A secret that looks like a hash is dropped only if it has named the
-// entry before. Otherwise it has to be stored first, so that its copies in the legacy format, which lacks Literal, find the same entry.
-// Caller holds the lock.
+// dropArrivingSecret applies dropSecret to an incoming copy that is about to be merged. A secret that looks like a hash is replaced only if
+// the stored entry has already been renamed from it. Otherwise the copy has to be stored under the secret first, so that copies in the
+// legacy format, which lacks Literal, find the same entry. Caller holds the lock.
 func (c *Customers) dropArrivingSecret(in *ledger.Account) bool {
 	hashed := ledger.Account{Name: in.Name, Literal: true}
 	if e := c.at(identities(in.Name)[0]); e != nil && c.dropSecret(&hashed) && e.Name == hashed.Name {
@@ -58,13 +58,14 @@ func (c *Customers) identitiesAt(place uint32) []ledger.Who {
 	return all
 }
 
-// isHash reports whether a value that the limits count by is certainly a hash.
+// isHash reports whether a normalized value of the named key is certainly a hash, rather than a plain value that looks like one.
 func (c *Customers) isHash(name, value string) bool {
 	return key.IsHash(value) && c.OnlyHashed != nil && c.OnlyHashed(name)
 }
 
-// placeOf returns the place of a customer's account, or 0. The index also has each account under the hash of its value. If that value is
-// certainly a hash already, this is the identity of another customer. Caller holds the lock.
+// placeOf returns the place of a customer's account, or 0. An account whose value looks like a hash is also indexed under the hash of that
+// value. If the value is known to be a hash, that second identity belongs to a different customer, so placeOf ignores it. Caller holds the
+// lock.
 func (c *Customers) placeOf(who ledger.Who) uint32 {
 	place := c.places[who]
 	if place != 0 && c.table.All[place].isHash && c.isAlias(place, who) {
@@ -73,8 +74,9 @@ func (c *Customers) placeOf(who ledger.Who) uint32 {
 	return place
 }
 
-// placeToMerge is placeOf for an arriving copy. An entry from the legacy format may yet turn out to be named by a hash, and a merge could not be
-// undone. So it takes no copy with another name, unless its own is known to be a secret. Caller holds the lock.
+// placeToMerge is like placeOf, but for merging an incoming copy with the given name. An entry from the legacy format may later turn out to
+// be named by a hash, and a merge could not be undone. A copy with a different name therefore matches through an alias only if the entry's
+// value is known to be a secret. Caller holds the lock.
 func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
 	place := c.places[who]
 	if place != 0 && c.table.All[place].Name != name && !c.table.All[place].literal && c.isAlias(place, who) {
@@ -83,7 +85,8 @@ func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
 	return place
 }
 
-// isAlias reports whether an identity finds an entry only as the hash of a value that looks like a hash. Caller holds the lock.
+// isAlias reports whether who refers to the entry only through its second identity: the hash of a value that itself looks like a hash.
+// Caller holds the lock.
 func (c *Customers) isAlias(place uint32, who ledger.Who) bool {
 	name, value, _ := strings.Cut(c.table.All[place].Name, "=")
 	return ledger.WhoIs(name, value) != who && !slices.Contains(c.former[place], who)

@@ -7,9 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// A block with an expiry ends without a write. Lookups compare its expiry with the time of day. Tick does the rest: it invalidates what buckets
-// have cached, and marks the block as ended, so that its entry counts as a tombstone. An override ends with Tick alone, so that a take
-// reads no clock.
+// A block with an expiry ends without a write, because lookups compare its expiry with the wall clock. Tick then invalidates the lookups
+// that buckets have cached, and marks the block as ended, so that its entry counts as a tombstone. An override expires only through Tick, so
+// that a take does not have to read the clock.
 
 // When many expiries are due at once, these bound how long Tick holds the lock, and how long it takes.
 const (
@@ -17,7 +17,7 @@ const (
 	locksPerTick = 32
 )
 
-// Tick follows each step of the time of day. It must not be called concurrently.
+// Tick processes the blocks and overrides that have expired, and restores them if the clock was set back. The node calls it on every tick. It must not be called concurrently.
 func (c *Customers) Tick() {
 	next, last := crdt.Stamp(c.nextEnd.Load()), crdt.Stamp(c.lastEnd.Load())
 	if next == 0 && last == 0 {
@@ -31,7 +31,7 @@ func (c *Customers) Tick() {
 	}
 }
 
-// endDue marks the blocks and overrides that are due as ended, or some of them.
+// endDue marks expired blocks and overrides as ended. It handles at most endsPerLock*locksPerTick entries, and leaves the rest for the next Tick.
 func (c *Customers) endDue(now crdt.Stamp) {
 	for i, more := 0, true; more && i < locksPerTick; i++ {
 		c.table.Lock()
@@ -45,10 +45,10 @@ func (c *Customers) endDue(now crdt.Stamp) {
 	}
 }
 
-// HasExpired tells whether any block or override has ended since the node started. It takes no lock.
+// HasExpired reports whether any block or override has ended since the node started. It takes no lock.
 func (c *Customers) HasExpired() bool { return c.lastEnd.Load() != 0 }
 
-// resume brings back the blocks and overrides that ended by a clock that has been set back since.
+// resume restores the blocks and overrides that were marked as ended but are valid again, because the clock has been set back.
 func (c *Customers) resume() {
 	c.lastEnd.Store(0)
 	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
@@ -66,17 +66,17 @@ func (c *Customers) refresh(e *customer) {
 	c.enter(e)
 }
 
-// hasEnded reads the clock only for a block with an expiry.
+// hasEnded reports whether a block has expired. It reads the clock only if the block has an expiry.
 func (c *Customers) hasEnded(t ledger.Terms) bool {
 	return t.Until != 0 && t.Ended(crdt.StampAt(c.Now()))
 }
 
-// isBlocked tells whether an entry has a block that is in force. Caller holds the lock.
+// isBlocked reports whether an entry has a block that has not expired. Caller holds the lock.
 func (c *Customers) isBlocked(e *customer) bool {
 	return e.hasBlock() && (e.terms == nil || !c.hasEnded(e.terms.Terms))
 }
 
-// isSetNow tells whether an account has more than tombstones and values that have ended.
+// isSetNow reports whether an account has a plan, or a block or an override that has not expired.
 func (c *Customers) isSetNow(a ledger.Account) bool {
 	if c.hasEnded(a.Block.Terms) {
 		a.Block.Value = ""
@@ -87,7 +87,7 @@ func (c *Customers) isSetNow(a ledger.Account) bool {
 	return a.IsSet()
 }
 
-// schedule marks what has ended of an entry, and notes its next expiry. Caller holds the lock.
+// schedule marks an entry's expired block and overrides as ended, and adds the entry to the heap if it has a future expiry. Caller holds the lock.
 func (c *Customers) schedule(e *customer) {
 	t, now := e.terms, crdt.StampAt(c.Now())
 	t.ended, t.asOf, t.next = t.Ended(now), now, 0

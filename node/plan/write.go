@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Set changes one customer: what change makes of the plan and the block. It answers what holds now. It writes only the values that change,
-// and neither waits for the disk nor forgives usage on a downgrade, as the node's API does.
+// Set calls change with a customer's current plan and block, stores the values that it returns, and returns the updated customer. It writes
+// only the values that differ. Unlike the node's API, it neither waits for the disk nor forgives usage on a downgrade.
 func (c *Customers) Set(key, value string, change func(plan, blocked string) (string, string)) (crdt.Customer, error) {
 	was, u := c.Look(key, value), ledger.Update{Key: key, Value: value}
 	plan, blocked := change(was.Plan, was.Blocked)
@@ -56,11 +56,11 @@ func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)
 	return nil
 }
 
-// writeBatch is how many updates are applied under one lock. Decisions wait for that long.
+// writeBatch is how many updates are applied per acquisition of the lock. It bounds how long decisions are blocked.
 const writeBatch = 32
 
-// reserve sizes the index for a write that is much larger than the table, so that it is not rehashed again and again. Copying a larger index
-// would block takes for too long.
+// reserve grows the index in advance of a write that is much larger than the table, so that the index is not rehashed repeatedly. It leaves
+// a larger index alone, because copying that would block takes for too long.
 func (c *Customers) reserve(more int) {
 	c.table.RLock()
 	held := len(c.places)
@@ -75,7 +75,8 @@ func (c *Customers) reserve(more int) {
 	c.places = places
 }
 
-// checkRoom counts the customers that updates would add. Those that they remove make room only for the next write.
+// checkRoom returns an error if updates would add more customers than the table has room for. Customers that the same updates remove do not
+// count as free room until the next write.
 func (c *Customers) checkRoom(updates []ledger.Update) error {
 	room := c.most - c.Len().Customers
 	if len(updates) <= room {

@@ -11,13 +11,14 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Expiry is when a block or an override ends, as a request gives it. At most one field may be set, and without any it is permanent.
+// Expiry specifies when a block or an override ends, in the form that the request uses. At most one field may be set. If neither is set, the
+// block or override is permanent.
 type Expiry struct {
 	For   *string // a duration, such as 24h or 7d
 	Until *string // a time in RFC 3339 format
 }
 
-// maxExpiryYears bounds an expiry.
+// maxExpiryYears is how far in the future an expiry may be.
 const maxExpiryYears = 100
 
 // setBlock validates the block of a change, and adds it to an update.
@@ -25,7 +26,9 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	var note string
 	if c.Blocked != nil {
 		note = strings.TrimSpace(*c.Blocked)
-		if len(*c.Blocked) > crdt.MaxBlocked || !utf8.ValidString(note) || note == "" && *c.Blocked != "" || strings.ContainsFunc(*c.Blocked, unicode.IsControl) {
+		onlySpaces := note == "" && *c.Blocked != ""
+		isOneLine := utf8.ValidString(note) && !strings.ContainsFunc(*c.Blocked, unicode.IsControl)
+		if len(*c.Blocked) > crdt.MaxBlocked || onlySpaces || !isOneLine {
 			return api.Refuse("blocked must be a one-line reason of at most %d bytes, or an empty string to remove the block", crdt.MaxBlocked)
 		}
 		u.Block = &note
@@ -44,7 +47,8 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	return err
 }
 
-// end returns when a block or an override ends that is made now. prefix starts the names of the two fields in errors.
+// end returns the time at which a block or an override that is created now expires. Error messages name the two fields as prefix+"for" and
+// prefix+"until".
 func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 	switch {
 	case e.For != nil && e.Until != nil:

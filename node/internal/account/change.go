@@ -17,24 +17,25 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Change is a write to one customer. What is nil stays as it is, and an empty text or a nil override removes a value.
+// Change is a write to one customer's account. A nil field leaves the stored value unchanged. An empty string, or a nil entry in Overrides,
+// removes the value.
 type Change struct {
-	Key, Value    string // as a request has them, or as responses show them
+	Key, Value    string // the customer, either as sent in a request or as shown in responses
 	Plan, Blocked *string
-	Expiry        Expiry               // of the block
-	Overrides     map[string]*Override // by limit
-	Clear         bool                 // remove all overrides, too
+	Expiry        Expiry               // when the block ends
+	Overrides     map[string]*Override // by limit name
+	Clear         bool                 // also remove all overrides that Overrides does not name
 }
 
-// Override is one customer's numbers for one limit. A zero field is taken from the plan.
+// Override is one customer's own capacity and refill rate for one limit. If a field is zero, the plan's value applies.
 type Override struct {
 	Capacity int64
-	Special  ledger.Special // takes the place of Capacity
+	Special  ledger.Special // zero or unlimited; if set, it is used instead of Capacity
 	Rate     crdt.Rate
 	Expiry   Expiry
 }
 
-// SetCapacity reads a whole number of tokens, which may be 0, or the word unlimited.
+// SetCapacity parses text, which is a whole number of tokens (0 is allowed) or the word "unlimited", and sets the capacity.
 func (o *Override) SetCapacity(text string) error {
 	tokens, err := strconv.ParseUint(text, 10, 63)
 	switch {
@@ -50,7 +51,7 @@ func (o *Override) SetCapacity(text string) error {
 	return nil
 }
 
-// ChangeError says which change is invalid.
+// ChangeError reports that the change at Index is invalid.
 type ChangeError struct {
 	Index int
 	Err   error
@@ -59,7 +60,7 @@ type ChangeError struct {
 func (e *ChangeError) Error() string { return e.Err.Error() }
 func (e *ChangeError) Unwrap() error { return e.Err }
 
-// Apply validates all changes, applies them in order, and makes them durable. With a *ChangeError nothing was applied.
+// Apply validates all changes, applies them in order, and makes them durable. If it returns a *ChangeError, no change was applied.
 func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt, error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return durable.Receipt{}, err
@@ -85,7 +86,7 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	replanned := make([]limiter.Customer, 0, len(updates))
 	for _, u := range updates {
 		if u.Plan != nil || u.Overrides != nil {
-			_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // the caller may have its hash
+			_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // u.Value may be only the hash of the stored value
 			replanned = append(replanned, limiter.Customer{Key: u.Key, Value: u.Value})
 			if value != u.Value {
 				replanned = append(replanned, limiter.Customer{Key: u.Key, Value: value})
@@ -97,13 +98,14 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
 	})
 	records.flush()
-	s.addBuckets(&w, buckets, keys) // first, so that a peer refills its copies at the old rate, too
+	// The buckets are sent before the account records, so that a peer also refills its copies at the old rate.
+	s.addBuckets(&w, buckets, keys)
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
 }
 
-// Repeated returns up to most pairs of changes, by their indexes, that name one customer in different spellings. As a method, it would be part
-// of the public API.
+// Repeated returns the indexes of pairs of changes that refer to the same customer, possibly in different spellings. The parameter most
+// limits the number of pairs. It is not a method, because that would make it part of the public API.
 func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	first := make(map[ledger.Who]int32, len(changes))
 	for i := 0; i < len(changes) && len(pairs) < most; i++ {
@@ -122,9 +124,10 @@ func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	return pairs
 }
 
-// Precheck validates a change without applying it, and as if all members were upgraded. As a method, it would be part of the public API.
+// Precheck validates a change without applying it, assuming that all members are upgraded. It is not a method, because that would make it
+// part of the public API.
 func Precheck(s *Service, c *Change) error {
-	if s.Starting != nil && s.Starting() { // Apply waits for the data that decides
+	if s.Starting != nil && s.Starting() { // validation needs data that is not loaded yet; Apply waits for it
 		return nil
 	}
 	_, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.updatesOf(c, versions{}) })
@@ -144,11 +147,12 @@ func (s *Service) validate(changes []Change, v versions) ([]ledger.Update, error
 	return updates, nil
 }
 
-// Values returns what limits count a customer's value as; they may differ in that. For a key that no limit has any more, it returns the value
-// itself if the customer has an account, so that this can be read and removed.
+// Values returns the normalized forms of a customer's value. There can be several, because limits may normalize differently. If no limit
+// uses the key any more but the customer still has an account, Values returns the stored value and sets orphaned, so that the account can be
+// read and removed.
 func (s *Service) Values(key, value string) (values []string, orphaned bool, err error) {
 	if values, err = s.Limiter.Counted(key, value); err == nil {
-		if network := s.networkOf(key, value); network.isWide() { // first, as responses show that one
+		if network := s.networkOf(key, value); network.isWide() { // the network goes first, because responses show values[0]
 			values = slices.Insert(slices.DeleteFunc(values, func(v string) bool { return v == network.String() }), 0, network.String())
 		}
 		values, err = s.orHash(key, value, values)
@@ -160,7 +164,7 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 	return nil, false, err
 }
 
-// updatesOf validates a change.
+// updatesOf validates a change and converts it to ledger updates, one for each value under which the customer is stored.
 func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	values, orphaned, err := s.Values(c.Key, c.Value)
 	if err != nil {
@@ -176,28 +180,8 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	if err := s.setBlock(&u, c, v); err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
-		o, err := s.override(c, name, values[0])
-		if err == nil && o.IsSet() {
-			err = network.checkOverride(name)
-		}
-		if err == nil && o.Until != 0 {
-			err = v.withExpiringOverrides().require("overrides with an expiry")
-		}
-		if err == nil && o.IsSet() {
-			err = v.require("overrides")
-		}
-		if err != nil {
-			return nil, err
-		}
-		u.Overrides = append(u.Overrides, o)
-	}
-	if c.Clear {
-		for _, o := range s.Customers.Account(c.Key, values[0]).Overrides {
-			if _, named := c.Overrides[o.Limit]; !named {
-				u.Overrides = append(u.Overrides, ledger.Override{Limit: o.Limit})
-			}
-		}
+	if u.Overrides, err = s.overridesOf(c, values[0], network, v); err != nil {
+		return nil, err
 	}
 	sets := new(ledger.Account).Write(&u, 0)
 	if s.hasBothReadings(c, values) {
@@ -225,12 +209,42 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		updates[i] = u
 		updates[i].Terms.Network = upgraded && network.isWide() && value == network.String()
 	}
-	if u.Block != nil && *u.Block != "" && network.isWide() && (!network.counted || unknown != nil) {
+	blocksNetwork := u.Block != nil && *u.Block != "" && network.isWide()
+	if blocksNetwork && (!network.counted || unknown != nil) {
 		if err := v.require("blocks of networks"); err != nil {
 			return nil, err
 		}
 	}
 	return append(updates, s.leftovers(c, network, values)...), nil
+}
+
+// overridesOf validates the overrides of a change and returns the registers to write. If c.Clear is set, the result also removes the other
+// overrides of the account that is stored under value.
+func (s *Service) overridesOf(c *Change, value string, n network, v versions) (overrides []ledger.Override, _ error) {
+	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
+		o, err := s.override(c, name, value)
+		if err == nil && o.IsSet() {
+			err = n.checkOverride(name)
+		}
+		if err == nil && o.Until != 0 {
+			err = v.withExpiringOverrides().require("overrides with an expiry")
+		}
+		if err == nil && o.IsSet() {
+			err = v.require("overrides")
+		}
+		if err != nil {
+			return nil, err
+		}
+		overrides = append(overrides, o)
+	}
+	if c.Clear {
+		for _, o := range s.Customers.Account(c.Key, value).Overrides {
+			if _, named := c.Overrides[o.Limit]; !named {
+				overrides = append(overrides, ledger.Override{Limit: o.Limit})
+			}
+		}
+	}
+	return overrides, nil
 }
 
 func (s *Service) hasKey(key string) bool {
@@ -286,7 +300,8 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 	return out, nil
 }
 
-// IsOrphaned tells whether the config has left something of an account without effect: its key, its plan, its blocked network, or the limit of an override.
+// IsOrphaned reports whether part of an account has no effect under the current config. That applies to a key that no limit uses, a plan
+// that does not exist, a blocked network that no limit can match, and an override whose limit is gone or has another key.
 func (s *Service) IsOrphaned(a *ledger.Account) bool {
 	key, value, _ := strings.Cut(a.Name, "=")
 	if a.Block.Network && !s.networkOf(key, value).reached {
@@ -296,6 +311,8 @@ func (s *Service) IsOrphaned(a *ledger.Account) bool {
 		return l != nil && slices.ContainsFunc(l.Keys, func(name string) bool { return strings.EqualFold(name, key) })
 	}
 	limits, _ := s.Limiter.Limits()
-	return a.IsSet() && !slices.ContainsFunc(limits, countsBy) || a.Plan.Value != "" && !s.Limiter.HasPlan(a.Plan.Value) ||
+	keyUnused := a.IsSet() && !slices.ContainsFunc(limits, countsBy)
+	planMissing := a.Plan.Value != "" && !s.Limiter.HasPlan(a.Plan.Value)
+	return keyUnused || planMissing ||
 		slices.ContainsFunc(a.Overrides, func(o ledger.Override) bool { return o.IsSet() && !countsBy(s.Limiter.Find(o.Limit)) })
 }

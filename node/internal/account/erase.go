@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 )
 
-// eraseMargin is by how much nodes may disagree on when a bucket was last used.
+// eraseMargin is the largest expected disagreement between nodes about when a bucket was last used.
 const eraseMargin = 100 * time.Millisecond
 
 // Erased is the outcome of an erasure.
@@ -19,8 +19,8 @@ type Erased struct {
 
 // Erase discards a customer's account, grants, usage and reservations on all nodes.
 //
-// Its tombstone has the end of a second that is yet to come, because reservations tell only the second in which they were made. Erase returns
-// after that time. So everything from before the call is discarded, and everything after it counts.
+// The tombstone is stamped near the end of an upcoming second, because reservations record their creation time only to the second. Erase
+// returns after that time has passed. As a result, everything from before the call is discarded, and all usage after it counts.
 func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
@@ -32,7 +32,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	if err != nil {
 		return out, err
 	}
-	// Earlier usage on any node must be below the tombstone's readings.
+	// Wait, so that the clock readings in the tombstone are later than all earlier usage on any node.
 	if !sleep(ctx, eraseMargin) {
 		return out, ctx.Err()
 	}
@@ -54,18 +54,18 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	return out, err
 }
 
-// FinishErasures returns the number of tombstones that have arrived, after it has discarded their customers' data. Snapshots call it, as Run may
-// not have got to that yet.
+// FinishErasures discards the data of all erased customers and returns the number of tombstones that have arrived. Snapshots call it because
+// Run may not have processed the latest tombstones yet.
 func (s *Service) FinishErasures() uint64 {
 	count := s.Customers.ErasureCount()
 	if s.finished.Load() != count {
 		s.purge()
-		s.finished.Store(count) // only now, as a backup and a snapshot may call at once
+		s.finished.Store(count) // only after the purge, because a backup and a snapshot may call concurrently
 	}
 	return count
 }
 
-// purge discards what erased customers had before their erasure.
+// purge discards the grants, reservations and buckets that erased customers had before their erasure.
 func (s *Service) purge() {
 	s.Customers.Purge(func(limit string) []string {
 		if l := s.Limiter.Find(limit); l != nil {
@@ -74,7 +74,7 @@ func (s *Service) purge() {
 		return nil
 	})
 	if s.Reservations != nil {
-		s.Reservations.PurgeErased() // first, as they charge buckets
+		s.Reservations.PurgeErased() // before the buckets, because reservations charge buckets
 	}
 	s.Limiter.PurgeErased()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// isHashed reports whether a limit keeps only the hashes of a key's values.
+// isHashed reports whether at least one limit hashes the values of the named key.
 func (s *Service) isHashed(name string) bool {
 	for _, l := range s.Limiter.InForce().All {
 		for i, part := range key.Parts(l.KeySpec) {
@@ -21,14 +21,15 @@ func (s *Service) isHashed(name string) bool {
 	return false
 }
 
-// NamedByHash reports whether a customer's name, as in api_key=HASH, has a hash as its value. As a method, it would be part of the public API.
+// NamedByHash reports whether the value in a customer's name is a hash, as in api_key=HASH. It is not a method, because that would make it
+// part of the public API.
 func NamedByHash(s *Service, customer string) bool {
 	name, value, _ := strings.Cut(customer, "=")
 	return key.IsHash(value) && s.isHashed(name)
 }
 
-// orHash returns counted, which is what limits count a value as, unless the value is a hash already: in the explicit form, or bare if the
-// cluster knows only that customer.
+// orHash returns the hash as the only value if value already is a hash, and otherwise returns counted, the normalized forms of value. A
+// value is a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer only when read as a hash.
 func (s *Service) orHash(name, value string, counted []string) ([]string, error) {
 	if !s.isHashed(name) {
 		return counted, nil
@@ -44,13 +45,13 @@ func (s *Service) orHash(name, value string, counted []string) ([]string, error)
 	return counted, nil
 }
 
-// mayBeHash reports whether a value that is read as a secret could also be a hash. values are those of Values.
+// mayBeHash reports whether a value that is being treated as a secret could also be a hash. values is the result of Service.Values.
 func (s *Service) mayBeHash(name, value string, values []string) bool {
 	return key.IsHash(value) && !slices.Contains(values, value) && s.isHashed(name)
 }
 
-// hasBothReadings reports whether a change names an account that was created under these 32 hex digits before the key was hashed. It applies to
-// the customer with that secret and to the one with that hash, so the change need not tell them apart.
+// hasBothReadings reports whether the change's value is 32 hex digits under which an account was created before the key was hashed. Such an
+// account applies both to the customer with that secret and to the customer with that hash, so the change is not ambiguous.
 func (s *Service) hasBothReadings(c *Change, values []string) bool {
 	return s.mayBeHash(c.Key, c.Value, values) && strings.HasSuffix(s.Customers.Account(c.Key, c.Value).Name, "="+string(key.AppendHash(nil, c.Value)))
 }
@@ -63,8 +64,8 @@ func (s *Service) checkUnambiguous(c *Change, values []string) error {
 	return nil
 }
 
-// erasedValues returns the values that an erasure covers. Bare digits count as both a secret and a hash, as KnowsCustomer does not see all data,
-// so they are rejected if they name two known customers.
+// erasedValues returns the values that an erasure covers. A value of 32 hex digits without a prefix is erased both as a secret and as a
+// hash, because KnowsCustomer does not see all data. Such a value is therefore rejected if it identifies two known customers.
 func (s *Service) erasedValues(name, value string) ([]string, error) {
 	values, _, err := s.Values(name, value)
 	if err != nil {
@@ -74,15 +75,16 @@ func (s *Service) erasedValues(name, value string) ([]string, error) {
 		return append(values, value), nil
 	}
 	hash := string(key.AppendHash(nil, value))
-	// The two are one customer if they share an account from before the key was hashed.
+	// The secret and the hash are the same customer if they share an account from before the key was hashed.
 	if s.Customers.Account(name, value).Name != s.Customers.Account(name, hash).Name {
 		err = s.checkUnambiguous(&Change{Key: name, Value: value}, values)
 	}
 	return append(values, value, hash), err
 }
 
-// AssumesSecret reports whether a value that looks like a hash is read as a secret only because neither reading names a known customer. Ask
-// before a write, which makes the customer known. As a method, it would be part of the public API.
+// AssumesSecret reports whether a value that looks like a hash is treated as a secret only because neither interpretation matches a known
+// customer. Call it before a write, because the write makes the customer known. It is not a method, because that would make it part of the
+// public API.
 func AssumesSecret(s *Service, name, value string) bool {
 	if !key.ResemblesHash(value) || !s.isHashed(name) {
 		return false
@@ -95,7 +97,8 @@ func (s *Service) knowsAny(name string, values []string) bool {
 	return slices.ContainsFunc(values, func(value string) bool { return s.Limiter.KnowsCustomer(name, value) })
 }
 
-// orphanedValue returns the value under which a customer of a key that no limit has may have an account.
+// orphanedValue looks for an account under a key that no limit uses. It returns the value under which the account is stored, which is either
+// value itself or the hash that value spells out.
 func (s *Service) orphanedValue(name, value string) (string, bool) {
 	hash, _ := key.ParseHash(value)
 	for _, value := range []string{value, hash} {
@@ -106,8 +109,8 @@ func (s *Service) orphanedValue(name, value string) (string, bool) {
 	return "", false
 }
 
-// ShownName returns a customer's name as responses and logs show it. An account from before its key was hashed has the secret in its name,
-// which becomes the hash. As a method, it would be part of the public API.
+// ShownName returns a customer's name for responses and logs. If the account was created before its key was hashed, its name contains the
+// secret, which ShownName replaces with the hash. It is not a method, because that would make it part of the public API.
 func ShownName(s *Service, customer string) string {
 	if name, _, _ := strings.Cut(customer, "="); !OnlyHashed(s, name) {
 		return customer
@@ -115,7 +118,8 @@ func ShownName(s *Service, customer string) string {
 	return ledger.HashedName(&ledger.Account{Name: customer})
 }
 
-// OnlyHashed reports whether a key is hashed, and no limit needs its values. As a method, it would be part of the public API.
+// OnlyHashed reports whether the named key is in use and every limit that uses it hashes its values. It is not a method, because that would
+// make it part of the public API.
 func OnlyHashed(s *Service, name string) bool {
 	for _, l := range s.Limiter.InForce().All {
 		for i, part := range key.Parts(l.KeySpec) {
@@ -127,7 +131,7 @@ func OnlyHashed(s *Service, name string) bool {
 	return s.isHashed(name)
 }
 
-// isLiteral reports whether counted, one of the Values of a change, only looks like a hash.
+// isLiteral reports whether counted, a normalized value of the change, looks like a hash but is a plain value of an unhashed key.
 func (s *Service) isLiteral(c *Change, counted string) bool {
 	return key.IsHash(counted) && strings.Contains(strings.ToLower(c.Value), counted) && !s.isHashed(c.Key)
 }

@@ -16,11 +16,12 @@ import (
 type Log interface {
 	// WriteGrant has the leader call DecideGrant, and merges the committed record.
 	WriteGrant(ctx context.Context, w GrantWrite) (Committed, error)
-	// Confirm reports whether a majority of the voters, and the leader if there is a log, have a write.
+	// Confirm reports whether a majority of the voters has the write. If the cluster has a log, the leader must have it too.
 	Confirm(ctx context.Context, batches []durable.Batch) bool
 }
 
-// UseLog must be called before the first write. As a field, the log would be part of the public API.
+// UseLog sets the Log of a Service, and must be called before the first write. The Log is not an exported field, because that would make it
+// part of the public API.
 func UseLog(s *Service, log Log) { s.log = log }
 
 // Errors of Log.WriteGrant.
@@ -35,19 +36,19 @@ type GrantWrite struct {
 	Revoke bool
 }
 
-// Committed is a GrantWrite that is in the log.
+// Committed is the result of a GrantWrite that has been committed to the log.
 type Committed struct {
 	Granted
 	Record []byte // a batch of RecordsKind
 }
 
-// isStrictQuota reports whether the grants of a limit belong in the log.
+// isStrictQuota reports whether the limit is a strict quota, whose grants must be written through the log.
 func (s *Service) isStrictQuota(limit string) bool {
 	l := s.Limiter.Find(limit)
 	return s.log != nil && l != nil && l.Strict && l.Window != crdt.NoWindow
 }
 
-// writeToLog commits a write, and adds its record to w.
+// writeToLog commits g through the log, and adds the committed record to w.
 func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Granted, error) {
 	hasID, advice := g.ID != "", "repeat the request"
 	if !hasID {
@@ -68,8 +69,8 @@ func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Grant
 	return out.Granted, nil
 }
 
-// DecideGrant decides a write on the leader. It changes nothing itself until commit has applied the record. The caller must serialize the
-// writes of one grant.
+// DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting record to commit, which must apply it. No
+// state changes before that. The caller must serialize writes to the same grant.
 func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Committed, error) {
 	d, err := s.decide(w)
 	if err != nil {

@@ -10,15 +10,15 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// network is a customer that is given in CIDR notation, for a key whose source is the client's address. It is invalid for any other customer.
+// network is a customer's value in CIDR notation, for a key whose source is the client's address. For any other customer, Prefix is invalid.
 type network struct {
 	netip.Prefix
-	finer   []string // the limits that count several clients in it
-	counted bool     // some limit counts it as one client, or as a part of one
-	reached bool     // some limit counts it as one client, or as several
+	finer   []string // names of the limits that see several clients in this network
+	counted bool     // some limit treats the network as one client, or as part of one client
+	reached bool     // some limit treats the network as one client, or as several clients
 }
 
-// networkOf compares a customer's value with what the limits count as one client.
+// networkOf parses a customer's value as a network, and compares its size with the prefix length that each limit treats as one client.
 func (s *Service) networkOf(key, value string) (n network) {
 	prefix, ok := limit.ParseNetwork(value)
 	if !ok {
@@ -40,7 +40,7 @@ func (s *Service) networkOf(key, value string) (n network) {
 	return n
 }
 
-// isWide tells whether some limit counts several clients in the network.
+// isWide reports whether some limit sees several clients in the network.
 func (n network) isWide() bool { return n.finer != nil }
 
 // checkPlan rejects a plan that no limit would apply.
@@ -59,7 +59,7 @@ func (n network) checkOverride(name string) error {
 	return nil
 }
 
-// CheckClient rejects an IPv4 network where the usage of one client is asked for.
+// CheckClient returns an error if value is an IPv4 network with several clients. It is for requests that read the usage of one client.
 func (s *Service) CheckClient(key, value string) error {
 	if n := s.networkOf(key, value); n.isWide() && n.Addr().Is4() {
 		return api.Refuse("the network %s contains several clients, and usage is counted for each; specify a single address", n)
@@ -67,19 +67,19 @@ func (s *Service) CheckClient(key, value string) error {
 	return nil
 }
 
-// BlockedNetwork returns the name of another customer, a blocked network that contains this one, or "". The value is one that Values returned.
+// BlockedNetwork returns the name of a larger blocked network that contains the customer, or "" if there is none. value must be a result of Values.
 func (s *Service) BlockedNetwork(key, value string) string {
 	if !s.Customers.HasBlockedNetworks() {
 		return ""
 	}
-	if prefix, ok := limit.ParseNetwork(value); ok { // look beyond the network itself
+	if prefix, ok := limit.ParseNetwork(value); ok { // shorten the prefix, so that the network does not match itself
 		value = netip.PrefixFrom(prefix.Addr(), prefix.Bits()-1).String()
 	}
 	return s.Customers.NetworkBlock(key, value).Name
 }
 
-// leftovers returns the updates that lift a block, or clear an account, under names of a network that limits do not count. Such an entry dates from
-// another ipv6_prefix, or from a release that stored a network as it was written.
+// leftovers returns updates that also lift the block, or clear the account, of entries that store the network under a spelling that no limit
+// uses. Such entries were written with a different ipv6_prefix, or by a release that did not normalize networks.
 func (s *Service) leftovers(c *Change, n network, values []string) (updates []ledger.Update) {
 	if !n.IsValid() || c.Blocked == nil || *c.Blocked != "" {
 		return nil

@@ -1,8 +1,8 @@
-// Package account carries out what operators decide about customers: plans, blocks, overrides, top-ups and erasures. It validates a write,
-// applies it in memory, and returns once it is durable.
+// Package account implements operators' writes to customers: plans, blocks, overrides, top-ups and erasures. It validates a write, applies
+// it in memory, and returns once the write is durable.
 //
-//	service.go  what all writes share
-//	versions.go what the members understand
+//	service.go  the Service, and the steps common to all writes
+//	versions.go the features that the members' releases support
 //	change.go   plans, blocks and overrides
 //	block.go    the note of a block, and expiries
 //	network.go  customers that are networks
@@ -28,7 +28,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The replica.Kind.ID of the collections that a write changes.
+// These constants are the replica.Kind.ID values of the collections that a write can change.
 const (
 	ReservationsKind = 0
 	BucketsKind      = 1
@@ -36,43 +36,46 @@ const (
 	KeysKind         = 5
 )
 
-// Service is safe for concurrent use.
+// Service applies writes to customers' accounts. It is safe for concurrent use.
 type Service struct {
 	Limiter      *limiter.Limiter
 	Customers    *plan.Customers
 	Reservations *reserve.Reservations
 
-	// The rest is nil outside a node. Writes then stay in memory, and only those that older nodes understand are accepted.
+	// The following fields are nil if the Service runs outside a node. Writes then stay in memory, and only writes that older nodes
+	// understand are accepted.
 	Commit        durable.Commit
 	Members       func() []gossip.Member
 	VersionKnown  func(gossip.Member) bool
-	Starting      func() bool // the node runs, and has not caught up
+	Starting      func() bool // reports whether the node is running but has not caught up yet
 	LacksMajority func() bool
 
 	log Log // see UseLog
 
-	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
+	mu sync.Mutex // serializes the read-check-write steps in memory; not held during Commit
 
 	finished atomic.Uint64 // see FinishErasures
 }
 
-// InOneSet calls read again if a reload came while it ran, so that all its lookups have seen the same limits. read must change nothing.
-// Reloads are rare, and this spares each helper for customers a parameter. Decisions change buckets, so they use decision.Request.Set.
+// InOneSet calls read, and repeats the call if the limits were reloaded meanwhile, so that all lookups in read see the same limits. read
+// must have no side effects. Reloads are rare, and retrying avoids passing the set of limits to every helper. Decisions cannot be retried
+// because they change buckets, so they use decision.Request.Set instead.
 func InOneSet[T any](l *limiter.Limiter, read func() (T, error)) (T, error) {
 	for {
 		before := l.InForce().Set
-		if out, err := read(); l.InForce().Set == before {
+		out, err := read()
+		if l.InForce().Set == before {
 			return out, err
 		}
 	}
 }
 
-// expireEvery is how often tombstones and grants are looked through.
+// expireEvery is how often Run removes expired tombstones and grants.
 const expireEvery = 10 * time.Minute
 
 // Run discards the data of customers that other nodes have erased, and forgets what has expired, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	for !s.Limiter.CaughtUp() { // only then are the limits known
+	for !s.Limiter.CaughtUp() { // the limits are not known before that
 		if !sleep(ctx, 100*time.Millisecond) {
 			return
 		}
@@ -102,8 +105,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// awaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
-// repeats, and the time.
+// awaitStart waits up to two seconds for a starting node to catch up, and otherwise returns a 503 error. Until then, the node lacks the
+// buckets that a plan downgrade must adjust, the grants that identify a retried top-up, and the cluster's time.
 func (s *Service) awaitStart(ctx context.Context) error {
 	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
 		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
@@ -111,7 +114,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 	return nil
 }
 
-// AwaitStart is awaitStart for a caller that reads the state before it writes. As a method, it would be part of the public API.
+// AwaitStart exports awaitStart for callers that read state before they write. It is not a method, because that would make it part of the public API.
 func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
 // waitUntil reports whether done returns true within two seconds.
@@ -129,7 +132,7 @@ func waitUntil(ctx context.Context, done func() bool) bool {
 type write struct {
 	batches []durable.Batch
 	records ledger.Packer
-	isInLog bool // it is committed already
+	isInLog bool // the write has already been committed to the log of strict limits
 }
 
 // addBuckets adds buckets to a write, with the reservations for their keys.

@@ -18,33 +18,35 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// retryFor is how long a grant is kept at least, so that a retry counts once. A week is promised.
+// retryFor is the minimum time for which a grant is kept, so that a retried top-up counts only once. The API promises one week.
 const retryFor = 8 * 24 * time.Hour
 
-// TopUp asks for more of a quota until its window ends.
+// TopUp is a request to raise the capacity of a quota for one key until the current window ends.
 type TopUp struct {
-	Limit, Key string // of the bucket
-	ID         string // the caller's idempotency key; "": every request counts
+	Limit, Key string // identify the bucket
+	ID         string // the caller's idempotency key; if empty, every request adds a new top-up
 	Tokens     int64
-	Set        *limit.InForce // by which Key and Tokens were read from the request; nil: they hold for any
+	Set        *limit.InForce // the limits under which Key and Tokens were parsed; nil if they are valid under any limits
 }
 
-// ErrReloaded means that TopUp.Set is no longer in force. Nothing was granted, and the request has to be read again. A top-up may wait for a
-// start and for other writes, and must not go to a key or a window that has ceased to count meanwhile.
+// ErrReloaded means that the limits were reloaded after TopUp.Set was read. Nothing was granted, and the caller must parse the request
+// again. A top-up may wait for the node to start and for other writes, and must not be applied to a key or a window that became obsolete
+// meanwhile.
 var ErrReloaded = errors.New("the limits have changed")
 
 // Granted is the outcome of a top-up or a revocation.
 type Granted struct {
 	durable.Receipt
-	ID         string // "": it was stored for older nodes, and has none
+	ID         string // empty if the top-up was stored in the format of older nodes, which has no IDs
 	Tokens     int64
-	Again      bool // nothing has changed, as the same was done before
-	Idempotent bool // a retry would not count again
+	Again      bool // the request repeats an earlier one, so nothing changed
+	Idempotent bool // retrying the request would not grant the tokens twice
 	Revoked    bool
 	DebtPaid   float64 // the part of Tokens that covers earlier usage
 }
 
-// TopUp grants a top-up, unless one with its id was granted before. Either way it is durable afterwards, as the first try may have failed in that.
+// TopUp grants a top-up, unless one with the same ID already exists. It makes the grant durable in both cases, because the first attempt may
+// have failed to do so.
 func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	if len(t.ID) > ledger.MaxGrantID {
 		return Granted{}, api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(t.ID), ledger.MaxGrantID)
@@ -52,7 +54,7 @@ func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	return s.writeGrant(ctx, GrantWrite{TopUp: t})
 }
 
-// Revoke takes a grant back. What was used of it becomes a debt. t.Tokens is ignored.
+// Revoke cancels a grant. Tokens of the grant that were already used become a debt. t.Tokens is ignored.
 func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
 	return s.writeGrant(ctx, GrantWrite{TopUp: t, Revoke: true})
 }
@@ -86,7 +88,7 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	return out, err
 }
 
-// writeHere applies a write in memory, and adds it to w.
+// writeHere applies g to this node's memory, without the log, and adds the changed records to w.
 func (s *Service) writeHere(g GrantWrite, v versions, w *write) (Granted, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,16 +117,16 @@ func (s *Service) writeHere(g GrantWrite, v versions, w *write) (Granted, error)
 	return d.Granted, nil
 }
 
-// grantDecision is what a GrantWrite is going to change.
+// grantDecision describes the changes that a validated GrantWrite will make.
 type grantDecision struct {
 	Granted
 	name    ledger.GrantName
-	grant   *ledger.Grant // to write, or nil
-	quota   *limit.Limit  // only for a new top-up
-	isMuted bool          // see markersCover
+	grant   *ledger.Grant // the grant to store; nil if there is nothing to store
+	quota   *limit.Limit  // set only for a new top-up
+	isMuted bool          // earlier webhooks would suppress new ones; see markersCover
 }
 
-// decide checks a write against this node's grants, and changes nothing.
+// decide validates a write against this node's grants and returns the changes to make. It modifies nothing.
 func (s *Service) decide(w GrantWrite) (d grantDecision, err error) {
 	d.name = ledger.GrantName{Limit: w.Limit, Key: w.Key, ID: cmp.Or(w.ID, rand.Text())}
 	g, known := s.Customers.Grant(d.name)
@@ -165,15 +167,15 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }
 
-// unmute lets webhooks be sent again after a top-up that has been written.
+// unmute starts a new webhook epoch after a top-up has been written, if the markers of earlier webhooks would suppress new ones.
 func (s *Service) unmute(d *grantDecision) {
 	if d.isMuted {
 		limiter.StartEpoch(s.Limiter, d.quota, d.name.Key)
 	}
 }
 
-// markersCover reports whether webhooks that were sent at a higher capacity would suppress quota.exhausted, or all warn_at events, after a top-up.
-// The warnings of a lifetime quota are left out, because their marker is meant to cover purchases.
+// markersCover reports whether, after a top-up, the markers of webhooks that were sent at a higher capacity would suppress quota.exhausted
+// or all warn_at events. It ignores the warnings of a lifetime quota, whose marker is meant to stay in effect across purchases.
 func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli) bool {
 	l, b := s.Limiter.CopyBucket(quota, key)
 	if l == nil || l.Unlimited {
@@ -187,11 +189,12 @@ func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli)
 	for _, more := range l.WarnMore {
 		percent = max(percent, crdt.Milli(more))
 	}
-	warned := b.Marked(crdt.MarkWarned) - 1 // the threshold
+	warned := b.Marked(crdt.MarkWarned) - 1 // the threshold of the last warning, in tokens
 	return percent > 0 && l.Window != crdt.Lifetime && warned > (before*percent/100).Whole() && warned >= (after*percent/100).Whole()
 }
 
-// conflict returns the error for a top-up that has the ID of g and another amount. It is final only with a majority, as g may have been erased.
+// conflict returns the error for a top-up that reuses the ID of g with a different amount. If this node has no majority, the error is
+// retryable, because the node may have missed an erasure of g.
 func (s *Service) conflict(g *ledger.Grant) error {
 	used := fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens", g.Amount.Whole())
 	if s.LacksMajority != nil && s.LacksMajority() {
@@ -201,10 +204,10 @@ func (s *Service) conflict(g *ledger.Grant) error {
 	return &api.Refusal{Status: http.StatusConflict, Detail: used + "; send the same amount to retry it, or use a new Idempotency-Key for a new top-up"}
 }
 
-// newGrant returns a grant for the present window of l.
+// newGrant returns a grant for the current window of l.
 func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) ledger.Grant {
 	until := l.End()
-	if l.Previous() != nil { // it is reported during the next window, which may be a longer month
+	if l.Previous() != nil { // usage is still reported during the next window, which may be a longer month
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
 	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
@@ -212,11 +215,12 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	return g
 }
 
-// repeat returns the copy of a grant that records a retry, or nil. It counts once. The customer may have been erased without this node's knowledge. The
-// request is then a new top-up, and the copy outlasts the tombstone. Without one, a revoked grant stays revoked.
+// repeat returns a new copy of g that records a retry, or nil if none should be stored. Copies of a grant count only once. The copy matters
+// if the customer was erased without this node's knowledge: the request is then a new top-up, and the newer copy survives the tombstone. If
+// there was no erasure, a revoked grant stays revoked.
 func (s *Service) repeat(g *ledger.Grant) *ledger.Grant {
 	l := s.Limiter.Find(g.Limit)
-	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after an edit, an earlier window would move the grant
+	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after a config edit, a copy with an earlier window would move the grant there
 		return nil
 	}
 	return new(s.newGrant(l, g.GrantName, g.Amount.Whole()))

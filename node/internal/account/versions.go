@@ -12,22 +12,22 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// errVersionUnknown ends the first try of a write whose format depends on a version that is not known yet. Nothing has been changed.
+// errVersionUnknown aborts the first attempt of a write whose format depends on a member whose version is not known yet. Nothing has been changed.
 var errVersionUnknown = errors.New("account: the version of a member is not known")
 
-// versions tells which members may lack plan.Records, at one moment.
+// versions is a snapshot of the members that do not support plan.Records, or might not.
 type versions struct {
 	noNode  bool     // the service runs outside a node
-	older   []string // members that lack it
-	unknown []string // members that may have it
+	older   []string // members that do not support plan.Records
+	unknown []string // members whose version is not known yet
 
-	noExpiry []string // members that have it, but not overrides with an expiry
+	noExpiry []string // members that support plan.Records, but not overrides with an expiry
 }
 
 // expiringOverridesSince is the gossip.Version from which nodes know overrides with an expiry.
 const expiringOverridesSince = 4
 
-// withExpiringOverrides also counts the members without that feature as older.
+// withExpiringOverrides returns a copy of v in which members that do not support overrides with an expiry also count as older.
 func (v versions) withExpiringOverrides() versions {
 	v.older = slices.Concat(v.older, v.noExpiry)
 	return v
@@ -51,7 +51,8 @@ func (s *Service) versions() (v versions) {
 	return v
 }
 
-// upgraded tells whether a write can use plan.Records, or has to use the format of older nodes. It returns errVersionUnknown if it cannot tell.
+// upgraded reports whether a write can use plan.Records instead of the format of older nodes. It returns errVersionUnknown if the answer
+// depends on a member whose version is unknown.
 func (v versions) upgraded() (bool, error) {
 	switch {
 	case v.noNode || v.older != nil:
@@ -62,7 +63,7 @@ func (v versions) upgraded() (bool, error) {
 	return true, nil
 }
 
-// require rejects a feature while there are members that would ignore it.
+// require returns an error that names the feature unless all members support it. Older members would ignore the write.
 func (v versions) require(feature string) error {
 	switch upgraded, err := v.upgraded(); {
 	case upgraded || err != nil:
@@ -73,7 +74,8 @@ func (v versions) require(feature string) error {
 	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
 }
 
-// withVersions calls try. If that returns errVersionUnknown, it waits briefly for the versions, and calls it again or returns 503.
+// withVersions calls try with the members' versions. If try returns errVersionUnknown, withVersions waits up to two seconds for the missing
+// versions and calls try again. If they are still unknown, it returns a 503 error.
 func (s *Service) withVersions(ctx context.Context, try func(versions) error) error {
 	v := s.versions()
 	if err := try(v); !errors.Is(err, errVersionUnknown) {
@@ -86,7 +88,7 @@ func (s *Service) withVersions(ctx context.Context, try func(versions) error) er
 		"the version of these members is not known yet: %s; nothing was changed; retry, and if they are down, start or forget them", strings.Join(v.unknown, ", "))}
 }
 
-// IgnoresPlans tells whether a member is known to run a release without plans and blocks.
+// IgnoresPlans reports whether a member is known to run a release without plans and blocks.
 func (s *Service) IgnoresPlans(node string) bool {
 	if s.Members == nil {
 		return false

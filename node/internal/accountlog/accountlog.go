@@ -23,10 +23,10 @@ import (
 // Method is the gossip call that Log.Answer serves. Its number is part of the wire format.
 const Method gossip.Method = 32
 
-// retryAfter is the pause after a request that the leader has not executed.
+// retryAfter is the delay before a request that the leader did not execute is sent again.
 const retryAfter = 50 * time.Millisecond
 
-// Config is what a Log needs of the node.
+// Config holds the dependencies of a Log.
 type Config struct {
 	Accounts *account.Service
 	Strict   *strict.Service
@@ -37,9 +37,9 @@ type Config struct {
 type Log struct {
 	Config
 
-	mu      sync.Mutex                         // guards what follows
+	mu      sync.Mutex                         // guards the fields below
 	writing map[ledger.GrantName]chan struct{} // closed when the leader has finished the grant's current write
-	recent  map[uint64]*answer                 // by nonce
+	recent  map[uint64]*answer                 // responses to recent requests, by nonce
 }
 
 // New returns a Log.
@@ -59,7 +59,7 @@ func (l *Log) Merge(b durable.Batch) error {
 var errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "this quota is strict, and this node reaches no leader that can decide; nothing was changed; retry, or use another node"}
 
-// WriteGrant implements account.Log. It repeats a request only if that was not executed.
+// WriteGrant implements account.Log. It resends a request only if the leader is known not to have executed it.
 func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Committed, error) {
 	for end := time.Now().Add(strict.Deadline); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(retryAfter) {
 		set := l.Accounts.Limiter.InForce()
@@ -88,15 +88,16 @@ func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Com
 	return account.Committed{}, errNoLeader
 }
 
-// mergeRecord lets the response show a committed grant, whose entry may not have been applied here yet.
+// mergeRecord merges a committed grant into this node's state, so that the response can show the grant even if its log entry has not been
+// applied here yet.
 func (l *Log) mergeRecord(record []byte) error {
-	if len(record) == 0 { // its customer has just been erased
+	if len(record) == 0 { // the customer has just been erased
 		return nil
 	}
 	return l.Merge(durable.Batch{Kind: account.RecordsKind, Data: record})
 }
 
-// send takes a request one step along a route.
+// send executes a request if this node is the leader, and otherwise forwards it to the next node on the route.
 func (l *Log) send(ctx context.Context, route group.Route, req *request) response {
 	if route.Way == group.Local {
 		return l.execute(req)
@@ -120,11 +121,11 @@ func (l *Log) send(ctx context.Context, route group.Route, req *request) respons
 }
 
 const (
-	rememberFor = 10 * strict.Deadline // a response
+	rememberFor = 10 * strict.Deadline // how long a response is kept for duplicate deliveries
 	maxRecent   = 100_000
 )
 
-// Answer executes a peer's request, or relays it to the leader. Gossip may deliver a request twice, and both get the same response.
+// Answer executes a peer's request, or relays it to the leader. If gossip delivers a request twice, both deliveries get the same response.
 func (l *Log) Answer(encoded []byte) ([]byte, error) {
 	req, err := decodeRequest(encoded)
 	if err != nil {
@@ -142,13 +143,13 @@ func (l *Log) Answer(encoded []byte) ([]byte, error) {
 	return a.encoded, nil
 }
 
-// answer is the response to all deliveries of a request.
+// answer is the response that all deliveries of one request share.
 type answer struct {
 	done    chan struct{} // closed when encoded is set
 	encoded []byte
 }
 
-// remember returns the answer for a nonce, or nil if there is no room.
+// remember returns the answer for a nonce, and creates it on the first delivery. It returns nil if maxRecent answers are already stored.
 func (l *Log) remember(nonce uint64) (a *answer, isFirst bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

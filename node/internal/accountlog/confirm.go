@@ -30,7 +30,8 @@ func (l *Log) Confirm(ctx context.Context, batches []durable.Batch) bool {
 	return true
 }
 
-// reachesMajority sends a write to the voters again, because its receipt also counts members without a vote.
+// reachesMajority sends a write to the voters and reports whether a majority of them has it. The write's original receipt cannot show this,
+// because it also counts members without a vote.
 func (l *Log) reachesMajority(ctx context.Context, batches []durable.Batch) bool {
 	votes := l.Strict.Refill.State.Load()
 	have := l.sendTo(ctx, batches, func(m gossip.Member) bool { return votes.HasVote(m.Node) })
@@ -41,7 +42,7 @@ func (l *Log) reachesMajority(ctx context.Context, batches []durable.Batch) bool
 	return have > all/2
 }
 
-// sendTo returns how many of the selected peers have confirmed a write.
+// sendTo sends a write to the selected peers and returns how many of them confirmed it.
 func (l *Log) sendTo(ctx context.Context, batches []durable.Batch, selected func(gossip.Member) bool) int {
 	view := *l.Strict.Peers.View()
 	view.Members = slices.DeleteFunc(slices.Clone(view.Members), func(m gossip.Member) bool { return !selected(m) })

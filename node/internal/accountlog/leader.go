@@ -19,13 +19,13 @@ func (l *Log) execute(req *request) response {
 	}
 	defer l.unlock(name)
 
-	// An empty entry proves that this node still leads, and that it has applied any earlier write that was left in doubt.
+	// Committing an empty entry proves that this node is still the leader, and that it has applied any earlier write whose outcome was in doubt.
 	if !l.Strict.CommitIn(req.term, nil) {
 		return response{outcome: notExecuted}
 	}
 	w := req.GrantWrite
 	w.Set = l.Accounts.Limiter.InForce()
-	if w.Set.Set.Edition.Hash != req.limits { // the key may mean something else here
+	if w.Set.Set.Edition.Hash != req.limits { // the sender has different limits, so the key may identify another bucket here
 		return response{outcome: notExecuted}
 	}
 	out, err := account.DecideGrant(l.Accounts, w, func(record []byte) error {
@@ -46,7 +46,7 @@ func (l *Log) execute(req *request) response {
 	return response{outcome: notExecuted} // the limits have changed
 }
 
-// lock waits for other writes of a grant, and returns false if they take too long.
+// lock acquires the lock for one grant. It returns false if other writes to that grant hold it for longer than strict.Deadline.
 func (l *Log) lock(name ledger.GrantName) bool {
 	timeout := time.After(strict.Deadline)
 	for {

@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
-// The formats, in the encoding of package codec. Later versions may append fields.
+// Requests and responses have the following fields, encoded with package codec. Later versions may append fields.
 //
 //	request   nonce, log, term, hash of the limits, limit, key, ID, tokens, flags
 //	response  outcome, and then if committed: tokens, debt paid, flags, record
@@ -23,7 +23,7 @@ type request struct {
 	account.GrantWrite
 	nonce  uint64
 	term   group.Term
-	limits uint64 // the hash of those by which the sender has read the key
+	limits uint64 // hash of the limits under which the sender parsed the key
 }
 
 type outcome uint64
@@ -53,7 +53,7 @@ func decodeRequest(b []byte) (req request, err error) {
 	req.Tokens = r.Int()
 	r.Flags(&req.Revoke)
 	isTooLong := len(req.Key) > crdt.MaxKey || len(req.ID) > ledger.MaxGrantID
-	if req.ID == "" || isTooLong && !req.Revoke { // such a revocation finds nothing
+	if req.ID == "" || isTooLong && !req.Revoke { // an overlong revocation is accepted, and simply matches no grant
 		r.Fail()
 	}
 	return req, r.Err()

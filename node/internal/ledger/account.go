@@ -1,4 +1,4 @@
-// Package ledger has the replicated records of what operators decide about customers: accounts, grants and erasures. Merging them is
+// Package ledger defines the replicated records of operators' changes to customers: accounts, grants and erasures. Merging them is
 // commutative, associative and idempotent. The package has no clock, lock or I/O.
 //
 //	account.go  a customer's plan, block and overrides
@@ -29,8 +29,8 @@ const TombstoneTTL = 35 * 24 * time.Hour
 type Register struct {
 	Value    string
 	At       crdt.Stamp // 0: never written
-	Replaces crdt.Stamp // At of the value that the writer saw
-	Terms               // only a block has any
+	Replaces crdt.Stamp // the At of the previous value that the writer had seen
+	Terms               // set only for a block
 }
 
 // Terms says how long a block lasts, and whom it covers. The zero value is a permanent block of one customer.
@@ -39,29 +39,32 @@ type Terms struct {
 	Network bool       // the customer's value is a network, and the block covers all addresses in it
 }
 
-// Ended tells whether the block is over. It then counts as a tombstone, but its record stays as it is, so merging never depends on a clock.
+// Ended reports whether the block has expired. An expired block is treated as a tombstone, but its record is not modified, so that merging
+// never depends on a clock.
 func (t Terms) Ended(now crdt.Stamp) bool { return t.Until != 0 && t.Until <= now }
 
-// compare ranks a write above its copy in the legacy format, which has the same stamp and lacks the terms.
+// compare orders registers by stamp, and breaks ties by their other fields. A write ranks above its own copy in the legacy format, which has
+// the same stamp but lacks the terms.
 func (r Register) compare(o Register) int {
 	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Until, o.Until),
 		cmp.Compare(wire.Bit(r.Network), wire.Bit(o.Network)), cmp.Compare(r.Replaces, o.Replaces))
 }
 
-// Overrules tells whether r replaces another value that its writer had not seen.
+// Overrules reports whether r wins against a different value o that the writer of r had not seen, which means that the two writes were concurrent.
 func (r Register) Overrules(o Register) bool {
 	isLegacyCopy := r.At == o.At && o.Value == r.Legacy(r.Value)
 	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value && !isLegacyCopy
 }
 
-// Override is a register with one customer's numbers for one limit. A zero field is taken from the plan. If all are zero it is a tombstone.
+// Override is a last-writer-wins register with one customer's capacity and refill rate for one limit. If a field is zero, the plan's value
+// applies. An Override without a capacity and a rate is a tombstone.
 type Override struct {
 	Limit    string
 	Capacity crdt.Milli
 	Rate     crdt.Rate
 	At       crdt.Stamp
-	Special  Special    // takes the place of Capacity, which is then 0
-	Until    crdt.Stamp // when it ends; 0: never
+	Special  Special    // if set, it is used instead of Capacity, which is then 0
+	Until    crdt.Stamp // when the override expires; 0: never
 }
 
 // Special is a capacity that Override.Capacity cannot express.
@@ -73,10 +76,10 @@ const (
 	Unlimited
 )
 
-// IsSet tells whether o is not a tombstone.
+// IsSet reports whether o is not a tombstone.
 func (o Override) IsSet() bool { return o.Capacity > 0 || o.Special != 0 || o.Rate != crdt.Rate{} }
 
-// Ended tells whether the override is over. Like a block that has ended, it then counts as a tombstone, and its record stays as it is.
+// Ended reports whether the override has expired. Like an expired block, it is then treated as a tombstone, but its record is not modified.
 func (o Override) Ended(now crdt.Stamp) bool { return o.Until != 0 && o.Until <= now }
 
 // AsOf returns the override as it applies at a time: a tombstone, if it has ended by then.
@@ -87,27 +90,33 @@ func (o Override) AsOf(now crdt.Stamp) Override {
 	return o
 }
 
-// replaces ranks an override with an expiry above the tombstone that an older node makes of it, which has the same stamp.
+// replaces reports whether o wins against old in a merge. An override with an expiry wins against the tombstone that an older node turns it
+// into, which has the same stamp.
 func (o Override) replaces(old Override) bool {
 	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Until, old.Until), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
-	return order > 0 || order == 0 && o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
+	if order != 0 {
+		return order > 0
+	}
+	return o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
 }
 
 // Account is a customer's registers. Each is merged on its own, so writes to different ones never conflict.
 type Account struct {
-	Name        string // of a key and its value, such as org=acme
+	Name        string // a key name and its value, such as org=acme
 	Plan, Block Register
-	Overrides   []Override // sorted by limit. Copies of an Account share them, so they are never changed in place
-	Literal     bool       // the value in Name looks like a hash, but is none: the key was not hashed when the account was created
-	IsHash      bool       // the value in Name is certainly a hash. Older releases set neither this nor Literal
+	Overrides   []Override // sorted by limit; never modified in place, because copies of an Account share the slice
+	// Literal means that the value in Name only looks like a hash: the key was not hashed when the account was created.
+	Literal bool
+	// IsHash means that the value in Name is known to be a hash. Older releases set neither IsHash nor Literal.
+	IsHash bool
 }
 
-// IsSet tells whether the account has more than tombstones.
+// IsSet reports whether the account has a plan, a block or an override, and not only tombstones.
 func (a *Account) IsSet() bool {
 	return a.Plan.Value != "" || a.Block.Value != "" || slices.ContainsFunc(a.Overrides, Override.IsSet)
 }
 
-// Changed returns the latest stamp; 0: nothing was written.
+// Changed returns the stamp of the latest write to the account, or 0 if there was none.
 func (a *Account) Changed() crdt.Stamp {
 	at := max(a.Plan.At, a.Block.At)
 	for _, o := range a.Overrides {
@@ -135,7 +144,7 @@ func (a *Account) EndOverrides(now crdt.Stamp) {
 	}
 }
 
-// LastEnd returns the latest expiry of the block and the overrides; 0: there is none.
+// LastEnd returns the latest expiry among the block and the overrides, or 0 if none of them has one.
 func (a *Account) LastEnd() crdt.Stamp {
 	last := a.Block.Until
 	for _, o := range a.Overrides {
@@ -148,12 +157,13 @@ func (a *Account) find(limit string) (int, bool) {
 	return slices.BinarySearchFunc(a.Overrides, limit, func(o Override, limit string) int { return strings.Compare(o.Limit, limit) })
 }
 
-// Merge adds what another copy knows, and tells whether that changed a.
+// Merge merges o, another copy of the same account, into a, and reports whether a changed.
 func (a *Account) Merge(o *Account) (changed bool) {
 	if a.Name == "" || o.Name != a.Name && compareNames(o.Name, a.Name) < 0 {
 		a.Name, a.Literal, a.IsHash, changed = o.Name, false, false, true
 	}
-	if o.Name == a.Name && (o.Literal && !a.Literal || o.IsHash && !a.IsHash) {
+	addsFlag := o.Literal && !a.Literal || o.IsHash && !a.IsHash
+	if o.Name == a.Name && addsFlag {
 		a.Literal, a.IsHash, changed = a.Literal || o.Literal, a.IsHash || o.IsHash, true
 	}
 	if o.Plan.compare(a.Plan) > 0 {
@@ -180,7 +190,7 @@ func (a *Account) Merge(o *Account) (changed bool) {
 	return changed
 }
 
-// compareNames orders two names of one customer, a value and its hash. The value comes first.
+// compareNames orders two names of the same customer. A name with the plain value sorts before a name with its hash.
 func compareNames(a, b string) int {
 	_, valueA, _ := strings.Cut(a, "=")
 	_, valueB, _ := strings.Cut(b, "=")
@@ -193,7 +203,7 @@ func compareNames(a, b string) int {
 	return -1
 }
 
-// Drop resets the registers for which drop is true, as if they had never been written. It tells whether there were any.
+// Drop resets the registers for which drop returns true, as if they had never been written. It reports whether it reset any.
 func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool) {
 	for _, r := range []*Register{&a.Plan, &a.Block} {
 		if r.At != 0 && drop(r.At, r.Value != "") {
@@ -206,7 +216,8 @@ func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool)
 	return changed
 }
 
-// DropTombstones drops the tombstones up to a stamp, and the block and overrides that had ended by then. It tells whether there were any.
+// DropTombstones removes the tombstones with stamps up to until, and the block and overrides that had expired by then. It reports whether it
+// removed any.
 func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	if a.Block.Ended(until) && a.Block.At <= until {
 		a.Block, changed = Register{}, true
@@ -217,17 +228,17 @@ func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	return a.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until }) || changed
 }
 
-// Update is a write to some registers of one customer. nil leaves a register alone, and an empty value removes it.
+// Update is a write to some registers of one customer. A nil field leaves its register unchanged, and an empty value removes it.
 type Update struct {
 	Key, Value  string
 	Plan, Block *string
-	Terms       Terms      // of a Block that is not empty
-	Overrides   []Override // without stamps
+	Terms       Terms      // used only if Block is not empty
+	Overrides   []Override // Account.Write sets their stamps
 	Literal     bool       // see Account.Literal
 }
 
-// Write returns the registers that an update writes, to be merged into a. They are stamped after now and after everything in a, so a write wins
-// wherever a is known, also if its value is not new.
+// Write returns an Account with only the registers that u writes, for the caller to merge into a. Their stamps are later than now and than
+// every stamp in a, so the write wins against everything in a, even if it repeats the current value.
 func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	w, last := Account{Name: a.Name, Literal: a.Literal, IsHash: a.IsHash}, max(now, a.Changed())
 	if u.Plan != nil {
@@ -249,11 +260,11 @@ func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	return w
 }
 
-// Who identifies a customer without naming it. It is made from the hash of the value alone, as limits may hold just that: of an API key, or of
-// a value that is too long for a key.
+// Who identifies a customer without revealing its value. It is derived from the key's name and the hash of the value, because limits may
+// store only the hash, as they do for API keys and for values that are too long for a bucket key.
 type Who [16]byte
 
-// WhoIs returns the identity of a key's value, or of the value whose hash it is.
+// WhoIs returns the identity of the customer key=value. A value that looks like a hash is taken to be the hash of the real value.
 func WhoIs(key, value string) Who {
 	if !isHash(value) {
 		return Hashed(key, value)
@@ -263,7 +274,7 @@ func WhoIs(key, value string) Who {
 	return w.of(key)
 }
 
-// Hashed returns the identity of a key's value, even if that looks like a hash.
+// Hashed returns the identity of the customer key=value. Unlike WhoIs, it hashes the value even if it looks like a hash.
 func Hashed(key, value string) Who {
 	var room [crdt.MaxKey]byte
 	sum := sha256.Sum256(append(room[:0], value...))

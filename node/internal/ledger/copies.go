@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// maxCopies bounds Copies. A copy replaces the earlier ones that it repeats, so more than two are rare. Beyond the bound, the oldest
-// copy absorbs the next one. An erasure between those two leaves the grant in the window of the oldest remaining retry, which is long over.
+// maxCopies is the maximum length of Copies. A copy replaces the earlier copies that it makes redundant, so more than two are rare. At the
+// maximum, the oldest copy absorbs the second oldest. If an erasure falls between those two, the grant ends up in the window of the oldest
+// remaining retry, which ended long ago.
 const maxCopies = 8
 
-// Copies is the grants of one name that were written at different times, oldest first. They count once, but are kept apart: the tombstone of an
-// erasure between them may be yet to arrive, and a merge could not be undone.
+// Copies holds the versions of one grant that were written at different times, oldest first. Together they count as a single grant. They are
+// stored separately because the tombstone of an erasure between two of them may still arrive, and a merge could not be undone.
 type Copies []Grant
 
-// Add returns the copies with one more, and whether that changed them. It may modify c.
+// Add returns c with g added, and reports whether the copies changed. It may modify c.
 func (c Copies) Add(g *Grant) (_ Copies, changed bool) {
 	if slices.ContainsFunc(c, func(later Grant) bool { return repeats(&later, g) }) {
 		return c, false
@@ -34,19 +35,19 @@ func (c Copies) Add(g *Grant) (_ Copies, changed bool) {
 	return c, true
 }
 
-// absorb merges a later copy, and tells whether that changed g. Every erasure that covered g still does.
+// absorb merges a later copy into g, and reports whether g changed. g keeps its stamp and owners, so every erasure that covered g still does.
 func (g *Grant) absorb(later Grant) bool {
 	later.At, later.Owners = g.At, g.Owners
 	return g.Merge(&later)
 }
 
-// repeats tells whether an earlier copy adds nothing to a later one, wherever an erasure falls.
+// repeats reports whether the later copy makes the earlier one redundant, regardless of when an erasure happens.
 func repeats(later, earlier *Grant) bool {
 	merged := *later
 	return slices.Equal(later.Owners, earlier.Owners) && !merged.Merge(earlier)
 }
 
-// Merged returns the grant that counts. c must not be empty.
+// Merged returns the effective grant, which is the merge of all copies. c must not be empty.
 func (c Copies) Merged() Grant {
 	g := c[0]
 	for i := 1; i < len(c); i++ {

@@ -13,22 +13,22 @@ const MaxGrantID = 255
 
 // GrantName identifies a grant.
 type GrantName struct {
-	Limit, Key string // of the bucket
+	Limit, Key string // identify the bucket
 	ID         string // the caller's idempotency key
 }
 
 // Grant is a top-up: it adds to the capacity of one quota for one key, in one window. It is stored apart from the usage, so refunds and
 // evictions do not affect it.
 //
-// Copies differ if a top-up was retried on both sides of a partition, or revoked. It then belongs to the earlier window, where it may have
-// been spent already. Each other field merges by its maximum.
+// Two copies of a grant differ if the top-up was revoked, or was retried on both sides of a partition. The merged grant belongs to the
+// earlier window, where it may have been spent already. Every other field takes the maximum of the two.
 type Grant struct {
 	GrantName
-	Owners  []Who // the parts of the key, for erasures
+	Owners  []Who // the customers that make up the key; erasing any of them discards the grant
 	Amount  crdt.Milli
 	Window  uint32 // the first generation of its window, see crdt.Generation
 	At      crdt.Stamp
-	Until   int64 // Unix second after which it is neither spent, reported nor retried
+	Until   int64 // Unix time in seconds after which the grant is no longer needed for spending, reports or retries
 	Revoked bool
 }
 
@@ -40,9 +40,11 @@ func (g *Grant) Counts() crdt.Milli {
 	return g.Amount
 }
 
-// Merge adds what another copy knows, and tells whether that changed g.
+// Merge merges o, another copy of the same grant, into g, and reports whether g changed.
 func (g *Grant) Merge(o *Grant) (changed bool) {
-	changed = o.Amount > g.Amount || o.Window < g.Window || o.At > g.At || o.Until > g.Until || o.Revoked && !g.Revoked
+	raises := o.Amount > g.Amount || o.At > g.At || o.Until > g.Until
+	revokes := o.Revoked && !g.Revoked
+	changed = raises || revokes || o.Window < g.Window
 	g.Amount, g.Window, g.At, g.Until = max(g.Amount, o.Amount), min(g.Window, o.Window), max(g.At, o.At), max(g.Until, o.Until)
 	g.Revoked = g.Revoked || o.Revoked
 	if slices.CompareFunc(o.Owners, g.Owners, func(a, b Who) int { return bytes.Compare(a[:], b[:]) }) > 0 {
@@ -51,16 +53,17 @@ func (g *Grant) Merge(o *Grant) (changed bool) {
 	return changed
 }
 
-// Erasure is the tombstone of an erased customer. Whatever was written or used up to At is discarded wherever it turns up.
+// Erasure is the tombstone of an erased customer. Every node discards the customer's writes and usage up to At, even if they arrive later.
 type Erasure struct {
 	Who    Who
 	At     crdt.Stamp
-	Clock  crdt.Readings // the refill clock shortly before At, as buckets have no time of day
+	Clock  crdt.Readings // the refill clock shortly before At; needed because buckets do not store wall-clock times
 	Steady crdt.Instant  // the clock of strict limits at that time; 0: an older release wrote or relayed the tombstone
 }
 
-// ErasureFor returns the erasure as it applies to a bucket. One that records its reading of the quorum clock was in use after the erasure, when its limit
-// was not strict. The strict clock may have been ahead then, and must not cover it.
+// ErasureFor returns e adjusted for one bucket. If the bucket has recorded the erasure's reading of the quorum clock, it was used after the
+// erasure while its limit was not strict. The strict clock may have been ahead at that time and would wrongly cover that usage, so the
+// result has no Steady reading.
 func ErasureFor(e Erasure, b *crdt.Bucket) Erasure {
 	const ms = crdt.Instant(time.Millisecond)
 	if e.Steady > 0 && b.ErasedBefore() > 0 && b.ErasedBefore()/ms == e.Clock[crdt.Quorum]/ms {
@@ -69,7 +72,7 @@ func ErasureFor(e Erasure, b *crdt.Bucket) Erasure {
 	return e
 }
 
-// Merge adds what another tombstone knows, and tells whether that changed e. It keeps Who.
+// Merge merges another tombstone into e, and reports whether e changed. It does not change e.Who.
 func (e *Erasure) Merge(o *Erasure) (changed bool) {
 	was := *e
 	e.At, e.Steady = max(e.At, o.At), max(e.Steady, o.Steady)

@@ -15,8 +15,8 @@ var noon = crdt.StampAt(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 
 func text(s string) *string { return &s }
 
-// history returns states that three replicas with skewed clocks go through as they write and merge. One of them is an older node, which
-// keeps a crdt.Customer.
+// history returns the states of an account on three replicas with skewed clocks, as they write and merge at random. One replica is an older
+// node, which stores a crdt.Customer.
 func history(r *rand.Rand) (states []Account) {
 	replicas, older := [2]Account{{Name: "org=acme"}, {Name: "org=acme"}}, crdt.Customer{Name: "org=acme"}
 	value := func() string { return []string{"", "a", "b"}[r.IntN(3)] }
@@ -77,13 +77,16 @@ func TestAccountsMergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// What comes back from an older node, or from its format in a store, must not beat a concurrent write.
+// An account that makes a round trip through the legacy format, on an older node or in a store, must not win against a concurrent write.
 func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
 	for seed := range uint64(300) {
 		for _, a := range history(rand.New(rand.NewPCG(seed, 0))) {
 			c := a.Legacy()
 			back := FromLegacy(c)
-			if c.At != 0 && c.At <= c.Replaces || back.Plan.At != a.Plan.At || back.Block.At != a.Block.At || back.Plan.Value != a.Plan.Value || back.Block.Value != a.Block.Legacy(a.Block.Value) {
+			ordered := c.At == 0 || c.At > c.Replaces
+			sameStamps := back.Plan.At == a.Plan.At && back.Block.At == a.Block.At
+			sameValues := back.Plan.Value == a.Plan.Value && back.Block.Value == a.Block.Legacy(a.Block.Value)
+			if !ordered || !sameStamps || !sameValues {
 				t.Fatalf("seed %d: %+v comes back as %+v", seed, a, back)
 			}
 			if merged := a; a.Block.Terms != (Terms{}) && (merged.Merge(&back) && merged.Block != a.Block || a.Block.Overrules(back.Block)) {
@@ -230,7 +233,8 @@ func FuzzAcceptedRecordsSurviveARoundTrip(f *testing.F) {
 	})
 }
 
-// A named key of "Bearer " normalizes to nothing. If its grant could not be read, the others in its batch would be lost with it.
+// A named key with the value "Bearer " normalizes to an empty key. If a grant with that key could not be decoded, the other records in its
+// batch would be lost too.
 func TestAGrantWithAnEmptyKeyIsReadBack(t *testing.T) {
 	records := examples()
 	records[1].(*Grant).Key = ""

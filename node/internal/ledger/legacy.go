@@ -2,24 +2,25 @@ package ledger
 
 import "github.com/openclaw/edge/crdt"
 
-// Older nodes keep a crdt.Customer: plan and block in one register. They store and relay what newer nodes send them, so the conversion has to
-// survive a round trip. Otherwise the older of the two registers would come back with the later stamp, and beat a write that it should lose to.
+// Older nodes store a crdt.Customer, which has the plan and the block in one register. They store and relay what newer nodes send them, so
+// the conversion has to survive a round trip. Otherwise the older of the two registers would come back with the later stamp, and win against
+// a write that it should lose to.
 //
-// So the low 16 bits of a stamp, which count within one millisecond, say who wrote it:
+// For that reason the low 16 bits of a stamp, which order writes within one millisecond, also encode which register was written:
 //
 //	┌───┬─────────────┬───────────────────┬───────────┐
 //	│ 1 │ counter: 7  │ 0: plan, 1: block │ 0000000   │   a register of an Account
 //	└───┴─────────────┴───────────────────┴───────────┘
 //
-// An older node stamps the start of a millisecond, or one more than the value that it replaces, and so never has this form. A Customer whose At has
-// this form carries the stamp of the other register as Replaces.
+// An older node uses the start of a millisecond as its stamp, or one more than the stamp that it replaces, so its stamps never have this
+// form. If the At of a Customer has this form, its Replaces holds the stamp of the other register.
 const (
 	stampMark  = 1 << 15
 	stampStep  = 1 << 8
 	stampBlock = 1 << 7
 )
 
-// nextStamp returns the first stamp for a register that is after a given one.
+// nextStamp returns the lowest stamp greater than after that has the form of a plan register, or of a block register if block is true.
 func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
 	next := (after/stampStep + 1) * stampStep
 	if next&stampMark == 0 {
@@ -33,7 +34,8 @@ func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
 
 func isRegisterStamp(at crdt.Stamp) bool { return at&(stampMark|(stampBlock-1)) == stampMark }
 
-// Legacy returns a block's note for the legacy format. A block with an expiry is left out, as it would be permanent there.
+// Legacy returns the note of a block as the legacy format stores it. It returns "" for a block with an expiry, which older nodes would treat
+// as permanent.
 func (t Terms) Legacy(note string) string {
 	if t.Until != 0 {
 		return ""
@@ -60,7 +62,7 @@ func FromLegacy(c crdt.Customer) Account {
 	if c.At&stampBlock != 0 {
 		later, earlier = earlier, later
 	}
-	later.Replaces, earlier.At, earlier.Replaces = 0, c.Replaces, 0 // what they replaced is not known
+	later.Replaces, earlier.At, earlier.Replaces = 0, c.Replaces, 0 // the legacy format does not preserve Replaces
 	if earlier.At == 0 {
 		earlier.Value = ""
 	}

@@ -22,11 +22,11 @@ import (
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
 //	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits
 //
-// A release that does not know field 6 of an override thus reads one with an expiry as a removed one, and not as a permanent one.
+// A release that does not know fields 6 to 9 of an override therefore reads an override with an expiry as removed, rather than as permanent.
 const format = 8
 
 const (
-	maxOverrides = 2 * crdt.MaxLimits // with tombstones
+	maxOverrides = 2 * crdt.MaxLimits // per account, including tombstones
 	maxOwners    = 16
 	maxStamp     = crdt.Stamp(crdt.MaxMillis+1) << crdt.StampBits
 )
@@ -103,7 +103,8 @@ func appendNumber[T ~uint64 | ~int64 | ~uint32](b []byte, tag protowire.Number, 
 // Packer builds batches. The zero value is ready.
 type Packer struct{ batch, record []byte }
 
-// Add appends a record, and returns false instead if the batch would have more than max bytes. Only the first record may be larger.
+// Add appends a record to the batch and returns true. If the batch would exceed max bytes, Add appends nothing and returns false. The first
+// record of a batch is always accepted, whatever its size.
 func (p *Packer) Add(r Record, max int) bool { return p.AddAll([]Record{r}, max) }
 
 // AddAll is Add for records that have to be in the same batch.
@@ -130,7 +131,7 @@ func (p *Packer) Take(dst []byte) []byte {
 	return dst
 }
 
-// Each visits the records of a batch, up to the first one that is invalid.
+// Each calls visit for each record in a batch. It stops with an error at the first invalid record.
 func Each(batch []byte, visit func(Record)) error {
 	if len(batch) == 0 || batch[0] != format {
 		return fmt.Errorf("%w of accounts: unknown format", wire.ErrBatch)
@@ -156,7 +157,7 @@ func Each(batch []byte, visit func(Record)) error {
 	return nil
 }
 
-// field has bytes or a number, and the other one is zero.
+// field is a decoded protobuf field. Depending on its wire type, either bytes or number is set.
 type field struct {
 	tag    protowire.Number
 	bytes  []byte
@@ -189,7 +190,7 @@ func eachField(b []byte, visit func(field) error) error {
 	return nil
 }
 
-// valid returns err, or else an error about the record unless ok.
+// valid returns err if it is not nil. Otherwise it returns an "invalid record" error if ok is false.
 func valid(err error, ok bool, record string) error {
 	if err == nil && !ok {
 		return errors.New("invalid " + record)
@@ -224,7 +225,8 @@ func readAccount(b []byte) (*Account, error) {
 		return err
 	})
 	key, value, _ := strings.Cut(a.Name, "=")
-	return a, valid(err, key != "" && value != "" && len(a.Name) <= crdt.MaxCustomer && a.Changed() > 0 && a.Plan.Terms == Terms{}, "account")
+	validName := key != "" && value != "" && len(a.Name) <= crdt.MaxCustomer
+	return a, valid(err, validName && a.Changed() > 0 && a.Plan.Terms == Terms{}, "account")
 }
 
 func readRegister(b []byte, most int) (r Register, err error) {
@@ -248,7 +250,7 @@ func readRegister(b []byte, most int) (r Register, err error) {
 }
 
 func readOverride(b []byte) (o Override, err error) {
-	var permanent, temporary bool // which tags its numbers have
+	var permanent, temporary bool // whether tags of a permanent override (2, 3, 5) or an expiring one (7, 8, 9) were seen
 	err = eachField(b, func(f field) error {
 		ok := true
 		permanent, temporary = permanent || f.tag == 2 || f.tag == 3 || f.tag == 5, temporary || f.tag >= 7 && f.tag <= 9
@@ -268,8 +270,11 @@ func readOverride(b []byte) (o Override, err error) {
 		}
 		return valid(nil, ok, "override")
 	})
-	validEnd := o.Until == 0 && !temporary || isStamp(o.Until) && o.IsSet() && !permanent
-	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At) && validEnd && (o.Special == 0 || o.Capacity == 0), "override")
+	validPermanent := o.Until == 0 && !temporary
+	validTemporary := isStamp(o.Until) && o.IsSet() && !permanent
+	validEnd := validPermanent || validTemporary
+	validCapacity := o.Special == 0 || o.Capacity == 0
+	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At) && validEnd && validCapacity, "override")
 }
 
 func readGrant(b []byte) (*Grant, error) {

@@ -12,13 +12,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Sheets often have a truth value or a status in the column blocked. Any other text is the note of a block, so these lists decide whether a
-// customer in good standing is locked out.
+// Spreadsheets often have a boolean or an account status in the column "blocked". Any text that is not in these lists blocks the customer
+// and becomes the block's note, so a missing word can lock out a customer in good standing.
 var (
 	falseWords = wordSet(`no n false f off nope never nein falsch faux non falso onwaar nee nej nei ei nie não nao ne нет ложь falskt falsk usann epätosi fałsz
 		nepravda hamis yanlış hayır 否 いいえ`)
 	goodStanding = wordSet(`ok okay allow allowed good paid normal clear cleared good_standing in_good_standing not_applicable not_set no_block`)
-	// unclearWords may describe the customer or the block.
+	// unclearWords are rejected as ambiguous: "active" may mean that the customer is active, or that the block is.
 	unclearWords = wordSet(`active enabled open current unknown aktiv actif activo attivo ativo actief`)
 	trueWords    = wordSet(`yes y x true t on wahr ja vrai oui verdadero vero waar`)
 	// missingWords are what databases and data frames write for an empty cell.
@@ -27,7 +27,7 @@ var (
 	notBlocked = regexp.MustCompile(`^(?:(?:is |currently )?(?:not|no|non|never|no longer|isn['’]t|nicht|niet|pas|não)[ _-]*(?:yet |currently )?` +
 		`(?:blocked|banned|suspended|locked|disabled|gesperrt|blockiert|geblokkeerd|bloquée?|bloquead[oa]|bloccat[oa])|` +
 		`un[ -]?(?:blocked|block|banned|suspended|locked)|entsperrt|débloquée?|desbloquead[oa]|sbloccat[oa])`)
-	// commented is a word that a remark follows, as in "no (paid in May)". "no payment" and "non-payment" are notes.
+	// commented matches a word followed by a remark, as in "no (paid in May)". It does not match "no payment" or "non-payment", which are notes.
 	commented = regexp.MustCompile(`^(\pL+|0)(?: *[,;:(.!]| +\p{Pd})`)
 )
 
@@ -50,14 +50,15 @@ func isDash(cell string) bool {
 	return cell != "" && strings.TrimFunc(cell, func(r rune) bool { return r == '-' || r == '−' || r == ' ' || unicode.Is(unicode.Pd, r) }) == ""
 }
 
-// blockNote returns the note for a block, or "" to lift it.
+// blockNote interprets a cell of the column "blocked". It returns the note of the block, or "" if the cell lifts the block.
 func blockNote(cell string) (string, error) {
 	words := plainWords(cell)
-	if falseWords[words] || goodStanding[words] || missingWords[words] || isDash(words) { // most rows
+	if falseWords[words] || goodStanding[words] || missingWords[words] || isDash(words) { // fast path for most rows
 		return "", nil
 	}
 	number, notNumber := strconv.ParseFloat(strings.Replace(strings.Trim(words, "%$€£ "), ",", ".", 1), 64)
 	negation, remark := notBlocked.FindString(words), commented.FindStringSubmatch(words)
+	isCommentedNo := remark != nil && (falseWords[remark[1]] || remark[1] == "0")
 	switch {
 	case notNumber == nil && number == 0 || negation != "" && negation == words:
 		return "", nil
@@ -65,12 +66,13 @@ func blockNote(cell string) (string, error) {
 		return "blocked", nil
 	case formulaError.MatchString(cell):
 		return "", fmt.Errorf("blocked: %.64s is a spreadsheet formula error; enter a reason, or leave the cell empty", cell)
-	case unclearWords[words] || negation != "" || remark != nil && (falseWords[remark[1]] || remark[1] == "0") ||
-		!strings.ContainsFunc(cell, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }):
+	case unclearWords[words] || negation != "" || isCommentedNo || !strings.ContainsFunc(cell, isLetterOrDigit):
 		return "", fmt.Errorf("blocked: %.64q does not say whether the customer is blocked; enter TRUE, FALSE or a reason", api.Redact(cell))
 	}
 	return cell, nil
 }
+
+func isLetterOrDigit(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // isNote reports whether an import takes a text as the note of a block.
 func isNote(text string) bool {
@@ -78,7 +80,7 @@ func isNote(text string) bool {
 	return err == nil && note == text
 }
 
-// expiry returns nil for a permanent block.
+// expiry returns a pointer to cell, or nil if the cell says that the block never expires.
 func expiry(cell string) *string {
 	if words := plainWords(cell); isDash(cell) || words == "never" || missingWords[words] {
 		return nil
@@ -96,8 +98,8 @@ var (
 	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07"}
 )
 
-// endTime returns a date or a time in RFC 3339 format. A date means the start of that day. Without a time zone it is in UTC; zoneAssumed reports
-// that for a time of day, which is more likely to be local.
+// endTime converts a cell with a date or a time to RFC 3339 format. A date means the start of that day. A cell without a time zone is read
+// as UTC. zoneAssumed is true if such a cell has a time of day, which is more likely to be meant as local time.
 func endTime(field, cell string) (end string, zoneAssumed bool, err error) {
 	if _, err := time.Parse(time.RFC3339, cell); err == nil {
 		return cell, false, nil

@@ -14,7 +14,7 @@ var (
 	smallNumber  = regexp.MustCompile(`^\d(\.\d+)?e-\d\d?$`)
 	zeroFraction = regexp.MustCompile(`[.,]00?$`)
 	grouped      = regexp.MustCompile(`^[1-9]\d{0,2}(?:(?:,\d{3})+|(?:\.\d{3})+|(?:[ '’_\x{a0}\x{202f}]\d{3})+)$`)
-	// oneSeparator is 1,500 or 1.500: fifteen hundred in one locale, and one and a half in another.
+	// oneSeparator matches numbers such as 1,500 or 1.500, which mean fifteen hundred in one locale and one and a half in another.
 	oneSeparator = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
@@ -27,7 +27,7 @@ func capacity(cell string, delimiter rune) (string, error) {
 	if _, err := strconv.ParseUint(cell, 10, 63); err == nil {
 		return cell, nil
 	}
-	// Locales with a decimal comma do not separate cells by commas.
+	// Only 1,500 in a comma-separated file is unambiguous, because locales with a decimal comma use another delimiter.
 	if oneSeparator.MatchString(cell) && (delimiter != ',' || strings.Contains(cell, ".")) {
 		return "", fmt.Errorf("%q is ambiguous; write the number without separators", cell)
 	}
@@ -48,7 +48,8 @@ func refillRate(cell string, delimiter rune) (string, error) {
 	if oneSeparator.MatchString(strings.TrimSpace(number)) {
 		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", api.Redact(cell))
 	}
-	if !strings.ContainsAny(cell, "0123456789") { // not a rate. In lower case, a secret could pass for a name and appear in the error
+	// The cell is not a rate. Return it unchanged: in lower case, a secret could escape redaction and appear in the caller's error.
+	if !strings.ContainsAny(cell, "0123456789") {
 		return cell, nil
 	}
 	if delimiter != ',' {

@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	// formulaError matches the errors of spreadsheets in any language, and the hashes of a column that is too narrow.
+	// formulaError matches spreadsheet error values such as #N/A in any language, and the ### that is shown for a column that is too narrow.
 	formulaError = regexp.MustCompile(`^(#(N/?[AVDB]|Н/Д|SAKNAS|PUUTTUU|I/T|GETTING_DATA|[¡¿]?[\p{Lu}/0_.]+[!?])|###+|Err:\d{3})$`)
-	// scientific does not match 12e345, which may be hexadecimal.
+	// scientific matches numbers in scientific notation. It does not match 12e345, which may be a hexadecimal ID.
 	scientific = regexp.MustCompile(`^-?\d([.,]\d+[eE][+-]?|[eE]\+)\d{1,3}$`)
 	// reformatted matches a whole number with a fraction of zero or with thousands separators, and the date that a spreadsheet makes of 3-4 or MAR1.
 	reformatted = regexp.MustCompile(`^(\d+[.,]0+|[1-9]\d{0,2}(,\d{3})+(\.0+)?|\d\d?-` + month + `|` + month + `-\d\d|\d\d?/\d\d?/\d{4})$`)
@@ -20,12 +20,12 @@ var (
 
 const month = `(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)`
 
-// inspectID returns an error for an ID that a spreadsheet has destroyed, and a doubt for one that may be genuine. The real customer would
-// silently get nothing in both cases.
+// inspectID returns an error for an ID that a spreadsheet has certainly corrupted, and a warning text for a suspicious ID that may be
+// genuine. Importing a corrupted ID would silently leave the real customer unchanged.
 func inspectID(id string) (doubt string, err error) {
 	const literal = "if it is the real ID, put it in double quotes inside the cell"
 	switch {
-	case len(id) > 32: // this and the next tests spare ordinary IDs the regular expressions
+	case len(id) > 32: // this case and the cheap tests below avoid running regular expressions on ordinary IDs
 	case (strings.HasPrefix(id, "#") || strings.HasPrefix(id, "Err:")) && formulaError.MatchString(id):
 		return "", fmt.Errorf("the customer %s is a spreadsheet error; correct the cell, or, %s", id, literal)
 	case strings.ContainsAny(id, ".,+") && strings.ContainsAny(id, "eE") && scientific.MatchString(id):
@@ -41,7 +41,8 @@ func inspectID(id string) (doubt string, err error) {
 // exactDigits is how many digits of a number a spreadsheet keeps. It replaces the others with zeros.
 const exactDigits = 15
 
-// roundedID returns the first row with a long numeric ID, if all such IDs end in zeros. Any one of them may do so by chance.
+// roundedID detects IDs that a spreadsheet has rounded. If all numeric IDs longer than exactDigits have only zeros after that many digits,
+// it returns the first such row, and otherwise nil. It checks all of them because a single ID may end in zeros by chance.
 func roundedID(rows []Row) (first *Row) {
 	for i := range rows {
 		switch id := rows[i].Value; {
@@ -55,8 +56,8 @@ func roundedID(rows []Row) (first *Row) {
 	return first
 }
 
-// unquote reads a literal: a text in double quotes inside a cell, with Go's escapes. Literals are for the IDs and notes that an import would
-// otherwise reject or misread. Quotes around any other text are part of it, as they have always been.
+// unquote parses a literal, which is a text in double quotes inside a cell, with Go's escapes. Literals express IDs and notes that an import
+// would otherwise reject or misread. For compatibility, quotes around any other text remain part of that text.
 func unquote(cell string, isPlain func(string) bool) (text string, isLiteral bool) {
 	if !strings.HasPrefix(cell, `"`) {
 		return cell, false
@@ -67,7 +68,7 @@ func unquote(cell string, isPlain func(string) bool) (text string, isLiteral boo
 	return cell, false
 }
 
-// quote undoes unquote.
+// quote is the inverse of unquote. It adds quotes only if text needs them.
 func quote(text string, isPlain func(string) bool) string {
 	if text != "" && needsQuotes(text, isPlain) {
 		return strconv.Quote(text)

@@ -9,8 +9,8 @@ import (
 	"unicode"
 )
 
-// The expiry of an override is in the cell of its number: "250000 until 2030-01-31" or "250000 for 7d". A column of its own would be ignored
-// by a release that does not know it, which would make the override permanent. Such a release rejects these cells.
+// The expiry of an override is written in the same cell as its number: "250000 until 2030-01-31" or "250000 for 7d". Older releases reject
+// such cells, whereas they would ignore a separate column and make the override permanent.
 var withExpiry = regexp.MustCompile(`(?i)^(.+?)\pZ+(for|until)\pZ+(.+)$`)
 
 var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|expires_at)$`)
@@ -25,7 +25,7 @@ func (h *header) warnOfExpiryColumns() {
 
 // cutExpiry moves a cell's expiry, if it has one, to the override, and returns the number.
 func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
-	if !strings.ContainsFunc(cell, unicode.IsSpace) { // most cells
+	if !strings.ContainsFunc(cell, unicode.IsSpace) { // fast path for most cells
 		return cell, nil
 	}
 	m := withExpiry.FindStringSubmatch(cell)
@@ -53,7 +53,7 @@ func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
 	return number, nil
 }
 
-// skipEnded removes the overrides that have ended from a row, so that an export can still be imported later.
+// skipEnded removes expired overrides from a row with a warning, so that an old export can still be imported.
 func (h *header) skipEnded(row *Row) {
 	row.Overrides = slices.DeleteFunc(row.Overrides, func(o Override) bool {
 		if o.Until == "" {

@@ -30,7 +30,7 @@ const (
 
 type column struct {
 	role role
-	name string // of the key or the limit
+	name string // the name of the key or the limit
 }
 
 func (c column) isCustomer() bool { return c.role == customerColumn || c.role == keyColumn }
@@ -44,19 +44,20 @@ type header struct {
 	columns   []column
 	ignored   []string
 	warnings  []string
-	doubts    int // all warnings, including those beyond maxWarnings
+	doubts    int // the number of warnings, including those beyond maxWarnings
 }
 
 // maxTitleLines is how many lines may precede the header.
 const maxTitleLines = 50
 
-// separatorLine is how a file tells Excel its delimiter.
+// separatorLine matches a first line such as "sep=;", which declares the delimiter to Excel.
 var separatorLine = regexp.MustCompile(`(?i)^"?sep=([^"\r\n])`)
 
-// maxColumns is the width of the widest spreadsheet.
+// maxColumns is the largest number of columns that a spreadsheet supports.
 const maxColumns = 1 << 14
 
-// findHeader reads up to the first line that, with some delimiter, has a column for the customer and one for a change.
+// findHeader reads lines until it finds the header: the first line that, split at one of the supported delimiters, has a customer column and
+// a column with something to import.
 func findHeader(text *textReader, schema Schema) (*header, error) {
 	delimiters, empty := ",;\t|", true
 	var closest error
@@ -102,7 +103,7 @@ func findHeader(text *textReader, schema Schema) (*header, error) {
 	return nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: customer,plan"))
 }
 
-// limitField is a column for one of a limit's numbers.
+// limitField matches column names such as LIMIT.capacity and LIMIT.refill_rate.
 var limitField = regexp.MustCompile(`(?i)^(.+?)[._ ]+(capacity|refill[_ ]rate)$`)
 
 // column returns the meaning of a cell of the header.
@@ -113,7 +114,7 @@ func (s Schema) column(cell string) column {
 			return column{role: role}
 		}
 	}
-	if key := match(cell, s.Keys); key != "" { // a limit with the name of a key needs LIMIT.capacity
+	if key := match(cell, s.Keys); key != "" { // keys take precedence, so a limit with the same name needs the column LIMIT.capacity
 		return column{keyColumn, key}
 	}
 	if limit := match(cell, s.Limits); limit != "" {
@@ -135,8 +136,10 @@ func (h *header) check(cells []string) error {
 	for i, c := range h.columns {
 		name := strings.TrimSpace(cells[i])
 		if c.role == ignoredColumn {
-			// A column that the file has cannot be the one that was meant.
-			if near := api.Nearest(strings.ToLower(name), known); name != "" && name != "then" && near != "" && !slices.Contains(h.columns, h.column(near)) && !slices.Contains(api.UsageColumns(), name) {
+			// Report a likely typo, unless the file also has the correctly spelled column.
+			near := api.Nearest(strings.ToLower(name), known)
+			isHarmless := name == "" || name == "then" || slices.Contains(api.UsageColumns(), name)
+			if !isHarmless && near != "" && !slices.Contains(h.columns, h.column(near)) {
 				return fmt.Errorf("unknown column %.64q; did you mean %q? Otherwise rename or delete it", name, near)
 			}
 			if name != "" {
@@ -152,7 +155,7 @@ func (h *header) check(cells []string) error {
 	return nil
 }
 
-// match returns the name that a text stands for, in any letter case. It returns "" if there is none, or several.
+// match returns the element of names that equals text, ignoring case unless there is an exact match. It returns "" if there is no match, or several.
 func match(text string, names []string) (found string) {
 	if slices.Contains(names, text) {
 		return text

@@ -28,30 +28,30 @@ import (
 // Schema has the names that the config defines.
 type Schema struct {
 	Keys, Limits, Plans []string
-	Now                 time.Time // overrides that have ended by then are left out
-	Secrets             []string  // the hashed keys, whose values no message repeats
+	Now                 time.Time // overrides that have expired by this time are skipped
+	Secrets             []string  // names of the hashed keys, whose values must not appear in messages
 
-	// Check, if set, validates a sample of the rows while the file is read, so that a file that is wrong throughout, or has absurd values, is
-	// rejected before it takes memory. The caller still has to validate all rows.
+	// Check, if set, validates a sample of the rows while the file is read. A file that is wrong throughout, or has absurd values, is then
+	// rejected before it uses much memory. The caller still has to validate all rows.
 	Check func(*Row) error
 }
 
-// The sample for Schema.Check: the first rows, then one in as many, and all long rows.
+// Schema.Check is called for the first firstRows rows, then for one in every firstRows rows, and for all rows larger than longRow.
 const (
 	firstRows = 100
 	longRow   = 256 // bytes
 )
 
-// File is what a file asks for.
+// File is the result of parsing a CSV file.
 type File struct {
 	Rows     []Row    // one for each customer with a change
-	Ignored  []string // columns that have no meaning here
-	Warnings []string // cells that may not mean what they say
+	Ignored  []string // names of the columns that were not recognized
+	Warnings []string // messages about cells that may have been misread
 }
 
-// Row is the change of one customer. What is nil stays as it is, and an empty text is removed.
+// Row is the change to one customer. A nil field leaves the stored value unchanged, and an empty string removes it.
 type Row struct {
-	Line          int // in the file, from 1
+	Line          int // line number in the file, starting at 1
 	Key, Value    string
 	Plan, Blocked *string
 	For, Until    *string // the expiry of the block, for the caller to validate
@@ -60,7 +60,7 @@ type Row struct {
 	literal bool // Value was in quotes
 }
 
-// Override is a customer's own numbers for one limit. Without any, the override is removed.
+// Override is a customer's own capacity and refill rate for one limit. If both are empty, the override is removed.
 type Override struct {
 	Limit    string
 	Capacity string // plain digits, or unlimited; "": not given
@@ -78,10 +78,11 @@ const remove = "-"
 // maxOverrides is how many overrides a file may have. Each takes far more memory than the two bytes of its cell.
 const maxOverrides = 4 * MaxRows
 
-// maxWarnings is how many warnings a file gets before the rest is only counted.
+// maxWarnings is the number of warnings that are listed for a file. Further warnings are only counted.
 const maxWarnings = 10
 
-// Read parses a file. It stops at the first bad line, which the error names, and keeps only what the rows before it change.
+// Read parses a file. It stops at the first invalid line, and returns an error with that line's number. While reading, it keeps in memory
+// only the rows that change something.
 func Read(in io.Reader, schema Schema) (*File, error) {
 	text, err := newTextReader(in)
 	if err != nil {
@@ -94,7 +95,7 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	h.warnOfExpiryColumns()
 	rows, badLine := h.rows(text)
 	file := &File{Ignored: h.ignored}
-	file.Rows, err = h.withoutRepeats(rows) // these rows precede the bad line
+	file.Rows, err = h.withoutRepeats(rows) // an error here comes first, because these rows precede the bad line
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	return file, nil
 }
 
-// shown returns a cell that may name a customer, for a message. key is "" if it is not known.
+// shown returns a redacted form of a cell that may identify a customer, for use in a message. key is "" if the cell's key is unknown.
 func (h *header) shown(key, cell string) string {
 	if slices.ContainsFunc(h.Secrets, func(secret string) bool { return key == "" || strings.EqualFold(key, secret) }) {
 		return "…"
@@ -157,7 +158,7 @@ func (h *header) rows(text *textReader) (rows []Row, _ error) {
 		if err != nil {
 			return rows[:len(rows)-1], fmt.Errorf("line %d: %w", row.Line, err)
 		}
-		if len(rows) == cap(rows) && len(rows) > 1000 { // repeated rows must not make it grow
+		if len(rows) == cap(rows) && len(rows) > 1000 { // remove duplicates before the slice grows, so that they take no memory
 			if rows, err = h.withoutRepeats(rows); err != nil {
 				return nil, err
 			}
@@ -167,7 +168,8 @@ func (h *header) rows(text *textReader) (rows []Row, _ error) {
 }
 
 func (r *Row) hasChange() bool {
-	return r.Plan != nil || r.Blocked != nil || r.For != nil || r.Until != nil || r.Overrides != nil
+	changesBlock := r.Blocked != nil || r.For != nil || r.Until != nil
+	return r.Plan != nil || changesBlock || r.Overrides != nil
 }
 
 func newReader(text io.Reader, delimiter rune) *csv.Reader {
@@ -226,7 +228,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 		if i >= len(h.columns) {
 			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.delimiter)
 		}
-		if long && h.columns[i].role != ignoredColumn { // the cells share one string, which the row would keep alive
+		if long && h.columns[i].role != ignoredColumn { // all cells of a line share one string, which the row would keep in memory
 			cell = strings.Clone(cell)
 		}
 		switch c := h.columns[i]; c.role {
@@ -256,7 +258,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 	if row.Value == "" {
 		return errors.New("the customer is missing")
 	}
-	if row.Blocked != nil && *row.Blocked == "" { // a sheet may keep the expiry of a block that it lifts
+	if row.Blocked != nil && *row.Blocked == "" { // ignore an expiry that was left in the row of a lifted block
 		row.For, row.Until = nil, nil
 	}
 	h.skipEnded(row)
@@ -289,7 +291,7 @@ func (h *header) readUntil(row *Row) error {
 	return err
 }
 
-// customer reads org=acme. The value alone is enough where only one key can be meant.
+// customer parses a cell such as org=acme. The key may be omitted if the config has only one key, or has a key named "customer".
 func (h *header) customer(cell string) (key, value string, err error) {
 	key, value, hasKey := strings.Cut(cell, "=")
 	if key = match(strings.TrimSpace(key), h.Keys); hasKey && key != "" {

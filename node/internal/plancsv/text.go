@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// maxRowSize is the size of the largest row, in bytes. It bounds the memory that a line without an end, or a quote that is never closed, can take.
+// maxRowSize is the maximum size of a row, in bytes. It bounds the memory that an unterminated line or an unclosed quote can use.
 const maxRowSize = 256 << 10
 
 // textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF. Legacy code pages are rejected: nothing says which
@@ -21,8 +21,8 @@ type textReader struct {
 	in      *bufio.Reader
 	utf16   bool
 	line    int    // the number of the last line read
-	unread  []byte // of that line
-	rowLine int    // where the current row starts
+	unread  []byte // the part of that line that Read has not returned yet
+	rowLine int    // the number of the line on which the current row starts
 	rowSize int    // bytes read of the current row; the caller resets it after each row
 }
 
@@ -93,8 +93,10 @@ func (t *textReader) readLine() ([]byte, error) {
 		t.rowSize += len(line)
 	}
 	tooLong := errors.Is(err, bufio.ErrBufferFull) // the line may end inside a character
+	badUTF8 := !tooLong && !utf8.Valid(line)
+	badUTF16 := t.utf16 && bytes.Contains(line, []byte("\ufffd"))
 	switch {
-	case bytes.IndexByte(line, 0) >= 0 || !tooLong && !utf8.Valid(line) || t.utf16 && bytes.Contains(line, []byte("\ufffd")):
+	case bytes.IndexByte(line, 0) >= 0 || badUTF8 || badUTF16:
 		return nil, fmt.Errorf(`line %d: the text is neither UTF-8 nor UTF-16; save the file as "CSV UTF-8"`, t.line)
 	case tooLong || t.rowSize > maxRowSize:
 		return nil, fmt.Errorf("line %d: the row is longer than %d KiB; check that the file is CSV, and that each quote is closed", t.rowLine, maxRowSize>>10)

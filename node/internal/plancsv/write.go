@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Write writes customers so that Read returns their plans, blocks and overrides. What a customer does not have is an empty cell.
+// Write writes customers as CSV in a form from which Read recovers their plans, blocks and overrides. Values that are not set become empty cells.
 func Write(w io.Writer, customers []api.Customer) error {
 	header := []string{"customer", "plan", "blocked", "blocked_until"}
 	columns := map[string]int{}
@@ -30,7 +30,7 @@ func Write(w io.Writer, customers []api.Customer) error {
 		for i, cell := range cells {
 			cells[i] = api.EscapeCell(cell)
 		}
-		_ = out.Write(cells) // Error reports it
+		_ = out.Write(cells) // a failure is reported by out.Error at the end
 	}
 	write(header)
 	row := make([]string, len(header))
@@ -52,7 +52,8 @@ func Write(w io.Writer, customers []api.Customer) error {
 	return out.Error()
 }
 
-// eachOverrideCell always names a capacity LIMIT.capacity, as a limit may have the name of a key or of another column.
+// eachOverrideCell calls visit with the column name and the cell for each number in a customer's overrides. A capacity column is always
+// named LIMIT.capacity, because a limit may have the same name as a key or another column.
 func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 	for _, o := range c.Overrides {
 		until := ""
@@ -70,7 +71,8 @@ func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 	}
 }
 
-// rateCell returns the rate that the API reports as perSecond. It always has a unit, so that a spreadsheet leaves it alone.
+// rateCell formats a rate that the API reports in tokens per second. The result always has a unit, so that a spreadsheet does not reformat
+// it as a number.
 func rateCell(perSecond float64) string {
 	number, unit, _ := strings.Cut(exactRate(perSecond), "/")
 	if oneSeparator.MatchString(number) {
@@ -79,7 +81,7 @@ func rateCell(perSecond float64) string {
 	return number + "/" + cmp.Or(unit, "s")
 }
 
-// exactRate finds the fraction that was rounded to perSecond.
+// exactRate returns the rate in config syntax whose floating-point value is perSecond.
 func exactRate(perSecond float64) string {
 	// The convergents of the continued fraction find rates such as 5/7m.
 	tokens, seconds, lastTokens, lastSeconds := 1.0, 0.0, 0.0, 1.0
@@ -93,7 +95,7 @@ func exactRate(perSecond float64) string {
 			return r.String()
 		}
 	}
-	// Any other rate has many decimal places.
+	// No simple fraction matches, so try a decimal number with nine places for each unit.
 	var text string
 	for _, unit := range []struct {
 		name    string

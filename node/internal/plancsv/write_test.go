@@ -15,7 +15,8 @@ func FuzzWrittenCustomersAreReadBack(f *testing.F) {
 		f.Add(text, text)
 	}
 	f.Fuzz(func(t *testing.T, id, note string) {
-		if id == "" || note == "" || !utf8.ValidString(id) || !utf8.ValidString(note) || len(id)+len(note) > 1000 {
+		isText := func(s string) bool { return s != "" && utf8.ValidString(s) }
+		if !isText(id) || !isText(note) || len(id)+len(note) > 1000 {
 			return
 		}
 		until := time.Date(2030, 1, 31, 18, 0, 0, 5e6, time.UTC)
