@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Append appends the key of the bucket for normalized values. api.AppendKey documents the format.
+// Append appends the bucket key for the given normalized values to b. api.AppendKey documents the format.
 func Append[T string | []byte](b []byte, values ...T) []byte {
 	b, _ = appendParts(b, values)
 	return b
@@ -62,12 +62,12 @@ func hash(value string, buf *Buffer) string {
 	return buf.Keep(AppendHash(room[:0], value))
 }
 
-// IsHash reports whether a text has the form of a hash that responses show.
+// IsHash reports whether text is 32 lower-case hex digits, the form in which responses show a hash.
 func IsHash(text string) bool {
 	return len(text) == hashDigits && strings.Trim(text, "0123456789abcdef") == ""
 }
 
-// nat64 contains the IPv4 addresses as an IPv6-only host sees them.
+// nat64 is the well-known NAT64 prefix, under which an IPv6-only host sees IPv4 addresses.
 var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 
 // Unwrap returns the IPv4 address that NAT64 has embedded in an address, or else the address itself.

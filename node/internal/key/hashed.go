@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Exports show a secret as its hash, and a secret may itself look like one. So operators and billing systems write a hash with HashPrefix.
-// Requests that use tokens never do: there, such a text is a secret like any other.
+// Exports show a secret as its hash, but a secret may itself look like a hash. To avoid the ambiguity, operators and billing systems write a
+// hash with HashPrefix. The prefix has no meaning in requests that consume tokens, which treat such a value as an ordinary secret.
 
 // HashPrefix precedes the explicit form of a hash: the 32 hex digits that responses show, or all 64 of the SHA-256.
 const HashPrefix = "sha256:"
@@ -15,12 +15,13 @@ const HashPrefix = "sha256:"
 var (
 	errBadHash = errors.New("invalid hash; expected " + HashPrefix + " followed by 32 or 64 hex digits")
 
-	// ErrAmbiguous is for a write with a value that IsHash, if both readings name a known customer. It does not repeat the value, which may be a secret.
+	// ErrAmbiguous rejects a write whose value is both the secret of one known customer and the hash of another. The message does not
+	// include the value, which may be a secret.
 	ErrAmbiguous = errors.New("a value of 32 hex digits may be a key or the hash of one, and the stored data does not tell which; nothing was changed; write " +
 		HashPrefix + "HASH, with the hash that exports show or the SHA-256 of the key")
 )
 
-// ParseHash returns the hash, as responses show it, that a value has in the explicit form. It is empty for a value without HashPrefix.
+// ParseHash parses a value that starts with HashPrefix, and returns the 32-digit hash that responses show. It returns "" for a value without the prefix.
 func ParseHash(value string) (string, error) {
 	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
 	switch {
@@ -28,7 +29,7 @@ func ParseHash(value string) (string, error) {
 		return "", nil
 	case isDigest(digits):
 		return digits[:hashDigits], nil
-	case !strings.HasPrefix(strings.ToLower(value), HashPrefix): // behind a space, it has always been accepted as a secret
+	case !strings.HasPrefix(strings.ToLower(value), HashPrefix): // with leading white space, such a value has always been accepted as a secret
 		return "", nil
 	}
 	return "", errBadHash
@@ -39,7 +40,8 @@ func isDigest(text string) bool {
 	return IsHash(text) || len(text) == 2*hashDigits && IsHash(text[:hashDigits]) && IsHash(text[hashDigits:])
 }
 
-// ResemblesHash reports whether a value that is not an explicit hash may be meant as a hash.
+// ResemblesHash reports whether a value is not a valid explicit hash but may be intended as a hash: either it is a digest without
+// HashPrefix, or it has HashPrefix without a valid digest.
 func ResemblesHash(value string) bool {
 	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
 	if explicit {
@@ -48,7 +50,8 @@ func ResemblesHash(value string) bool {
 	return isDigest(digits)
 }
 
-// FromExplicit is FromValues for values that may be explicit hashes. It also returns the key that results if the values are as responses show them.
+// FromExplicit is like FromValues, but also accepts hashes with HashPrefix. The second result, shown, is the key under the assumption that
+// the values were copied from a response, and so may be normalized already.
 func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, Key{Bucket: Everyone}, nil
@@ -71,7 +74,7 @@ func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 	return join(normal, nil), fromText(s, string(Append(nil, bare...)), (*Part).fromPath), err
 }
 
-// WithoutPrefixes returns a text for FromPath in which explicit hashes are bare.
+// WithoutPrefixes removes HashPrefix from the hashed parts of text, so that the result can be passed to FromPath.
 func WithoutPrefixes(s Spec, text string) (string, error) {
 	if secretIndex(s) < 0 || !Fits(s, text) {
 		return text, nil
@@ -89,7 +92,7 @@ func WithoutPrefixes(s Spec, text string) (string, error) {
 	return strings.Join(values, "|"), nil
 }
 
-// explicit is ParseHash for a part that is hashed. In any other, HashPrefix has no meaning.
+// explicit calls ParseHash if the part is hashed. For other parts it returns "", because HashPrefix has no meaning there.
 func (p *Part) explicit(value string) (string, error) {
 	if !p.Hash {
 		return "", nil

@@ -29,8 +29,8 @@ func NormalHost(host string) string {
 	return strings.ToLower(strings.TrimRight(host, "."))
 }
 
-// hostValue returns what a host counts as in a key. All invalid hosts count as NoValue, so that a caller that cannot reject them does not
-// give each a bucket.
+// hostValue returns the normalized form of a host for use in a key. For an invalid host it returns NoValue with the error, so that all
+// invalid hosts share one bucket if the caller cannot reject the request.
 func hostValue(text string, buf *Buffer) (string, error) {
 	host := NormalHost(text)
 	if host == "" || len(host) > maxHost || host[0] == '.' || strings.Contains(host, "..") {

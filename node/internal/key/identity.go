@@ -2,9 +2,11 @@ package key
 
 import "slices"
 
-// Identity returns one spelling for all texts that a Spec counts as the same customer. A text with another number of parts stands for every part.
+// Identity returns a canonical spelling that is the same for all texts that s treats as one customer. If text has a different number of
+// parts than s, the whole text is used as the value of every part.
 //
-// Unlike a bucket's key, it is not hashed, and is not Everyone for a limit without parts. So a text that needs no normalization stays as it is.
+// Unlike a bucket key, the result is not hashed, and is not Everyone for a limit without parts. A text that needs no normalization is
+// therefore returned unchanged.
 func Identity(s Spec, text string) string {
 	unhashed := func(p *Part, value string) string {
 		plain := *p

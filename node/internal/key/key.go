@@ -1,5 +1,5 @@
-// Package key turns what a request says about a customer into the key of a bucket. A limit's key setting is parsed once, into a [Spec], and
-// there are three ways from there to a key:
+// Package key builds the key of a bucket from the values that identify a customer in a request. A limit's key setting is parsed once into a
+// [Spec]. Three functions then build keys from it:
 //
 //	FromValues  one value for each part, as a request has it: named keys, proxy checks and Envoy
 //	FromPath    one text, as a request has it or as responses show it: a URL path, Redis and Go calls
@@ -24,7 +24,7 @@ const (
 	// Everyone is the key of the only bucket of a limit without parts.
 	Everyone = "global"
 
-	// NoValue stands for an empty key where a request cannot be rejected. No header can contain it.
+	// NoValue replaces an empty key in front ends that cannot reject a request. It cannot collide with a header value, which never contains a NUL byte.
 	NoValue = "\x00"
 )
 
@@ -34,12 +34,13 @@ var errEmpty = errors.New("the key is empty; specify one, such as alice")
 type Key struct {
 	Bucket string
 
-	// Lossy means that Split cannot recover the parts from Bucket. The block that a bucket has cached is then not enough for a decision.
+	// Lossy means that Split cannot recover the parts from Bucket. A decision then cannot rely on the block status that the bucket has
+	// cached, and must look up the parts.
 	Lossy bool
 
 	n    int
 	few  [MaxParts]string // an array, so that a Key can stay on the stack
-	many []string         // instead, for a limit that a Go program has given more parts than a config file allows
+	many []string         // used instead of few if a Go program defines a limit with more than MaxParts parts
 
 	others []Key // see Others
 }
@@ -53,14 +54,14 @@ func New(bucket string, parts []string, lossy bool) Key {
 	return k
 }
 
-// OfBucket returns a key with the parts that Split finds in it.
+// OfBucket returns the Key for a bucket key, with the parts that Split recovers from it.
 func OfBucket(s Spec, bucket string) Key {
 	var room [MaxParts]string
 	return New(bucket, Split(len(s.parts), bucket, room[:0]), false)
 }
 
-// Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions apply to them. There may be fewer than the Spec
-// has: see FromPath.
+// Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions are looked up by these values. There may be
+// fewer values than the Spec has parts; see FromPath.
 func (k *Key) Parts() []string {
 	if k.many != nil {
 		return k.many
@@ -68,11 +69,11 @@ func (k *Key) Parts() []string {
 	return k.few[:k.n]
 }
 
-// Buffer stores the text of keys, so that building them does not allocate. They are valid until it is truncated. With a nil *Buffer, keys
-// are ordinary strings.
+// Buffer stores the text of keys, so that building a key does not allocate. The keys are valid until the Buffer is truncated. A nil *Buffer
+// allocates ordinary strings instead.
 type Buffer []byte
 
-// Keep returns a copy of text.
+// Keep copies text into the buffer and returns the copy as a string.
 func (b *Buffer) Keep(text []byte) string {
 	if b == nil {
 		return string(text)
@@ -82,7 +83,7 @@ func (b *Buffer) Keep(text []byte) string {
 	return unsafe.String(unsafe.SliceData((*b)[start:]), len(text))
 }
 
-// keepUnless is Keep, but returns same if it has that text.
+// keepUnless is like Keep, but avoids the copy by returning same if it equals text.
 func (b *Buffer) keepUnless(same string, text []byte) string {
 	if string(text) == same {
 		return same
@@ -90,10 +91,10 @@ func (b *Buffer) keepUnless(same string, text []byte) string {
 	return b.Keep(text)
 }
 
-// FromValues returns the key for one value of each part. It overwrites values.
+// FromValues builds a key from one value per part. It overwrites values with their normalized forms.
 //
-// The key is empty if its only value normalizes to nothing, as "Bearer " does. With an error, FromValues also returns a key, for callers that
-// must not reject a request: see Value.
+// The key is empty if its only value normalizes to an empty string, as "Bearer " does. FromValues returns a usable key even with an error,
+// for callers that must not reject a request; see Value.
 func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, nil
@@ -115,8 +116,9 @@ func join(parts []string, buf *Buffer) Key {
 	return New(buf.keepUnless(parts[0], text), parts, hashed && len(parts) > 1)
 }
 
-// Value normalizes a value for the i-th part of a key. If the part is an address and the value is not, it returns an error together with the
-// value itself. If the key has a secret part, that value is hashed, as it may be the secret in the wrong position. An invalid host is NoValue.
+// Value normalizes a value for the i-th part of a key. If the part expects an IP address and the value is not one, Value returns an error
+// together with the unchanged value. If the key also has a hashed part, it returns the value's hash instead, because the value may be a
+// secret in the wrong position. For an invalid host it returns NoValue and an error.
 func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 	normal, err := s.parts[i].Normalize(value, buf)
 	switch {
@@ -130,8 +132,8 @@ func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 
 // FromPath returns the key for a text that has the parts joined by |.
 //
-// A text with another number of parts than the Spec is accepted, as a key whose first part is the whole text. Go programs have always been
-// able to join the parts in their own way. Other front ends reject such a text first: see Fits.
+// If text has a different number of parts than the Spec, the whole text becomes the first and only part of the key. This keeps Go programs
+// working that join the parts in their own way. Other front ends reject such a text beforehand; see Fits.
 func FromPath(s Spec, text string) (Key, error) {
 	switch {
 	case text == "":
@@ -146,7 +148,7 @@ func FromPath(s Spec, text string) (Key, error) {
 	if err := Validate(k.Bucket); err != nil {
 		return Key{}, err
 	}
-	if IsOverflow(k.Bucket) { // it would drain a bucket that other customers share
+	if IsOverflow(k.Bucket) { // unhashed, this key would drain an overflow bucket that other customers share
 		k.Bucket, k.Lossy = hash(k.Bucket, nil), len(s.parts) > 1
 	}
 	return k, nil
@@ -163,7 +165,7 @@ func Validate(bucket string) error {
 	return nil
 }
 
-// Rewrite is the normalization of FromPath, without its validation.
+// Rewrite normalizes text as FromPath does, but does not validate it.
 func Rewrite(s Spec, text string) string {
 	if len(s.parts) == 0 {
 		return Everyone
@@ -188,11 +190,12 @@ func fromText(s Spec, text string, normalize func(*Part, string) string) Key {
 		parts[i] = normalize(&s.parts[i], part)
 		changed = changed || parts[i] != part
 	}
-	switch secret := secretIndex(s); {
+	secret := secretIndex(s)
+	switch {
 	case len(s.parts) == 1:
 		k.Bucket = parts[0]
 	case len(parts) < len(s.parts):
-		if secret >= 0 { // it may be anywhere in the text
+		if secret >= 0 { // the secret may be anywhere in the text, so hash all of it
 			k.Bucket = normalize(&s.parts[secret], text)
 		}
 	case changed:
@@ -206,14 +209,16 @@ func Fits(s Spec, text string) bool {
 	return len(s.parts) < 2 || strings.Count(text, "|") == len(s.parts)-1
 }
 
-// IsBucket reports whether FromPath would return text as it is, with all parts. It may return false for such a text, but is cheap enough for
-// every take.
+// IsBucket reports whether text has all its parts and FromPath would return it unchanged. It is a fast check that runs on every take, and
+// may return false negatives.
 func IsBucket(s *Spec, text string) bool {
-	return s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
+	isPlain := s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark
+	return isPlain && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 
-// Split appends the n parts of a bucket's key to room. Parts that were hashed stay so. If the key has another number of parts, it appends
-// none: the key may be the first part, from a Go call, or any other, from an Envoy descriptor. So no plan or erasure applies to such a bucket.
+// Split appends the n parts of a bucket key to room. Hashed parts remain hashed. If the key does not have n parts, Split appends nothing,
+// because it is unknown which part the key represents: the first if it came from a Go call, or any part if it came from an Envoy descriptor.
+// No plan or erasure therefore applies to such a bucket.
 func Split(n int, bucket string, room []string) []string {
 	switch {
 	case n == 1:

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Normalize returns what a value from a request counts as, such as the hash of an API key or the network of an address.
+// Normalize returns the form in which a value from a request is used in a key, such as the hash of an API key or the network of an address.
 func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 	var room [MaxBytes + 1]byte
 	switch {
@@ -18,7 +18,7 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 		if !ok {
 			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", Redact(value))
 		}
-		if !strings.Contains(value, ":") && !p.groupsIPv4() { // IPv4 has one spelling
+		if !strings.Contains(value, ":") && !p.groupsIPv4() { // an IPv4 address has only one valid spelling
 			return value, nil
 		}
 		return buf.keepUnless(value, p.appendNet(room[:0], a)), nil
@@ -51,7 +51,7 @@ func (p *Part) Bits(a netip.Addr) int {
 	return WholeIPv4
 }
 
-// appendNet appends the client that an address counts as.
+// appendNet appends the address or network that identifies the client with address a.
 func (p *Part) appendNet(b []byte, a netip.Addr) []byte {
 	if plain := Unwrap(a); plain.Is4() && p.groupsIPv4() {
 		return netip.PrefixFrom(plain, p.Width4).Masked().AppendTo(b)
@@ -59,7 +59,8 @@ func (p *Part) appendNet(b []byte, a netip.Addr) []byte {
 	return AppendNet(b, a, p.Width)
 }
 
-// fromPath is fromStored for a value that may be a request's target, whose query does not count.
+// fromPath is like fromStored, but for a value that may come straight from a request. It first removes the query from a path, and the Bearer
+// scheme from unhashed credentials.
 func (p *Part) fromPath(value string) string {
 	if p.Source == Path {
 		value, _, _ = strings.Cut(value, "?")
@@ -70,8 +71,8 @@ func (p *Part) fromPath(value string) string {
 	return p.fromStored(value)
 }
 
-// fromStored is Normalize for a value that may be normalized already: 32 lower-case hex digits are a hash, and 2001:db8::/64 is a network.
-// It rejects nothing.
+// fromStored is like Normalize, but for a value that may be normalized already: it takes 32 lower-case hex digits as a hash, and
+// 2001:db8::/64 as a network. It never fails.
 func (p *Part) fromStored(value string) string {
 	switch {
 	case IsHash(value) || value == NoValue:
@@ -81,7 +82,7 @@ func (p *Part) fromStored(value string) string {
 		if words := strings.Fields(value); len(words) == 2 { // a scheme and the credentials
 			value = words[1]
 		}
-	case p.Source == IP && (strings.Contains(value, ":") || p.groupsIPv4()): // otherwise an IPv4 address is normal
+	case p.Source == IP && (strings.Contains(value, ":") || p.groupsIPv4()): // an ungrouped IPv4 address is already normalized
 		if net, err := netip.ParsePrefix(value); err == nil && net.Bits() >= p.Bits(net.Addr()) {
 			value = string(p.appendNet(nil, net.Addr()))
 		} else if a, ok := ParseAddr(value); ok {
@@ -94,7 +95,7 @@ func (p *Part) fromStored(value string) string {
 	return value
 }
 
-// Credentials returns a header's value. Of Authorization and Proxy-Authorization it drops the scheme, which clients may write in any case.
+// Credentials returns a header's value. For Authorization and Proxy-Authorization, it removes the scheme, which clients may write in any letter case.
 func Credentials(header, value string) string {
 	if hasScheme(header) {
 		return withoutScheme(value)
@@ -116,7 +117,8 @@ func withoutScheme(value string) string {
 	return value
 }
 
-// bearerToken returns the word after the scheme Bearer, or "". Applications that split the header at white space ignore what follows it.
+// bearerToken returns the first word after the scheme Bearer, or "". Further words are dropped, because applications that split the header
+// at white space ignore them too.
 func bearerToken(value string) string {
 	const scheme = "Bearer"
 	if len(value) <= len(scheme) || !strings.EqualFold(value[:len(scheme)], scheme) {
@@ -130,8 +132,8 @@ func bearerToken(value string) string {
 	return rest[gap : gap+prefixLength(rest[gap:], false)]
 }
 
-// prefixLength returns how many bytes at the start of a text are white space, or are not. Bytes that are not UTF-8 count as Latin-1, which
-// is how Node.js and Python read headers.
+// prefixLength returns the length in bytes of the leading white space of text if space is true, and of the leading non-space text otherwise.
+// Bytes that are not valid UTF-8 are read as Latin-1, as Node.js and Python do for headers.
 func prefixLength(text string, space bool) int {
 	for i, r := range text {
 		if r == utf8.RuneError {

@@ -9,7 +9,7 @@ import (
 // AppendPath appends the first n segments of a request's target, so that all spellings of a resource have one key. The path is decoded, and
 // has no query, ;parameters, tabs, line breaks, empty segments, "." or "..". A backslash counts as a slash.
 func AppendPath(b []byte, uri string, n int) []byte {
-	var begins [MaxSegments]int // in b, of the first n segments
+	var begins [MaxSegments]int // the offsets in b at which the first n segments begin
 	empty, depth := len(b), 0
 	for segment := range strings.SplitSeq(decodedPath(uri), "/") {
 		switch segment {
@@ -71,7 +71,7 @@ func decodedPath(uri string) string {
 	return strings.Join(decoded, "/")
 }
 
-// isCleanPath reports whether AppendPath can return text for this number of segments.
+// isCleanPath reports whether text is a possible result of AppendPath for the given number of segments.
 func isCleanPath(text string, segments int) bool {
 	rest, ok := strings.CutPrefix(text, "/")
 	if !ok || strings.ContainsAny(rest, notInKeys) {

@@ -35,7 +35,7 @@ const (
 	Global
 	Host
 	Claim
-	Unknown // a later version's
+	Unknown // a source that only a later version knows
 )
 
 var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global, "host": Host, "claim": Claim}
@@ -93,7 +93,8 @@ func ParsePart(text string) (p Part) {
 		}
 	}
 	isNamed := p.Source == Header || p.Source == Query || p.Source == Cookie || p.Source == Claim
-	p.Unsupported = p.Unsupported || !known || strings.Contains(text, ",") || p.Hash && !isNamed
+	hasUnsupportedOption := strings.Contains(text, ",") || p.Hash && !isNamed
+	p.Unsupported = p.Unsupported || !known || hasUnsupportedOption
 	return p
 }
 
@@ -116,9 +117,9 @@ func (p *Part) setPrefixes(argument string) {
 	}
 }
 
-// Spec is a limit's parsed key setting. The zero value has no parts: all requests share one bucket.
+// Spec is a limit's parsed key setting. The zero value has no parts, so all requests share one bucket.
 //
-// It has no exported members, as limit.Limit has a Spec and they would become public API.
+// Spec has no exported fields or methods, because limit.Limit contains a Spec and they would become public API.
 type Spec struct {
 	parts    []Part
 	verbatim bool
@@ -131,7 +132,8 @@ func Parse(texts []string) (s Spec) {
 		p := ParsePart(text)
 		p.Unsupported = p.Unsupported || p.Source == None && len(texts) > 1
 		s.parts = append(s.parts, p)
-		s.verbatim = s.verbatim && p.Source != IP && p.Source != Path && p.Source != Host && !p.Hash && !p.Lower && !p.credentials
+		sourceRewrites := p.Source == IP || p.Source == Path || p.Source == Host || p.credentials
+		s.verbatim = s.verbatim && !sourceRewrites && !p.Hash && !p.Lower
 	}
 	return s
 }
@@ -142,7 +144,7 @@ func Parts(s Spec) []Part { return s.parts }
 // IsVerbatim reports whether a spec has parts, and none of them rewrites its value.
 func IsVerbatim(s Spec) bool { return s.verbatim }
 
-// AddressIndex returns which part is the client's address, or -1.
+// AddressIndex returns the index of the part that is the client's address, or -1.
 func AddressIndex(s Spec) int {
 	return slices.IndexFunc(s.parts, func(p Part) bool { return p.Source == IP })
 }
@@ -152,5 +154,5 @@ func HasClaim(s Spec) bool {
 	return slices.ContainsFunc(s.parts, func(p Part) bool { return p.Source == Claim })
 }
 
-// secretIndex returns the first part that is hashed, or -1.
+// secretIndex returns the index of the first hashed part, or -1.
 func secretIndex(s Spec) int { return slices.IndexFunc(s.parts, func(p Part) bool { return p.Hash }) }
