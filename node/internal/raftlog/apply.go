@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// applyCommitted follows the store's commit index until ctx ends. It does not depend on Raft, so a node without a leader or a writable disk still
-// replays its log.
+// applyCommitted applies entries up to the store's commit index, as it advances, until ctx ends. It does not depend on Raft, so a node
+// without a leader or a writable disk still replays its log.
 func (r *Replica) applyCommitted(ctx context.Context) (err error) {
 	defer recoverAsLost(&err)
 	for ctx.Err() == nil {
@@ -33,7 +33,7 @@ func (r *Replica) applyCommitted(ctx context.Context) (err error) {
 	return nil
 }
 
-// applyEntries stops at the first entry that fails, and then pauses.
+// applyEntries applies entries in order. If one fails, it records the error and sleeps for a tick, after which the caller retries.
 func (r *Replica) applyEntries(ctx context.Context, applied position, entries []*pb.Entry) {
 	for _, e := range entries {
 		if err := r.apply(ctx, e); err != nil {
@@ -53,7 +53,8 @@ func (r *Replica) apply(ctx context.Context, e *pb.Entry) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	// A restart must not bring back earlier members. The replayed part of the log is synced before the first session.
+	// Sync the commit index before applying a membership change, so that a restart cannot revert to the earlier members. Entries up to
+	// replayTo need no sync here, because they are synced before the first session.
 	if isChange(e) && e.GetIndex() > r.replayTo {
 		if err := r.store.sync(ctx); err != nil {
 			return err

@@ -63,7 +63,7 @@ func TestLogIsLostWithItsSnapshot(t *testing.T) {
 	})
 }
 
-// startCopying returns a follower that has just begun a copy of 10 s.
+// startCopying founds a cluster of three, in which the follower slow has just begun a state copy that takes 10 s.
 func startCopying(c *cluster) (leader, slow, other *testNode) {
 	c.limits = &limits{large: 1 << 20, full: 1 << 20}
 	leader, followers := c.found("a", "b", "c")
@@ -97,7 +97,7 @@ func TestCopyFromRestartedLeaderIsNotAcknowledged(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		leader, _, other := startCopying(c)
 		c.powerOff(leader, other)
-		set(c, &leader.applyErr, errInjected) // so it has only its snapshot
+		set(c, &leader.applyErr, errInjected) // the restarted leader cannot replay its log, so it has only its snapshot
 		set(c, &c.drop, func(_, _ string, m message) bool { return m.kind == kindRaft })
 		c.start(leader)
 		time.Sleep(15 * time.Second)

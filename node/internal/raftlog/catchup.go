@@ -8,22 +8,22 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A follower that needs truncated entries gets a Raft snapshot without state. It copies the leader's state, and then asks whether the leader
-// still leads in the same term: one that has restarted meanwhile may have served less than it had applied. Only then does the library see the
-// snapshot, and acknowledge it.
+// A follower that needs entries that the leader has truncated receives a Raft snapshot that contains no state. The follower copies the
+// leader's state, and then asks whether the leader still leads in the same term, because a leader that restarted meanwhile may have served
+// less than it had applied. Only then is the snapshot passed to the Raft library, which acknowledges it.
 
 const (
-	offerTicks      = 10 // between a leader's offers of a snapshot, which can be lost
-	warnAfterCopies = 5  // that have failed in a row
+	offerTicks      = 10 // ticks between a leader's repeated offers of a snapshot, since an offer can be lost
+	warnAfterCopies = 5  // consecutive failed copies after which a warning is logged
 )
 
-// catchUp is a follower's copy.
+// catchUp tracks a follower's copy of the leader's state.
 type catchUp struct {
-	offer  *pb.Message // nil: there is no copy
+	offer  *pb.Message // the leader's snapshot message; nil if no copy is in progress
 	from   string
 	cancel context.CancelFunc // nil: Config.Copy has returned
 	done   chan error
-	failed int // copies in a row
+	failed int // the number of consecutive failed copies
 }
 
 func (c *catchUp) index() uint64 { return c.offer.GetSnapshot().GetMetadata().GetIndex() }

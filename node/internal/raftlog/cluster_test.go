@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// cluster is replicas in virtual time. Their state is the number of proposals that they have applied, and each proposal has its own number. So
-// the cluster notices a gap in a state, as well as two different entries at one index.
+// cluster runs replicas in virtual time. A replica's state is the number of proposals that it has applied, and each proposal carries its
+// sequence number. The cluster can therefore detect a gap in a state, as well as two different entries at one index.
 type cluster struct {
 	t      *testing.T
 	nodes  map[string]*testNode
@@ -25,11 +25,11 @@ type cluster struct {
 	voters []string
 	ctx    context.Context
 
-	mu      sync.Mutex // guards the rest, and the nodes' second group
+	mu      sync.Mutex // guards the fields below, and the second group of fields in each testNode
 	delay   time.Duration
 	links   map[[2]string]chan packet
-	history map[uint64][2]uint64 // term and number by index; nil: not recorded
-	highest uint64               // state of any node
+	history map[uint64][2]uint64 // the term and proposal number at each index; nil disables recording
+	highest uint64               // the highest state that any node has reached
 	drop    func(from, to string, m message) bool
 }
 
@@ -128,7 +128,7 @@ func (c *cluster) load(n *testNode) {
 	n.store.Load(func(Snapshot) bool { return !n.snapshotDamaged })
 }
 
-// start restarts nodes. One without a usable log joins with a new ID.
+// start restarts nodes. A node without a usable log joins with a new ID.
 func (c *cluster) start(nodes ...*testNode) {
 	for _, n := range nodes {
 		c.load(n)
@@ -249,7 +249,7 @@ func (c *cluster) apply(n *testNode, e Entry) error {
 	return nil
 }
 
-// copy reads the peer's state halfway through its time.
+// copy simulates a state copy that takes n.copyTime. It reads the peer's state halfway through.
 func (c *cluster) copy(ctx context.Context, n, from *testNode) error {
 	sleep(ctx, read(c, &n.copyTime)/2)
 	state := read(c, &from.state)
@@ -316,7 +316,7 @@ func (c *cluster) leader() (leader *testNode) {
 	return leader
 }
 
-// propose does nothing unless the node leads.
+// propose proposes count entries on n. It does nothing unless n is the leader.
 func (c *cluster) propose(n *testNode, count int) {
 	status := n.replica.Status()
 	if !status.Leading {
@@ -339,7 +339,7 @@ func (c *cluster) commit(count int, on *testNode) {
 	c.await("a commit", func() bool { return read(c, &on.state) >= leader.number })
 }
 
-// settle waits until exactly the wanted nodes vote, and have all that was ever applied.
+// settle waits until exactly the wanted nodes are voters, and each has applied everything that any node ever applied.
 func (c *cluster) settle() (leader *testNode) {
 	c.t.Helper()
 	c.await("the voters to agree", func() bool {

@@ -13,7 +13,7 @@ import (
 //	member:  ID | learner | node
 //	members: count | member...
 //
-// A change of members is a raftpb.ConfChange whose context has the resulting members.
+// A membership change is a raftpb.ConfChange whose Context holds the list of members after the change.
 
 var errMalformed = errors.New("raftlog: malformed data")
 
@@ -47,7 +47,7 @@ func appendMembers(b []byte, members []Member) []byte {
 	return b
 }
 
-// reader returns zero values after an error.
+// reader decodes varints and byte strings. After an error, its methods return zero values.
 type reader struct {
 	rest []byte
 	err  error

@@ -6,16 +6,17 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// entryOverhead is about what an entry takes in memory beyond its data. Sizes include it, so that they also bound a log of small entries.
+// entryOverhead is the approximate memory, in bytes, that an entry uses in addition to its data. Sizes include it, so that size limits also
+// bound a log of many small entries.
 const entryOverhead = 160
 
-// position is a place in a log, with the members at that place.
+// position identifies an entry of a log, together with the members as of that entry.
 type position struct {
 	index, term uint64
 	members     []Member
 }
 
-// after returns the position of the entry that follows p.
+// after returns the position of e, which must be the entry that follows p.
 func (p position) after(e *pb.Entry) position {
 	p.index, p.term = e.GetIndex(), e.GetTerm()
 	if isChange(e) {
@@ -32,18 +33,18 @@ type header struct {
 	sealed, lost bool
 	extra        []byte // see Store.SetExtra
 	needs        Snapshot
-	base         position // the entries up to it are in the node's snapshot or journal
+	base         position // entries up to this position were truncated; their effect is in the node's snapshot or journal
 }
 
 // isReplica reports whether both headers belong to the same replica of the same log.
 func (h header) isReplica(other header) bool { return h.log == other.log && h.self == other.self }
 
-// hardState is Raft's state of that name.
+// hardState holds the fields of raftpb.HardState.
 type hardState struct{ term, vote, commit uint64 }
 
-// update is an atomic change of a log. Its entries replace those from the same index on.
+// update is an atomic change of a log. Its entries replace any existing entries from the same index on.
 type update struct {
-	copied *position // not nil: a copy replaces the whole log first
+	copied *position // if not nil, the log is first emptied and restarted at this position, after a state copy
 	hardState
 	entries []*pb.Entry
 }
@@ -52,10 +53,10 @@ type update struct {
 type contents struct {
 	header
 	hardState
-	start   position // precedes entries[0]; it may precede base too, for the sake of slow followers
+	start   position // the position before entries[0]; it may be before base, to keep entries for slow followers
 	entries []*pb.Entry
-	size    int    // of the entries after base
-	unused  uint64 // the entries up to this index may leave memory
+	size    int    // total size in bytes of the entries after base
+	unused  uint64 // entries up to this index may be freed from memory
 }
 
 func newContents(h header) contents {
@@ -71,7 +72,7 @@ func (c *contents) termAt(index uint64) uint64 {
 	return c.entries[index-c.start.index-1].GetTerm()
 }
 
-// between returns the entries after one index, up to and including another.
+// between returns the entries with indexes in the range (after, last].
 func (c *contents) between(after, last uint64) []*pb.Entry {
 	return slices.Clip(c.entries[after-c.start.index : last-c.start.index])
 }
@@ -89,7 +90,7 @@ func (c *contents) membersAt(index uint64, from position) []Member {
 	return from.members
 }
 
-// accepts reports whether an update from a file leaves no gap and replaces no committed entry.
+// accepts reports whether an update read from a file can be applied: it must leave no gap and replace no committed entry.
 func (c *contents) accepts(u update) bool {
 	if len(u.entries) == 0 {
 		return u.commit <= c.lastIndex()

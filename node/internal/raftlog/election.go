@@ -10,46 +10,47 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Only a leader ticks the library. Its election timer cannot be suspended, and picks a random time of up to twice the timeout, again after each
-// split vote. Here replicas without a leader announce the end of their logs instead, and the voter with the longest one campaigns first.
-// Timers count ticks, so a process that was paused does not suspect its peers.
+// Only a leader calls Tick on the Raft library. Followers do not use the library's election timer, because it cannot be suspended, and it
+// waits a random time of up to twice the timeout, again after each split vote. Instead, replicas without a leader announce the last entry of
+// their logs, and the voter with the longest log campaigns first. All timers count ticks, so that a process that was paused does not
+// conclude that its peers have failed.
 const (
 	tickEvery = 100 * time.Millisecond
 
 	heartbeatTicks = 2
-	leaseTicks     = 10 // of silence, after which a follower has no leader, and a leader resigns
-	settleTicks    = 2  // between the announcements of a majority and the first campaign, so that the others arrive too
-	turnTicks      = 3  // between the campaigns of two voters: a message between regions, and a tick of skew
-	retryTicks     = 4  // at least, between two rounds of PreVote
-	electionTicks  = 12 // for one election or handover; also the period of CheckQuorum
-	impairedTicks  = 10 // after which an impaired leader resigns
+	leaseTicks     = 10 // ticks of silence after which a follower forgets its leader, and a leader resigns
+	settleTicks    = 2  // ticks between a majority's announcements and the first campaign, so that the others can arrive
+	turnTicks      = 3  // ticks between the campaigns of two voters: time for a cross-region message and one tick of skew
+	retryTicks     = 4  // minimum ticks between two rounds of PreVote
+	electionTicks  = 12 // ticks allowed for one election or handover; also the period of CheckQuorum
+	impairedTicks  = 10 // ticks after which an impaired leader resigns; see session.impaired
 )
 
-// election has a session's timers, in ticks, and what it knows of the other candidates.
+// election holds a session's election timers and the announcements of the other candidates.
 type election struct {
-	silence  int // since a leader was heard
-	wait     int // until the first turn; negative during the turns of others
-	yield    int // for how long a replica that has resigned still leaves the election to others
-	impaired int // for how long the replica has been
+	silence  int // ticks since the last message from a leader
+	wait     int // ticks until the first voter may campaign; negative while earlier voters have their turns
+	yield    int // ticks for which this replica, having resigned, still does not campaign
+	impaired int // ticks for which this replica has been impaired
 
 	leaderless map[uint64]candidate // recent announcements, by Raft ID
-	announced  candidate            // this replica's last one
+	announced  candidate            // this replica's last announcement
 }
 
 // candidate is the announcement of a replica without a leader.
 type candidate struct {
 	node        string
-	term, index uint64 // of its last entry; 0 if it does not want to lead
-	ready       bool   // it hears a majority of voters without a leader
-	heard       int    // tick
+	term, index uint64 // of the replica's last entry; 0 if it does not want to lead
+	ready       bool   // a majority of the voters has announced to the replica that they have no leader
+	heard       int    // the tick at which the announcement arrived
 }
 
-// precedes reports whether c has an earlier turn: the longer log comes first, and then the name.
+// precedes reports whether c campaigns before other. The more up-to-date log goes first, and ties are broken by node name.
 func (c candidate) precedes(other candidate) bool {
 	return cmp.Or(cmp.Compare(other.term, c.term), cmp.Compare(other.index, c.index), cmp.Compare(c.node, other.node)) < 0
 }
 
-// startElectionTimer lets an only voter campaign at once.
+// startElectionTimer initializes the election timers. If the log has a single voter, that voter may campaign immediately.
 func (s *session) startElectionTimer(resigned bool) {
 	s.election.leaderless = map[uint64]candidate{}
 	if countVoters(s.applied.members) == 1 {
@@ -93,7 +94,8 @@ func (s *session) candidacy() candidate {
 	return own
 }
 
-// announce also reaches replicas whose addition this one has not applied yet, because they may need its vote.
+// announce tells the other replicas that this one has no leader. It also sends to replicas whose addition to the log has not been applied
+// here yet, because they may need this replica's vote.
 func (s *session) announce() {
 	own := s.candidacy()
 	s.election.announced = own
@@ -110,7 +112,8 @@ func (s *session) announce() {
 	}
 }
 
-// hearAnnouncement ends the lease at once if the sender is the leader, which has then resigned.
+// hearAnnouncement records that the sender has no leader. If the sender is this replica's leader, it has resigned, so this replica forgets
+// it without waiting for the lease to end.
 func (s *session) hearAnnouncement(m message) {
 	s.election.leaderless[m.from.ID] = candidate{node: m.from.Node, term: m.term, index: m.index, ready: m.kind == kindCandidate, heard: s.ticks}
 	if m.from.ID == s.leader {
@@ -126,8 +129,8 @@ func (s *session) hearLeader(m *pb.Message) {
 	}
 }
 
-// turn returns for how many ticks this replica lets others campaign first. Voters that are not ready share one turn: they are either about to be,
-// or can send but not receive.
+// turn returns the number of ticks that this replica waits so that the voters that precede it can campaign first. All voters that are not
+// ready share one turn, because each is either about to become ready, or can send but not receive.
 func (s *session) turn(own candidate) int {
 	ready, unready := 0, 0
 	for id, other := range s.election.leaderless {
@@ -142,8 +145,9 @@ func (s *session) turn(own candidate) int {
 	return (ready + unready) * turnTicks
 }
 
-// postponeCampaign leaves time for an election, in which the voters and then the winner have to sync. Voters that do not hear each other have
-// the same turn. Without the random part, they would split the vote again and again.
+// postponeCampaign delays this replica's next campaign after it has voted. The delay leaves time for the election, in which the voters and
+// then the winner have to sync. It has a random part because voters that cannot reach each other have the same turn, and would otherwise
+// split the vote repeatedly.
 func (s *session) postponeCampaign() {
 	s.election.wait = electionTicks + rand.IntN(2*turnTicks) + int(s.lastWrite/tickEvery)
 }
@@ -166,7 +170,8 @@ func (s *session) tickElection() {
 	}
 }
 
-// tickLeader does not wait for CheckQuorum, which takes up to two periods. Meanwhile the heartbeats of a leader that can only send would keep the
+// tickLeader advances a leader's timers, and resigns if the leader is impaired or has lost contact with a majority. It does not rely on
+// CheckQuorum, which takes up to two periods. During that time, the heartbeats of a leader that can send but not receive would keep the
 // others from replacing it.
 func (s *session) tickLeader() {
 	e := &s.election
@@ -189,7 +194,8 @@ func (s *session) tickFollower() {
 	}
 }
 
-// campaignIfDue waits until all committed entries are applied, because a leader that cannot apply them decides nothing.
+// campaignIfDue starts a campaign if there is no leader and it is this replica's turn. All committed entries must be applied first, because
+// a leader that cannot apply them cannot decide requests.
 func (s *session) campaignIfDue() {
 	if s.leader != raft.None {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// ManifestSuffix follows the name of a log's directory in that of its manifest.
+// ManifestSuffix is appended to the path of a log's directory to form the path of its manifest.
 const ManifestSuffix = ".manifest"
 
 // file is a log on disk: the file with the highest number in a directory. Store.io guards it.
@@ -21,10 +21,10 @@ type file struct {
 	syncHook atomic.Pointer[func(*os.File) error]
 
 	number   uint64
-	out      *os.File // nil: the file has to be replaced before the next append
-	manifest *os.File // nil: it could not be opened
+	out      *os.File // nil if the file has to be replaced before the next append
+	manifest *os.File // nil if the manifest could not be opened
 	size     int64
-	unsynced bool                     // read has found records that may be only in the page cache
+	unsynced bool                     // the read method found records that may be only in the page cache
 	synced   atomic.Pointer[manifest] // may be read without the lock
 }
 
@@ -34,7 +34,7 @@ func (f *file) path() string { return filepath.Join(f.dir, fileName(f.number)) }
 
 // read returns the intact prefix of the log. An error means that synced data is missing from it.
 func (f *file) read() (contents, error) {
-	b, _ := datafile.Read(f.dir+ManifestSuffix, 64) // it is never synced, so it may be missing
+	b, _ := datafile.Read(f.dir+ManifestSuffix, 64) // the manifest is never synced, so it may be missing
 	synced := decodeManifest(b)
 	f.number = synced.number
 	names, err := os.ReadDir(f.dir)
@@ -59,7 +59,7 @@ func (f *file) read() (contents, error) {
 	return c, err
 }
 
-// syncInherited syncs the file that read has found.
+// syncInherited syncs the file that the previous run left behind.
 func (f *file) syncInherited() error {
 	out, err := os.OpenFile(f.path(), os.O_WRONLY, 0)
 	if err != nil {
@@ -94,7 +94,7 @@ func (f *file) replace(content []byte) error {
 	return nil
 }
 
-// create writes a file, which gets its name once it is synced.
+// create writes content to a temporary file, syncs it, and renames it to path.
 func (f *file) create(path string, content []byte) error {
 	out, err := os.OpenFile(path+datafile.Unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -114,7 +114,7 @@ func (f *file) create(path string, content []byte) error {
 	return err
 }
 
-// deleteOthers ignores errors, because the next call tries again.
+// deleteOthers removes all files in the directory except the current one. It ignores errors, because the next call tries again.
 func (f *file) deleteOthers() {
 	names, _ := os.ReadDir(f.dir)
 	for _, name := range names {
@@ -124,14 +124,15 @@ func (f *file) deleteOthers() {
 	}
 }
 
-// append closes the file after an error. The kernel may have dropped its pages, so a second sync would prove nothing.
+// append writes records to the end of the file, and syncs them if sync is true. After an error it closes the file, which must then be
+// replaced: the kernel may have dropped the dirty pages, so a second sync would prove nothing.
 func (f *file) append(records []byte, sync bool) error {
 	_, err := f.out.WriteAt(records, f.size)
 	if err == nil && sync {
 		err = f.syncFile(f.out)
 	}
 	if err != nil {
-		_ = f.out.Truncate(f.size) // the records were never acknowledged, so they may also stay
+		_ = f.out.Truncate(f.size) // the records were never acknowledged, so a failure to remove them is harmless
 		f.close()
 		return err
 	}
@@ -153,7 +154,7 @@ func (f *file) noteSynced() {
 	m := manifest{f.number, f.size}
 	f.synced.Store(&m)
 	if f.manifest != nil {
-		_, _ = f.manifest.WriteAt(m.encode(), 0) // an older value is still a lower bound
+		_, _ = f.manifest.WriteAt(m.encode(), 0) // if this fails, the previous value is still a valid lower bound
 	}
 }
 

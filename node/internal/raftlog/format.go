@@ -89,7 +89,7 @@ func decodeUpdate(b []byte) (update, error) {
 	return u, r.end()
 }
 
-// encodeFile gives each entry its own record, so that damage leaves the longest possible prefix.
+// encodeFile returns the file content for a log. Each entry gets its own record, so that the longest possible prefix survives damage.
 func encodeFile(c *contents) []byte {
 	b := appendRecord([]byte(fileMagic), c.header.appendTo)
 	b = appendRecord(b, update{hardState: hardState{c.term, c.vote, c.base.index}}.appendTo)
@@ -101,7 +101,7 @@ func encodeFile(c *contents) []byte {
 	return b
 }
 
-// decodeFile returns what precedes the first unusable record, and its size. The size is 0 if the header is unusable.
+// decodeFile decodes a file up to its first unusable record. intact is the size of the decoded prefix in bytes, or 0 if the header is unusable.
 func decodeFile(b []byte) (c contents, intact int64) {
 	rest, ok := bytes.CutPrefix(b, []byte(fileMagic))
 	body, rest := cutRecord(rest)
@@ -121,7 +121,8 @@ func decodeFile(b []byte) (c contents, intact int64) {
 	}
 }
 
-// manifest is a lower bound of what is synced. It distinguishes damage from a write that a power failure interrupted.
+// manifest records a lower bound on the synced size of a log file. A bad record below that size is damage, whereas one beyond it is a write
+// that a power failure interrupted.
 type manifest struct {
 	number uint64
 	size   int64

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	helloTicks  = 3   // between the announcements of a replica that has no leader or is leaving; more in large clusters
-	liveTicks   = 10  // for which a message shows that its sender is live
-	leaveTicks  = 30  // without a leader, after which Leave gives up
-	forgetTicks = 600 // after which a silent peer is dropped from memory
+	helloTicks  = 3   // ticks between the announcements of a replica that has no leader or is leaving; more in large clusters
+	liveTicks   = 10  // ticks for which the sender of a message counts as live
+	leaveTicks  = 30  // ticks without a leader after which Leave gives up
+	forgetTicks = 600 // ticks after which a silent peer is dropped from memory
 )
 
-// peer is what the last message from a node said.
+// peer holds the information from the last message of a node.
 type peer struct {
 	id                uint64
-	heard             int // tick
-	round             int // see membership
+	heard             int // the tick at which the message arrived
+	round             int // the value of membership.round at that time
 	leaving, impaired bool
 }
 
@@ -33,14 +33,14 @@ type membership struct {
 	helloDue bool
 	keptIn   uint64 // the term whose leader has told this replica to keep its vote
 
-	// A round begins with each new leader and each request to leave. Only peers that were heard in it count as live, so that a voter does not
-	// leave on the strength of one that has just died.
+	// A new round begins with each new leader and each request to leave. Only peers that have sent a message in the current round count as
+	// live, so that a voter is not allowed to leave on the assumption that a peer that has just died is still there.
 	round, roundBegan int
 
-	due          bool      // the leader has to plan again
-	unsettled    bool      // a replica is joining or leaving, so each message may allow a step
-	commits      [2]uint64 // recent commit indexes; a learner that has the older one has caught up
-	handoverEnds int       // tick; 0: there is no handover
+	due          bool      // the leader has to call nextChange again
+	unsettled    bool      // a replica is joining or leaving, so any message may allow the next change
+	commits      [2]uint64 // two recent commit indexes; a learner that has reached the older one has caught up
+	handoverEnds int       // the tick at which the leadership handover times out; 0 if there is none
 }
 
 func (s *session) beginRound() {
@@ -69,7 +69,8 @@ func (s *session) notePeer(from message) {
 	}
 }
 
-// nodeOf also knows replicas whose addition this one has not applied yet. It returns "" for an unknown ID.
+// nodeOf returns the node name for a Raft ID, or "" if the ID is unknown. It also finds replicas whose addition to the log has not been
+// applied here yet.
 func (s *session) nodeOf(id uint64) string {
 	if m, ok := findMember(s.applied.members, id); ok {
 		return m.Node
@@ -95,11 +96,12 @@ func (s *session) tickMembers() {
 		m.helloDue = true
 	}
 	if m.handoverEnds != 0 && s.ticks >= m.handoverEnds {
-		s.resign = true // the term is closed to proposals
+		s.resign = true // the handover timed out, and this term no longer accepts proposals
 	}
 }
 
-// invite reaches the wanted voters if the leader is not among them, because they announce themselves only to each other.
+// invite asks the wanted voters to introduce themselves if the leader is not one of them. They announce themselves only to each other, so
+// the leader would not learn of them otherwise.
 func (s *session) invite() {
 	wanted := *s.membership.wanted
 	if s.leads() && len(wanted) > 0 && !wanted[s.self.Node] {
@@ -187,7 +189,7 @@ func (s *session) stateOf(member Member) replicaState {
 	return replicaState{Member: member, wanted: wanted && !p.leaving, leaving: p.leaving, live: live, impaired: p.impaired}
 }
 
-// changeMembers takes the leader's next step.
+// changeMembers makes the leader carry out the next membership change, if one is needed, and answers the replicas that are leaving.
 func (s *session) changeMembers() {
 	m := &s.membership
 	replicas := s.survey()
@@ -223,8 +225,8 @@ func (s *session) proposeChange(change pb.ConfChangeType, member Member) {
 	_ = s.node.ProposeConfChange(cc) // a dropped change is planned again
 }
 
-// sendVerdicts ends the wait of replicas that are leaving. They cannot rely on their own logs: a removed member gets no more entries, and must
-// not stop before the leader has synced the commit of its removal.
+// sendVerdicts tells the replicas that are leaving whether they have been removed or must keep their votes. They cannot learn this from
+// their own logs: a removed member gets no more entries, and must not stop before the leader has synced the commit of its removal.
 func (s *session) sendVerdicts(replicas []replicaState, keepVotes bool) {
 	kept := message{kind: kindKept, term: s.hard.term}
 	for _, r := range replicas {

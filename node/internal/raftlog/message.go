@@ -15,13 +15,13 @@ const (
 	kindKept            // from the leader: the recipient has to keep its vote when it stops
 	kindCopied          // to the leader: the copy for index is complete
 	kindCopyValid       // the response, if the leader still leads in that term
-	kindCopying         // to the leader: the copy for index is under way
-	kindLeaderless      // a hello from a replica without a leader; term and index are those of candidate
-	kindCandidate       // the same, if the sender is ready to campaign
+	kindCopying         // to the leader: the copy for index is in progress
+	kindLeaderless      // a hello from a replica without a leader; see candidate for term and index
+	kindCandidate       // like kindLeaderless, but the sender is ready to campaign
 	kinds
 )
 
-// message is what replicas send to each other. The data of a Raft snapshot has the members.
+// message is what replicas send to each other. In a Raft snapshot, the Data field holds the list of members. The wire format is:
 //
 //	kind | log | from | leaving | impaired | term | index | raftpb.Message (kindRaft only)
 type message struct {
@@ -43,7 +43,7 @@ func (m *message) encode() []byte {
 	b = appendMember(b, m.from)
 	b = appendUints(b, bit(m.leaving), bit(m.impaired), m.term, m.index)
 	if m.kind == kindRaft {
-		b, _ = proto.MarshalOptions{}.MarshalAppend(b, m.raft) // it has no field that can be invalid
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, m.raft) // a raftpb.Message has no field that can fail to marshal
 	}
 	return b
 }

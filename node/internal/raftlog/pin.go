@@ -5,8 +5,9 @@ import (
 	"math"
 )
 
-// After a copy, a follower needs the entries that were committed meanwhile. If the leader's snapshots freed them, a copy that is slower than two
-// snapshots would be repeated for as long as requests arrive. So the leader keeps them in memory. Its file is truncated as usual.
+// After copying the leader's state, a follower needs the entries that were committed during the copy. If the leader freed them at its
+// snapshots, a copy that takes longer than two snapshots would be repeated for as long as requests arrive. The leader therefore pins those
+// entries in memory. Its file is truncated as usual.
 
 // pinTicks is how long a pin outlasts its copy, so that the follower can fetch the entries.
 const pinTicks = 100
@@ -14,7 +15,7 @@ const pinTicks = 100
 // pin keeps the entries after an index in memory.
 type pin struct {
 	index uint64
-	ends  int // tick
+	ends  int // the tick at which the pin expires
 }
 
 func (s *session) pinEntries(m message) {
@@ -24,7 +25,7 @@ func (s *session) pinEntries(m message) {
 	}
 }
 
-// expirePins also drops the pins that hold too much memory.
+// expirePins removes the pins that have expired, are no longer useful, or hold too much memory.
 func (s *session) expirePins() {
 	c, _ := s.store.view()
 	maps.DeleteFunc(s.pins, func(_ string, p pin) bool {

@@ -5,19 +5,19 @@ import "slices"
 // replicaState is what a leader knows about a member, or about a replica that asks to become one.
 type replicaState struct {
 	Member
-	joined   bool // it is a member
+	joined   bool // the replica is a member of the log
 	leader   bool
 	wanted   bool // its node should vote, is not stopping, and has no newer replica
 	leaving  bool // its node is stopping
 	live     bool
 	impaired bool
 	caughtUp bool
-	match    uint64 // the last index that it is known to have
+	match    uint64 // the highest index that the replica is known to have
 }
 
 func (r replicaState) votes() bool { return r.joined && !r.Learner }
 
-// eligible reports whether the replica may get more responsibility.
+// eligible reports whether the replica may be added as a learner, be promoted to a voter, or become the leader.
 func (r replicaState) eligible() bool { return r.wanted && r.live && !r.impaired }
 
 type action int
@@ -38,7 +38,7 @@ func nextChange(replicas []replicaState) (action, Member) {
 			return promote, r.Member
 		}
 	}
-	// Dead members go first, because that can make a live one dispensable.
+	// Remove dead members first, because that can make a live one dispensable.
 	for _, live := range []bool{false, true} {
 		for _, r := range replicas {
 			unwanted := r.joined && !r.wanted && !r.leader
@@ -66,8 +66,9 @@ func nextChange(replicas []replicaState) (action, Member) {
 	return noAction, Member{}
 }
 
-// isDispensable reports whether the other voters have a live majority. A voter that stops also needs one among those that stay. Otherwise the
-// log stops anyway, and its vote lets more majorities restart it.
+// isDispensable reports whether a member can be removed, which requires a live majority among the other voters. A voter that is stopping
+// also requires a live majority among the voters that stay. Without one the log stops anyway, and keeping the vote allows more combinations
+// of nodes to restart it.
 func isDispensable(member replicaState, replicas []replicaState) bool {
 	if member.Learner {
 		return true

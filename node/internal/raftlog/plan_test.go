@@ -8,9 +8,9 @@ import (
 
 func TestNextChange(t *testing.T) {
 	for _, test := range []struct {
-		replicas string // the first one leads
+		replicas string // the first replica is the leader
 		want     action
-		id       uint64 // from 1
+		id       uint64 // of the affected replica, counting from 1
 	}{
 		{"a, b, c dead", noAction, 0},
 		{"a, b new", addLearner, 2},

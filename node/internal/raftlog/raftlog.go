@@ -37,15 +37,15 @@ type Entry struct {
 	Data        []byte
 }
 
-// Origin is the start of a replica.
+// Origin holds the initial state of a new replica.
 type Origin struct {
 	Log  uint64 // the log's ID
 	Self Member // with an ID that has never been used in this log
 	Note []byte // stored for the caller, which keeps its ballot there
 
-	// Voters and Term are the same on all founding voters, each of which must have the founding state on its disk. The first leader has a
-	// higher term. Without Voters, the replica starts empty and gets the state by Config.Copy. It then asks the leader to add it, unless Self
-	// is a founding voter.
+	// Voters and Term must be the same on all founding voters, and each of those must already have the founding state on its disk. The first
+	// leader gets a term higher than Term. If Voters is empty, the replica starts empty and gets the state through Config.Copy. It then asks
+	// the leader to add it, unless Self is a founding voter.
 	Voters []Member
 	Term   uint64
 }
@@ -54,11 +54,11 @@ type Origin struct {
 type Info struct {
 	Log    uint64 // 0: no log, or one whose header is damaged
 	Self   Member
-	Note   []byte // of the last Seal, Create or SetNote
+	Note   []byte // as passed to the last call of Seal, Create or SetNote
 	Sealed bool
 	Lost   bool // the log or its snapshot is damaged, or Raft has panicked; the other fields describe the intact prefix
 
-	Term                uint64 // the highest that the replica has seen
+	Term                uint64 // the highest term that the replica has seen
 	LastTerm, LastIndex uint64
 	Commit              uint64
 	Members             []Member // as of Commit
@@ -67,13 +67,13 @@ type Info struct {
 
 // Snapshot identifies the local snapshot that has replaced the start of a log. The zero value means none.
 type Snapshot struct {
-	Writer uint64 // the run that saved it
-	Values int    // how many files it has
+	Writer uint64 // identifies the run of the node that saved the snapshot
+	Values int    // the number of files in the snapshot
 }
 
 // Config is what a Replica needs.
 type Config struct {
-	Store  *Store // with a log that is neither sealed nor lost
+	Store  *Store // must hold a log that is neither sealed nor lost
 	Logger *slog.Logger
 
 	// Send passes a message to Receive on another node. It must not block, may drop messages, and may keep msg.

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	maxInbox    = 64 << 20  // bytes of received messages; Raft resends what is dropped
-	maxProposed = 128 << 20 // bytes of queued proposals, and again of uncommitted entries
+	maxInbox    = 64 << 20  // maximum bytes of queued incoming messages; Raft resends the ones that are dropped
+	maxProposed = 128 << 20 // maximum bytes of queued proposals, and separately of uncommitted entries
 	repairEvery = time.Second
 )
 
@@ -25,7 +25,7 @@ type Replica struct {
 	self     Member
 	replayTo uint64 // the commit index at the start
 
-	wake     chan struct{} // there is input for the session
+	wake     chan struct{} // signals that there is input for the session
 	status   atomic.Pointer[Status]
 	voters   atomic.Pointer[map[string]bool]
 	applyErr atomic.Pointer[error]
@@ -34,7 +34,7 @@ type Replica struct {
 	leftOnce sync.Once
 	removed  bool // valid once left is closed
 
-	lastWrite time.Duration // how long the disk took; only Run's goroutine uses it
+	lastWrite time.Duration // duration of the last synced write; only Run's goroutine uses it
 
 	mu           sync.Mutex // guards the rest
 	inbox        []message
@@ -42,7 +42,7 @@ type Replica struct {
 	proposals    [][]byte
 	proposedSize int
 	openTerm     uint64 // the last term in which proposals were accepted
-	closed       bool   // they no longer are
+	closed       bool   // openTerm no longer accepts proposals
 }
 
 // New returns a replica of the log in cfg.Store.
@@ -60,7 +60,8 @@ func New(cfg Config) *Replica {
 	return r
 }
 
-// Run returns nil when ctx ends, or ErrLost after a panic. It may be called once. Its parts are:
+// Run runs the replica. It returns nil when ctx ends, ErrSealed if the log is sealed, and ErrLost if the log is lost or after a panic. It
+// may be called only once. The table shows its parts, what they do, and how long they run:
 //
 //	apply    calls Config.Apply                      until Run returns
 //	session  owns Raft's state, on this goroutine    until the disk fails or the leader resigns; then another one starts
@@ -94,7 +95,8 @@ func (r *Replica) Run(ctx context.Context) error {
 	return nil
 }
 
-// runSessions restarts Raft from the store whenever it has to stop. To the other members, that looks like a restart of the node.
+// runSessions runs one session after another, restarting Raft from the store after a resignation or a disk failure. To the other members,
+// each new session looks like a restart of the node.
 func (r *Replica) runSessions(ctx context.Context) error {
 	resigned := false
 	for r.awaitDisk(ctx) {
@@ -178,8 +180,8 @@ func (r *Replica) takeInbox() []message {
 	return inbox
 }
 
-// Propose queues an entry, and keeps data. It never blocks. The committed proposals of a term are a prefix of all its proposals, so a leader that
-// has to drop one resigns.
+// Propose queues an entry without blocking, and retains data. The committed proposals of a term must be a prefix of all its proposals, so a
+// leader that has to drop one rejects all later ones and resigns.
 func (r *Replica) Propose(term uint64, data []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,7 +206,7 @@ func (r *Replica) takeProposals() (term uint64, proposals [][]byte) {
 	return r.openTerm, proposals
 }
 
-// open accepts proposals for a term. It returns false if that term has been closed.
+// open starts accepting proposals for a term. It returns false if that term has already been closed.
 func (r *Replica) open(term uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,8 +223,8 @@ func (r *Replica) closeTerm() {
 	r.closed = true
 }
 
-// SetVoters names the nodes that should vote, reachable or not. A leader adds those that run a replica, and removes all others. An empty list
-// stands for the current members. A replica without a leader announces itself to these nodes.
+// SetVoters sets the nodes that should vote, whether or not they are reachable. A leader adds the listed nodes that run a replica, and
+// removes all other members. An empty list keeps the current members. A replica without a leader announces itself to these nodes.
 func (r *Replica) SetVoters(nodes []string) {
 	voters := make(map[string]bool, len(nodes))
 	for _, node := range nodes {

@@ -114,7 +114,7 @@ func TestFailoverTakesOneElection(t *testing.T) {
 	}
 }
 
-// The voters that fail have the first names, and the last voter alone has the last entry.
+// The voters that fail sort first by name, so they would have the first turns, and only the last voter has the last entry.
 func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
 	for name, test := range map[string]struct {
 		drops  func(from, to bool) bool // by whether the sender and the recipient have failed
@@ -129,8 +129,12 @@ func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
 			failed := map[string]bool{leader.name: true, followers[0].name: true}
 			term, last := leader.replica.Status().Term, followers[3]
 			set(c, &c.drop, func(from, to string, m message) bool {
-				return test.drops(failed[from], failed[to]) && (len(m.raft.GetEntries()) == 0 || to != last.name) ||
-					from == leader.name && len(m.raft.GetEntries()) > 0 && !failed[to] && to != last.name
+				hasEntries := len(m.raft.GetEntries()) > 0
+				if hasEntries && to == last.name {
+					return false
+				}
+				withholdsEntries := hasEntries && from == leader.name && !failed[to]
+				return withholdsEntries || test.drops(failed[from], failed[to])
 			})
 			c.propose(leader, 1)
 			time.Sleep(test.within)
@@ -234,7 +238,7 @@ func TestPanicLosesOnlyThisReplica(t *testing.T) {
 
 func TestGracefulStop(t *testing.T) {
 	for name, test := range map[string]struct {
-		dead, leave string // a leads
+		dead, leave string // node names; node a is the leader
 		removed     bool
 	}{
 		"follower":            {"", "b", true},

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// locked calls do while it holds io.
+// locked calls do while holding the lock s.io. It returns errHung if ctx ends before the lock is free.
 func (s *Store) locked(ctx context.Context, do func() error) (err error) {
 	select {
 	case s.io <- struct{}{}:
@@ -44,7 +44,7 @@ func recoverAsLost(err *error) {
 	}
 }
 
-// edit changes the log in memory. It holds mu while it calls change.
+// edit calls change on the in-memory log while holding mu, and signals a new commit index or a large log.
 func (s *Store) edit(change func(*contents)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,8 +88,8 @@ func (s *Store) reset(h header) error {
 	})
 }
 
-// save writes updates, or the commit index if there are none. After a start or an error it replaces the file, which drops a torn tail and syncs
-// whatever was only in the page cache. Caller holds io.
+// save writes updates to the file, or only the commit index if there are none. The first save after a start or an error replaces the file,
+// which drops a partially written last record and syncs whatever was only in the page cache. Caller holds io.
 func (s *Store) save(updates []update, sync bool) error {
 	if len(updates) == 0 {
 		c, _ := s.view()
@@ -138,12 +138,12 @@ func (s *Store) backlog() (write, sync bool) {
 	return !s.inMemory() && s.writtenCommit < s.contents.commit, s.owesSync
 }
 
-// commitTo allows saved entries to be applied.
+// commitTo raises the commit index in memory, which allows the saved entries up to index to be applied.
 func (s *Store) commitTo(index uint64) {
 	s.edit(func(c *contents) { c.commit = max(c.commit, index) })
 }
 
-// setApplied also truncates a log in memory, which has no snapshot to wait for.
+// setApplied records the applied position. If the store has no directory, it also truncates the log, because there is no snapshot to wait for.
 func (s *Store) setApplied(p position) {
 	s.edit(func(c *contents) {
 		s.applied = p
@@ -153,7 +153,7 @@ func (s *Store) setApplied(p position) {
 	})
 }
 
-// markLost takes effect in memory even if the disk fails.
+// markLost marks the log as lost, in memory and on disk. The mark in memory takes effect even if the write fails.
 func (s *Store) markLost(ctx context.Context) error {
 	mark := func(c *contents) { c.lost = true }
 	s.edit(mark)

@@ -17,16 +17,16 @@ type session struct {
 	tasks sync.WaitGroup
 	ticks int
 
-	// As of the last Ready:
+	// The following fields reflect the library's last raft.Ready.
 	hard       hardState
 	role       raft.StateType
 	leader     uint64
-	lastChange uint64 // no change of members in the log has a higher index
+	lastChange uint64 // an upper bound on the index of the last membership change in the log
 
-	applied  position      // as far as the library knows
-	applying []*pb.Message // its requests to apply entries, oldest first
-	impaired error         // why this replica cannot lead
-	resign   bool          // ends the session
+	applied  position      // the applied position, as last reported to the library
+	applying []*pb.Message // the library's outstanding requests to apply entries, oldest first
+	impaired error         // why this replica cannot lead (Apply fails or the log is full); nil if it can
+	resign   bool          // set to end the session
 
 	writer     writer
 	election   election
@@ -35,7 +35,8 @@ type session struct {
 	pins       map[string]pin // by follower
 }
 
-// runSession returns nil when ctx ends or the leader resigns. After a resignation, the other voters get the first chance to campaign.
+// runSession runs Raft until ctx ends or the leader resigns, and then returns nil. It returns an error if the disk fails or Raft panics. If
+// resigned is true, the other voters get the first chance to campaign.
 func runSession(ctx context.Context, r *Replica, resigned bool) (err error) {
 	defer recoverAsLost(&err)
 	c, applied := r.store.view()
@@ -95,7 +96,7 @@ func (s *session) process(ctx context.Context) {
 	}
 	s.manageMembers()
 	s.campaignIfDue()
-	if s.writer.current == nil { // proposals that arrive during a write share the next one, and one message
+	if s.writer.current == nil { // proposals that arrive during a write are batched into the next write and one message
 		s.appendProposals()
 	}
 	s.drain()
@@ -105,14 +106,14 @@ func (s *session) process(ctx context.Context) {
 
 func (s *session) leads() bool { return s.role == raft.StateLeader }
 
-// step ignores errors, which only say that the sender is not a member.
+// step passes a message to the library. It ignores errors, which only mean that the sender is not a member.
 func (s *session) step(m *pb.Message) { _ = s.node.Step(m) }
 
 func (s *session) receive(ctx context.Context, m message) {
 	s.notePeer(m)
 	switch m.kind {
 	case kindRaft:
-		if m.raft.GetTo() == s.self.ID { // and not an earlier replica on this node
+		if m.raft.GetTo() == s.self.ID { // otherwise the message is for an earlier replica on this node
 			s.receiveRaft(ctx, m.from.Node, m.raft)
 		}
 	case kindLeaderless, kindCandidate:
@@ -153,8 +154,8 @@ func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
 	s.step(m)
 }
 
-// commitEarly raises the commit index of an append if the leader and this follower are a majority. The leader has synced the entries, and this
-// follower applies them only after its own sync.
+// commitEarly raises the commit index in an incoming append to its last entry, if the leader and this follower form a majority. This is safe
+// because the leader has already synced the entries, and this follower applies them only after its own sync.
 func (s *session) commitEarly(m *pb.Message) {
 	if len(m.Entries) == 0 || s.changePending() || slices.ContainsFunc(m.Entries, isChange) {
 		return
@@ -235,8 +236,9 @@ func (s *session) noteState(ready raft.Ready) {
 	}
 }
 
-// queueApply releases synced entries of the current term at once. An older entry may owe its commit to an early commit that is not synced yet,
-// so it waits until the writer has saved the commit index.
+// queueApply records a request from the library to apply entries. If the last entry is from the current term, the entries may be applied
+// immediately. An entry from an older term may have been committed by a commitEarly that is not synced yet, so it is applied only after the
+// writer has saved the commit index.
 func (s *session) queueApply(m *pb.Message) {
 	s.applying = append(s.applying, m)
 	if last := m.Entries[len(m.Entries)-1]; last.GetTerm() == s.hard.term {
@@ -244,7 +246,7 @@ func (s *session) queueApply(m *pb.Message) {
 	}
 }
 
-// followStore tells the library what has been applied, and frees the entries that it no longer reads.
+// followStore tells the library which entries have been applied, frees the entries that the library no longer reads, and updates s.impaired.
 func (s *session) followStore() {
 	c, applied := s.store.view()
 	for len(s.applying) > 0 {
@@ -275,7 +277,7 @@ func (s *session) isFull() bool {
 }
 
 func (s *session) advance(e *pb.Entry) {
-	if e.GetIndex() <= s.applied.index { // a copy has replaced it
+	if e.GetIndex() <= s.applied.index { // a state copy has already covered this entry
 		return
 	}
 	s.applied = s.applied.after(e)

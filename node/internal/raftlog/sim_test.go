@@ -121,12 +121,7 @@ func TestLogStaysBoundedWhileVoterIsDown(t *testing.T) {
 				before := liveHeap()
 				for round := range entries / 1000 {
 					c.commit(1000, leader)
-					for _, n := range c.running() {
-						disk = max(disk, dirSize(n.dir))
-						if len(n.store.Large()) > 0 {
-							c.snapshot(n)
-						}
-					}
+					disk = max(disk, snapshotLargeLogs(c))
 					if round%(entries/20_000) == 0 {
 						heap = max(heap, (liveHeap()-before)/2)
 					}
@@ -140,6 +135,18 @@ func TestLogStaysBoundedWhileVoterIsDown(t *testing.T) {
 			})
 		})
 	}
+}
+
+// snapshotLargeLogs takes a snapshot on each running node whose store asks for one. It returns the size in bytes of the largest log
+// directory before those snapshots.
+func snapshotLargeLogs(c *cluster) (largest int64) {
+	for _, n := range c.running() {
+		largest = max(largest, dirSize(n.dir))
+		if len(n.store.Large()) > 0 {
+			c.snapshot(n)
+		}
+	}
+	return largest
 }
 
 func liveHeap() int64 {

@@ -24,13 +24,14 @@ var (
 
 // limits bounds a log. All values are bytes, as sizeOf counts them.
 type limits struct {
-	large int // from which on a snapshot is requested
-	full  int // from which on entries are refused
-	keep  int // of truncated entries that stay in memory, so that a slow follower needs no copy
+	large int // a snapshot is requested at this size
+	full  int // new entries are refused at this size
+	keep  int // size of the truncated entries that stay in memory, so that a slow follower needs no copy
 }
 
-// Store holds at most one log. A node has one Store for its whole run. It is safe for concurrent use, except that Create, Seal and Discard must
-// not be called while a Replica runs. If their context ends first, they may still take effect, before any later call does.
+// Store holds at most one log. A node has one Store for its whole run. It is safe for concurrent use, except that Create, Seal and Discard
+// must not be called while a Replica runs. If one of those returns because its context ended, it may still take effect, but it does so
+// before any later call.
 type Store struct {
 	log       *slog.Logger
 	limits    limits
@@ -39,12 +40,12 @@ type Store struct {
 	large     chan struct{}
 	committed chan struct{} // wakes the goroutine that applies entries
 
-	io     chan struct{} // a lock that is held during I/O, and guards the next group
+	io     chan struct{} // a lock that is held during I/O; it guards file and closed
 	file   file          // unused if its dir is empty
 	closed bool
 
 	mu            sync.Mutex // guards the rest; never held during I/O
-	contents      contents   // changes after the file does, except for the commit index
+	contents      contents   // updated only after the file has been written, except for the commit index
 	applied       position
 	writtenCommit uint64
 	owesSync      bool // entries were saved without a sync
@@ -64,11 +65,13 @@ func NewStore(dir string, log *slog.Logger) *Store {
 	}
 }
 
-// SetExtra names applied state that snapshots and copies do not make durable. The store saves it whenever it drops entries. Call it before Load.
+// SetExtra registers a function that encodes applied state that snapshots and copies do not persist. The store saves its result whenever it
+// drops entries. Call SetExtra before Load.
 func (s *Store) SetExtra(encode func() []byte) { s.extra = encode }
 
-// Load reads the directory, and must precede every change. intact reports whether the state that the log builds on was restored. If intact is
-// nil, the store ignores the directory and stays in memory. It returns the extra state that was saved last.
+// Load reads the log from the directory and returns the extra state that was saved last. It must be called before any change. intact reports
+// whether the snapshot that the log builds on was restored. If intact is nil, the store ignores the directory and keeps the log only in
+// memory.
 func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	defer close(s.loaded)
 	if intact == nil {
@@ -80,7 +83,7 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	c, err := s.file.read()
 	s.syncInherited()
 	if !intact(c.needs) {
-		c.needs = Snapshot{} // a later log does not build on it
+		c.needs = Snapshot{} // a log that is created later must not depend on the missing snapshot
 		if c.log != 0 {
 			err = errors.Join(err, errSnapshot)
 		}
@@ -96,7 +99,8 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	return c.extra
 }
 
-// syncInherited precedes the replay. A process that crashed before its sync may have left an early commit, which holds only once it is synced.
+// syncInherited syncs the file of the previous run before it is replayed. A process that crashed before its sync may have written an early
+// commit (see commitEarly), which is valid only once it is synced.
 func (s *Store) syncInherited() {
 	if !s.file.unsynced {
 		return
@@ -106,7 +110,7 @@ func (s *Store) syncInherited() {
 	_ = s.await(ctx, s.file.syncInherited) // the node has to start anyway, and the replica reports a failing disk
 }
 
-// Loaded is closed when Load has returned.
+// Loaded returns a channel that is closed when Load has returned.
 func (s *Store) Loaded() <-chan struct{} { return s.loaded }
 
 func (s *Store) inMemory() bool { return s.file.dir == "" }
@@ -145,7 +149,7 @@ func (s *Store) Entries() (entries []Entry) {
 func (s *Store) Create(ctx context.Context, o Origin) error {
 	h := header{log: o.Log, self: o.Self, note: slices.Clone(o.Note)}
 	if len(o.Voters) > 0 {
-		// Index 1 stands for the founding state, so an empty replica always begins with a copy.
+		// Index 1 represents the founding state and has no entry, so a replica that starts empty always needs a state copy.
 		h.base = position{index: 1, term: max(o.Term, 1), members: slices.Clone(o.Voters)}
 	}
 	return s.await(ctx, func() error { return s.reset(h) })
@@ -172,10 +176,11 @@ func (s *Store) Discard(ctx context.Context) error {
 	return s.await(ctx, func() error { return s.reset(header{}) })
 }
 
-// Large receives a value when the log has grown so much that a snapshot should not wait for its turn.
+// Large returns a channel that receives a value when the log has grown so large that the node should take a snapshot ahead of schedule.
 func (s *Store) Large() <-chan struct{} { return s.large }
 
-// Checkpoint is called before a snapshot reads the state. Call truncate once that snapshot is complete in the data directory.
+// Checkpoint records the applied position, and must be called before a snapshot reads the state. Once that snapshot is complete in the data
+// directory, call truncate to drop the entries up to that position.
 func (s *Store) Checkpoint() (truncate func(Snapshot)) {
 	before, applied := s.view()
 	return func(saved Snapshot) {
@@ -200,7 +205,7 @@ func (s *Store) Checkpoint() (truncate func(Snapshot)) {
 			s.log.Warn("cannot truncate the log of strict decisions; retrying after the next snapshot", "err", err)
 		}
 		select {
-		case <-s.large: // the next write asks again if the log is still large
+		case <-s.large: // clear the signal; the next write sends it again if the log is still large
 		default:
 		}
 	}

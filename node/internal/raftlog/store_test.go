@@ -19,7 +19,7 @@ func openStore(t *testing.T, dir string) *Store {
 	return s
 }
 
-// filledStore has two synced entries, and one that is only written.
+// filledStore returns a store with two synced entries, and a third that is written but not synced.
 func filledStore(t *testing.T) *Store {
 	s := openStore(t, filepath.Join(t.TempDir(), "log"))
 	self := Member{ID: 5, Node: "a"}

@@ -15,12 +15,12 @@ const (
 	maxHungAfter = 10 * time.Second
 )
 
-// write is the updates that share one system call and at most one sync.
+// write is a batch of updates that share one system call and at most one sync.
 type write struct {
 	updates   []update
 	needed    bool // false: only the commit index has changed, which can be written later
 	sync      bool
-	responses []*pb.Message // to deliver afterwards
+	responses []*pb.Message // delivered once the write has finished
 }
 
 // writer is a session's queue for the disk.
@@ -69,7 +69,8 @@ func (s *session) queueWrite(m *pb.Message, mustSync bool) {
 	}
 }
 
-// maySyncLater reports whether no other node could ever notice that a power failure has shortened this log.
+// maySyncLater reports whether the sync of a write may be deferred. That is safe only on the sole member of a cluster, where no other node
+// could notice that a power failure has shortened the log.
 func (s *session) maySyncLater() bool {
 	onlyMember := s.leads() && len(s.applied.members) == 1 && !s.changePending()
 	return onlyMember && s.cfg.Alone != nil && s.cfg.Alone()
@@ -91,7 +92,7 @@ func (s *session) startWrite() {
 	}
 }
 
-// writeTime counts ticks, so that a pause of the whole process is not blamed on the disk.
+// writeTime returns how long the current write has been running. It counts ticks, so that a pause of the whole process is not attributed to the disk.
 func (s *session) writeTime() time.Duration { return time.Duration(s.ticks-s.writer.began) * tickEvery }
 
 func (s *session) finishWrite(err error) error {
@@ -107,7 +108,7 @@ func (s *session) finishWrite(err error) error {
 	return nil
 }
 
-// sendSynced sends the appends whose entries are on this leader's disk. Early commit depends on that order.
+// sendSynced sends the held appends whose entries are now on this leader's disk. commitEarly relies on the leader syncing before it sends.
 func (s *session) sendSynced() {
 	if len(s.writer.held) == 0 {
 		return
@@ -123,8 +124,8 @@ func (s *session) sendSynced() {
 	})
 }
 
-// repeatsLargeAppend reports whether an append is probably still on its way, and otherwise records it. The library repeats a probe after each
-// heartbeat, and on a slow link the duplicates would delay the entries behind them.
+// repeatsLargeAppend reports whether m duplicates a large append that is probably still in transit, and otherwise records m if it is large.
+// The library repeats a probe after each heartbeat, and on a slow link the duplicates would delay the entries behind them.
 func (s *session) repeatsLargeAppend(m *pb.Message) bool {
 	const large, repeatTicks = 32 << 10, 6
 	size := 0
@@ -143,7 +144,7 @@ func (s *session) repeatsLargeAppend(m *pb.Message) bool {
 	return false
 }
 
-// tickWriter schedules what was postponed, and detects a hung disk.
+// tickWriter schedules deferred writes and syncs, and returns errHung if the current write is taking too long.
 func (s *session) tickWriter() error {
 	w := &s.writer
 	if write, sync := s.store.backlog(); write || sync {

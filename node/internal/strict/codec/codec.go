@@ -32,7 +32,7 @@ func (w Writer) List(items [][]byte) Writer {
 	return w
 }
 
-// Sums appends checksums, which varints would make longer.
+// Sums appends checksums as fixed 8-byte values, because varints would be longer.
 func (w Writer) Sums(values []uint64) Writer {
 	w = w.Uint(uint64(8 * len(values)))
 	for _, n := range values {
@@ -52,8 +52,8 @@ func (w Writer) Flags(values ...*bool) Writer {
 	return w.Uint(bits)
 }
 
-// Reader is the reverse of Writer. After a malformed value it returns zeros, and Err says so. It ignores what follows the last value, so that
-// later versions can add fields.
+// Reader decodes what a Writer has encoded. After a malformed value, its methods return zero values and Err returns ErrMalformed. Bytes
+// after the last value are ignored, so that later versions can add fields.
 type Reader struct {
 	b   []byte
 	err error

@@ -1,28 +1,29 @@
-// Package founding starts a Raft log, and replaces one that has lost its majority or has met that of another cluster. It has no I/O, clock,
-// lock or goroutine: package group exchanges the statuses, and carries out the steps. DESIGN.md explains the rules.
+// Package founding decides when and how to create (found) a Raft log: the first log of a cluster, a replacement for a log that has lost its
+// majority, or a successor to the logs of two clusters that have come into contact. It has no I/O, clock, lock or goroutine. Package group
+// exchanges the statuses and carries out the steps. DESIGN.md explains the rules.
 //
 //	log.go       ballots, logs and their descent
 //	saved.go     the durable state of a node, and its transitions
 //	founding.go  what a node knows, and its next step
 //	survey.go    the logs that a set of nodes knows
-//	quorum.go    whom a founder waits for
+//	quorum.go    the members that a founder must wait for
 package founding
 
 import "slices"
 
-// Status is what a node tells its peers. It shows a seal only once the replica has stopped.
+// Status is the state that a node reports to its peers. It includes a seal only after the node's replica has stopped.
 type Status struct {
 	Saved
-	Last    Position  // of the replica; it may be zero while Led
-	Configs [][]Voter // the replica's voters, and those after each change that it has not applied; none: it has not learned them yet
-	Term    uint64    // the highest that it knows
+	Last    Position  // the replica's last entry; may be zero while Led is true
+	Configs [][]Voter // the replica's current voters, then those after pending changes; empty if not known yet
+	Term    uint64    // the highest term that the node knows
 
-	Led      bool // its replica has a leader
-	Fit      bool // it could found a log now
-	Founding bool // it is founding the log of its last seal
-	Attends  bool // it reaches the founder of its last seal, which is still at work
+	Led      bool // the node's replica has a leader
+	Fit      bool // the node could found a log now; see View.IsFit
+	Founding bool // the node is the founder of the proposal in its last seal
+	Attends  bool // the node reaches the founder of its last seal, and that founding is still in progress
 	Leaving  bool
-	Failing  bool // it cannot write to its disk, so its seals may not survive a restart
+	Failing  bool // the node cannot write to its disk, so its seals may not survive a restart
 }
 
 // Current returns the node's log with its present voters.
@@ -42,12 +43,12 @@ func (s *Status) configs() [][]Voter {
 // Member is a node of the cluster.
 type Member struct {
 	Name   string
-	Writer uint64  // identifies one run of it
-	Status *Status // nil: it is unreachable, or has not loaded its data
+	Writer uint64  // identifies one run of the node's process
+	Status *Status // nil if the member is unreachable, or has not loaded its data
 
-	Votes    bool // it counts for the cluster's majority
-	Replaced bool // the voters have agreed that it is dead
-	NonVoter bool // this run of it never has a replica
+	Votes    bool // the member counts toward the cluster's majority
+	Replaced bool // the voters have agreed that the member is dead
+	NonVoter bool // this run of the member never has a replica
 }
 
 // View is what one node knows at a moment.
@@ -55,7 +56,7 @@ type View struct {
 	Self    Member
 	Members []Member // sorted by node name, including Self
 	Left    []string // former members that stopped cleanly
-	Attempt uint64   // counts the copies, so that a node tries another source after a failure
+	Attempt uint64   // the number of copies started so far, so that a retry picks another source
 
 	Eligible bool // this node is established, and reaches a majority of the members that vote
 	Excused  bool // a majority is known to have all decisions from before the first log
@@ -82,7 +83,7 @@ type Step struct {
 	Latest  []Member
 }
 
-// Next returns this node's next step. It returns the same one until the view changes.
+// Next returns this node's next step. It returns the same step until the view changes.
 func (v *View) Next() Step {
 	own := v.Self.Status
 	proposal := v.highestProposal()
@@ -110,7 +111,7 @@ func (v *View) IsFit() bool {
 	return s.needsNewLog() && s.isQuorum()
 }
 
-// Attends returns the value of Status.Attends.
+// Attends reports whether this node has sealed for the highest proposal of a reachable founder. It computes Status.Attends.
 func (v *View) Attends() bool {
 	proposal := v.highestProposal()
 	return proposal.Exists() && proposal.Ballot == v.Self.Status.Seal().Ballot
@@ -118,7 +119,7 @@ func (v *View) Attends() bool {
 
 func (m Member) isReachable() bool { return m.Status != nil }
 
-// canSeal reports whether a reachable member has, or may get, anything to seal.
+// canSeal reports whether a reachable member takes part in sealing. Only a non-voter without a log has nothing to seal.
 func (m Member) canSeal() bool { return !m.NonVoter || m.Status.Log.Exists() }
 
 // canVote reports whether a member can be an initial voter.
@@ -138,7 +139,8 @@ func (v *View) highestProposal() (highest Log) {
 	return highest
 }
 
-// isFirst reports whether it is this node's turn. A founder that any peer still reaches is not replaced, so one broken link causes no duel.
+// isFirst reports whether this node is the one to propose, which is the first fit member by name. It returns false while any reachable
+// member is still in contact with a founder, so that one broken link does not cause competing proposals.
 func (v *View) isFirst() bool {
 	if slices.ContainsFunc(v.Members, func(m Member) bool { return m.isReachable() && m.Status.Attends }) {
 		return false
@@ -147,7 +149,8 @@ func (v *View) isFirst() bool {
 	return v.Members[first].Name == v.Self.Name
 }
 
-// joinSource returns a peer whose log this node should join. A learner gives up its ID and its replica, so it waits for a leader.
+// joinSource returns a peer whose log this node should join. A node that joins as a learner gives up its Raft ID and its replica, so it
+// joins only through a peer that has a leader.
 func (v *View) joinSource() (source Member, ok bool) {
 	own := v.Self.Status
 	if v.Self.NonVoter || own.Leaving || own.Failing {
@@ -177,14 +180,14 @@ func (v *View) joinSource() (source Member, ok bool) {
 	return sources[(v.Self.Writer+v.Attempt)%uint64(len(sources))], true
 }
 
-// proposal returns a log that succeeds all that the reachable members know.
+// proposal returns a new log that succeeds all logs that the reachable members know.
 func (v *View) proposal() Log {
 	l := Log{Ballot: Ballot{Number: 1, Writer: v.Self.Writer}}
 	known := v.survey(Member.isReachable).logs()
 	for _, earlier := range known {
 		l.Ballot.Number = max(l.Ballot.Number, earlier.Ballot.Number+1)
 	}
-	for i := range MaxOrigins { // in turns, so that each log contributes
+	for i := range MaxOrigins { // round-robin, so that each log contributes origins before the list is full
 		for _, earlier := range known {
 			if i < len(earlier.Origins) && len(l.Origins) < MaxOrigins && !slices.Contains(l.Origins, earlier.Origins[i]) {
 				l.Origins = append(l.Origins, earlier.Origins[i])
@@ -202,7 +205,8 @@ func (v *View) proposal() Log {
 	return l
 }
 
-// continueFounding waits until a quorum and all proposed voters have sealed.
+// continueFounding returns a founder's next step. The founder waits until a quorum and all proposed voters have sealed, and then merges
+// their state. It abandons the proposal if the reachable members no longer support it.
 func (v *View) continueFounding() Step {
 	l := v.Self.Status.Seal()
 	reachable := v.survey(Member.isReachable)

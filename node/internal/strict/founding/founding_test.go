@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// cluster is the view of its first member. Names are single letters.
+// cluster is a test cluster as its first member sees it. Member names are single letters.
 type cluster struct{ View }
 
 func votersNamed(names string) (voters []Voter) {
@@ -59,7 +59,7 @@ func (c *cluster) next() Step {
 	return c.Next()
 }
 
-// propose makes the first member propose, and some others seal.
+// propose makes the first member propose a log, and makes that member and the members named in sealing seal for it.
 func (c *cluster) propose(sealing string) *cluster {
 	l := c.proposal()
 	c.Self.Status.Founding = true

@@ -5,13 +5,14 @@ import (
 	"slices"
 )
 
-// MaxOrigins bounds Log.Origins. Dropping one only costs a needless founding with a node that has been away since then.
+// MaxOrigins is the maximum length of Log.Origins. Dropping an origin is safe: at worst, a node that has been away since then causes an
+// unnecessary founding when it returns.
 const MaxOrigins = 16
 
 // Ballot orders attempts to found a log, and identifies the log that results.
 type Ballot struct {
 	Number uint64
-	Writer uint64 // the run of the founder
+	Writer uint64 // identifies the run of the founder's process
 }
 
 // Compare orders ballots.
@@ -28,16 +29,17 @@ type Voter struct {
 // Log describes a log that exists or has been proposed. Its slices are never changed in place.
 type Log struct {
 	Ballot  Ballot
-	Origins []uint64 // the first founder of each cluster from which it descends
+	Origins []uint64 // the Writer of the first founder of each cluster from which the log descends
 	Voters  []Voter
-	Base    uint64 // the highest term of its predecessors, after which its own begin
-	Used    bool   // it or a predecessor has decided something
+	Base    uint64 // the highest term of the log's predecessors; its own terms are higher
+	Used    bool   // the log or one of its predecessors has decided a request
 }
 
 // Exists reports whether l is not the zero value.
 func (l Log) Exists() bool { return l.Ballot != Ballot{} }
 
-// Covers reports whether l is o or a successor of it. Ballots of unrelated clusters say nothing about each other.
+// Covers reports whether l is o or a successor of o. Ballots are compared only if the logs share an origin, because those of unrelated
+// clusters are independent.
 func (l Log) Covers(o Log) bool {
 	return !o.Exists() || l.isRelated(o) && l.Ballot.Compare(o.Ballot) >= 0
 }

@@ -19,10 +19,10 @@ type decisions uint8
 
 type modelNode struct {
 	status  int       // an index into checker.statuses
-	history string    // all that it has had, as sorted runes
-	run     uint8     // counts the lost disks
-	state   decisions // applied
-	entries decisions // in its replica
+	history string    // every status that the node has had, as sorted indexes encoded as runes
+	run     uint8     // the number of times that the node has lost its disk
+	state   decisions // the decisions that the node has applied
+	entries decisions // the decisions in the node's replica
 }
 
 type modelLog struct {
@@ -50,7 +50,7 @@ type checker struct {
 	t        *testing.T
 	statuses []*modelStatus
 	indexes  map[string]int
-	steps    map[[4]int][]Step // by the statuses that a node sees, and the node
+	steps    map[[4]int][]Step // a cache, keyed by the three statuses that a node sees and the node's index
 	parents  map[world]int     // indexes into queue
 	queue    []world
 	at       int
@@ -74,7 +74,7 @@ func (c *checker) set(w *world, i int, s Status) {
 	n.status, n.history = index, string(slices.Compact(history))
 }
 
-// prune drops the statuses that can cause no step any more. After the last proposal, only seals and new logs can.
+// prune drops the past statuses that can no longer cause a step. After the last proposal, only statuses with seals or new logs can.
 func (c *checker) prune(w *world) {
 	for i := range w.nodes {
 		n := &w.nodes[i]
@@ -85,7 +85,8 @@ func (c *checker) prune(w *world) {
 				invites := s.Founding && (w.left.lostDisks > 0 || s.ballot().Compare(peer.ballot()) > 0)
 				answers := peer.Founding && s.ballot() == peer.ballot()
 				offers := s.Runs() && (w.left.lostDisks > 0 || peer.CanJoin(s.Log) && peer.Log.Ballot != s.Log.Ballot)
-				if j != i && (invites || s.run == n.run && (answers || offers)) {
+				causesStep := invites || s.run == n.run && (answers || offers)
+				if j != i && causesStep {
 					return index
 				}
 			}
@@ -117,7 +118,7 @@ func (c *checker) fail(why string) {
 
 func writerOf(i int, run uint8) uint64 { return uint64(10*(i+1)) + uint64(run) }
 
-// stepsOf returns what node i may do when it sees some statuses. The index 0 stands for none.
+// stepsOf returns the steps that node i may take when it sees the statuses with the indexes in seen. Index 0 means that a node is unreachable.
 func (c *checker) stepsOf(i int, seen [3]int) []Step {
 	key := [4]int{seen[0], seen[1], seen[2], i}
 	if steps, ok := c.steps[key]; ok {
@@ -148,7 +149,7 @@ func (c *checker) take(w world, i int, step Step) {
 	case Rest:
 		return
 	case Propose:
-		if w.left.proposals == 0 || w.left.proposals == c.budget.proposals && i != 1 { // by symmetry, b is the first
+		if w.left.proposals == 0 || w.left.proposals == c.budget.proposals && i != 1 { // by symmetry, only b needs to make the first proposal
 			return
 		}
 		w.left.proposals--
@@ -156,7 +157,7 @@ func (c *checker) take(w world, i int, step Step) {
 	case Seal:
 		s.Accept(step.Log)
 	case Abandon:
-		if w.left.proposals == 0 { // a founder that does nothing more is the same
+		if w.left.proposals == 0 { // without further proposals, abandoning is equivalent to doing nothing
 			return
 		}
 	case Merge, Join:
@@ -257,7 +258,7 @@ func (c *checker) commit(w world, log int, nodes []int) {
 
 func (c *checker) injectFaults(w world, i int) {
 	s := c.status(&w, i)
-	if s.Founding && w.left.crashes > 0 { // nothing else is volatile
+	if s.Founding && w.left.crashes > 0 { // a crash loses only Founding, because all other state is durable
 		next := w
 		next.left.crashes--
 		s.Founding = false

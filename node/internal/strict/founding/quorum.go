@@ -2,7 +2,8 @@ package founding
 
 import "slices"
 
-// isQuorum reports whether the seals of the members stop every earlier log, and their data includes every decision that still exists.
+// isQuorum reports whether the surveyed members are enough to found a log: their seals stop every earlier log, and their data includes every
+// decision that still exists.
 func (s *survey) isQuorum() bool {
 	voting := without(s.view.Members, func(m Member) bool { return !m.Votes })
 	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) {
@@ -17,7 +18,8 @@ func (s *survey) hasMajority(configs [][]Voter) bool {
 	return !slices.ContainsFunc(configs, func(voters []Voter) bool { return !isMajority(voters, s.isIntact) })
 }
 
-// hasEveryone is the condition when too few voters are intact. It goes by the cluster's members, so that forgetting one ends the wait.
+// hasEveryone reports whether all members that may have decisions are present. It is the quorum rule for when too few voters are intact. It
+// uses the cluster's member list rather than the log's voters, so that an operator can end the wait by forgetting a member.
 func (s *survey) hasEveryone() bool {
 	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 {
 		return false
@@ -32,11 +34,12 @@ func (s *survey) isDurable(name string) bool {
 	return s.statuses[name] != nil && !s.statuses[name].Failing
 }
 
-// isIntact reports whether a voter has all that it has acknowledged, and can add to it.
+// isIntact reports whether a voter can write to its disk and still has its Raft ID, which means that it has everything that it has acknowledged.
 func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.statuses[v.Name].Self == v }
 
-// needs reports whether a member may have decisions that no other one has. Moving a vote does not move data, so that includes a replaced
-// member while a log lists it, or if a majority may have added it and lost the record of that.
+// needs reports whether a member may have decisions that no other member has. That is true of every member with a vote. Moving a vote does
+// not move data, so it is also true of a replaced member if a log still lists it as a voter, or if a majority may have added it and then
+// lost the record of that.
 func (s *survey) needs(m Member) bool {
 	if m.Votes {
 		return true
@@ -56,8 +59,8 @@ func (s *survey) missingMembers() (missing []string) {
 	return missing
 }
 
-// missingLeavers returns the absent voters of each set that stopped together, unless a majority of it has returned. Each of them may have
-// seen the others leave, and must not start again as the whole cluster.
+// missingLeavers returns the absent voters of each configuration whose voters stopped together, unless a majority of them has returned. Each
+// of those voters may have seen the others leave, and must not restart as if it were the whole cluster.
 func (s *survey) missingLeavers() (missing []string) {
 	returned := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Left && !s.statuses[v.Name].Leaving }
 	left := func(v Voter) bool { return slices.Contains(s.view.Left, v.Name) }
@@ -80,11 +83,11 @@ func (s *survey) missingLeavers() (missing []string) {
 	return missing
 }
 
-// Obstacles says why there is no leader. It has no names if the members can get one by themselves.
+// Obstacles explains why there is no leader. Its lists are empty if the members can elect one without an operator's help.
 type Obstacles struct {
-	Met     bool     // two clusters have met
+	Met     bool     // two clusters have come into contact, and their logs are not merged yet
 	Missing []string // unreachable members
-	Leavers []string // voters that stopped together with those that have returned
+	Leavers []string // absent voters that stopped together with voters that have returned
 	Failing []string // members that cannot write to their disks
 }
 

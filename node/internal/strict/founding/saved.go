@@ -2,13 +2,13 @@ package founding
 
 import "slices"
 
-// Saved is what a node syncs to its disk before it tells anybody. Its slices are never changed in place.
+// Saved is the state that a node syncs to its disk before it reports it to peers. Its slices are never changed in place.
 type Saved struct {
 	// Self has a random ID. A node keeps it only while it has every seal, vote and entry that it has acknowledged under it.
 	Self Voter
 	// Log is the log whose initial state this node has, with the voters at the time when it joined.
 	Log Log
-	// Seals has the proposals that this node has accepted since, by ballot. Each of them may have become a log.
+	// Seals holds the proposals that this node has accepted since it joined Log, ordered by ballot. Each of them may have become a log.
 	Seals []Log
 	// Met has the logs of other clusters that have yet to be merged with Log.
 	Met []Log
@@ -44,7 +44,7 @@ func (s *Saved) Accept(proposal Log) {
 	s.Seals = append(without(s.Seals, repeated), proposal)
 }
 
-// CanJoin reports whether a log succeeds all that the node has been part of.
+// CanJoin reports whether l is, or succeeds, the node's current log and every proposal that the node has accepted.
 func (s *Saved) CanJoin(l Log) bool {
 	return l.Exists() && l.Covers(s.Log) && l.coversAll(s.Seals)
 }

@@ -2,7 +2,7 @@ package founding
 
 import "slices"
 
-// survey is what some reachable members know of earlier logs.
+// survey summarizes what a subset of the reachable members knows about earlier logs.
 type survey struct {
 	view     *View
 	members  []Member
@@ -52,7 +52,8 @@ func (m Member) isAsRecentAs(o Member) bool {
 	return m.Status.Log.Covers(o.Status.Log)
 }
 
-// completes reports whether m has an intact prefix of a replica that may have lost its own start with its snapshot.
+// completes reports whether m has an intact prefix of the replica of latest, and that replica is retired. A retired replica may have lost
+// its first entries together with its snapshot, and m can supply them.
 func (m Member) completes(latest Member) bool {
 	own, other := m.Status, latest.Status
 	isPrefix := own.Log.Ballot == other.Log.Ballot && own.Last.Term == other.Last.Term
@@ -67,7 +68,7 @@ func (s *survey) addClaim(l Log) {
 	}
 }
 
-// isNegligible reports whether a cluster has met another one before it has decided anything.
+// isNegligible reports whether l can be ignored for the quorum, because its cluster met another cluster before it had decided anything.
 func (s *survey) isNegligible(l Log) bool { return len(s.latest) > 1 && !s.isUsed(l) }
 
 func (s *survey) isUsed(l Log) bool {
@@ -102,7 +103,7 @@ func (s *survey) needsNewLog() bool {
 	return !running || !s.hasMajority(latest.configs())
 }
 
-// supports reports whether the members can found a proposed log.
+// supports reports whether the surveyed members can found the proposed log l.
 func (s *survey) supports(l Log) bool {
 	return l.coversAll(s.logs()) && count(l.Voters, s.isIntact) == len(l.Voters) && s.isQuorum()
 }

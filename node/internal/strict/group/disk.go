@@ -17,13 +17,13 @@ const (
 
 var errSaveHung = errors.New("the disk does not respond")
 
-// disk is the progress of writing Group.saved, which the store keeps as the note of its log.
+// disk tracks the writing of Group.saved, which the store keeps as the note of its log.
 type disk struct {
 	dirty   bool
-	origin  *raftlog.Origin // of a replica that has yet to replace the stored one
+	origin  *raftlog.Origin // if not nil, the next write replaces the stored replica with a new one from this origin
 	writing bool
-	began   time.Time // of the last write
-	err     error     // of the last write
+	began   time.Time // when the last write started
+	err     error     // the result of the last write
 }
 
 func (d *disk) isClean() bool { return !d.dirty && !d.writing }
@@ -39,7 +39,7 @@ func (g *Group) diskFailure() error {
 	return cmp.Or(g.disk.err, replicaErr, g.data.Journal.Err(), g.upgrade.Failure())
 }
 
-// load continues from what the previous run has stored.
+// load replays the stored log and restores the saved state of the previous run.
 func (g *Group) load(ctx context.Context) {
 	defer g.replayed.Store(true)
 	info := g.data.Store.Info()
@@ -59,7 +59,7 @@ func (g *Group) load(ctx context.Context) {
 	}
 	g.saved = saved
 	renamed := saved.Self.Name != g.cfg.Node
-	if renamed { // it stands for the node whose disk it has, which will not return
+	if renamed { // this node takes over from the node whose disk it has, which will not return
 		g.saved.Self.Name, g.saved.Left = g.cfg.Node, false
 	}
 	lost := info.Lost || info.Log != logID(saved.Log)
@@ -68,7 +68,7 @@ func (g *Group) load(ctx context.Context) {
 	}
 }
 
-// forget makes this a node that has never been part of a log.
+// forget resets the saved state to that of a node that has never been part of a log.
 func (g *Group) forget() {
 	g.saved = founding.Saved{Self: founding.Voter{Name: g.cfg.Node, ID: raftlog.NewID()}}
 	g.disk.dirty = true
@@ -82,7 +82,7 @@ func (g *Group) retire() {
 	}
 }
 
-// updateSaved records what this node has learned since the last tick.
+// updateSaved updates the saved state with what this node has learned since the last tick.
 func (g *Group) updateSaved() {
 	if g.evicted.Swap(false) {
 		g.retire()
@@ -108,7 +108,7 @@ func (g *Group) updateSaved() {
 	}
 }
 
-// save starts the next write, if one is due. The loop never waits for the disk.
+// save starts writing the saved state in the background, if a write is due. The main loop never waits for the disk.
 func (g *Group) save(ctx context.Context) {
 	d := &g.disk
 	if !d.dirty || d.writing || d.err != nil && time.Since(d.began) < saveRetryAfter {

@@ -13,25 +13,26 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// A node without data cannot tell "nothing was used" from "I have not seen the data". So it founds a log only once it is established: it has
-// copied from an established node, or has made sure that there is no such node and nothing in its stores. A cluster without strict limits does
-// this too, so that a limit that is added years later does not depend on a join list that was right at the first start.
+// A node without data cannot distinguish "nothing was used" from "I have not seen the data". It may therefore found a log only once it is
+// established: it has copied from an established node, or has verified that there is no such node and that its stores have no data. Nodes of
+// a cluster without strict limits do this too, so that adding a strict limit years later does not depend on a join list that was correct
+// only at the first start.
 
 // establishedSince is the gossip version from which nodes answer methodEstablished. Older ones count as established.
 const establishedSince = 4
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
 
-// establishment is what this node has found out since it started.
+// establishment tracks this node's progress toward being established.
 type establishment struct {
 	established bool
-	checked     bool            // whether the member list survived the restart
+	checked     bool            // established has been checked against whether the member list survived the restart
 	joined      bool            // this run has copied the state of a log
-	isNew       map[uint64]bool // the answers of members, by writer
+	isNew       map[uint64]bool // by writer: whether the member has answered that it is new (not established)
 	asking      map[uint64]bool
 	askedAt     time.Time
 	copying     bool
-	copiedAt    time.Time // when the last attempt ended
+	copiedAt    time.Time // when the last attempt to copy ended
 }
 
 // answerEstablished responds with 1 if this node is established, and with 0 if it is new.
@@ -44,7 +45,7 @@ func (g *Group) answerEstablished([]byte) ([]byte, error) {
 	return codec.Writer{}.Flags(&g.establishment.established), nil
 }
 
-// hasData reports whether this node is established, and has loaded or replaced what it had.
+// hasData reports whether this node has copied the state of a log, or is established and has read the stores in its data directory.
 func (g *Group) hasData() bool {
 	e := &g.establishment
 	return e.joined || e.established && len(g.cfg.Unread(true)) == 0
@@ -67,7 +68,7 @@ func (g *Group) establish(ctx context.Context) (why string) {
 		return "it could not read the snapshots in its data directory; repair the disk"
 	}
 	if !g.cfg.Isolated {
-		why = g.cfg.Peers.Searching() // before the view is read, which then has all nodes that were found
+		why = g.cfg.Peers.Searching() // called before the member list is read, so that the list has all nodes that the search found
 	}
 	unanswered, source := g.askMembers(ctx)
 	unread := g.cfg.Unread(false)
@@ -138,7 +139,7 @@ func (g *Group) ask(ctx context.Context, m gossip.Member) {
 // copyToEstablish copies the data of an established member, unless this node is about to join a log, which copies it too.
 func (g *Group) copyToEstablish(ctx context.Context, from gossip.Member) {
 	e := &g.establishment
-	if !g.data.Limiter.HasStrict() { // gossip has brought what there is
+	if !g.data.Limiter.HasStrict() { // without strict limits, gossip has already delivered all data
 		e.established = true
 		return
 	}

@@ -10,14 +10,16 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// methodForward asks a peer to make one call of a copy. The request has the target's writer and the method, and then that call's request.
+// methodForward asks a peer to forward one call of a state copy to a third node. The request holds the target's writer and the method,
+// followed by the request of the forwarded call.
 const methodForward gossip.Method = 19
 
 const forwardTimeout = 5 * time.Second
 
 var errNotForwarded = errors.New("strict: only the calls of a copy are forwarded")
 
-// CallForCopy calls a peer along the path of Raft's messages, so that a replica with a broken link to the leader can catch up.
+// CallForCopy calls a peer for a state copy. It uses the same detour as Raft's messages, if there is one, so that a replica with a broken
+// link to the leader can catch up.
 func (g *Group) CallForCopy(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
 	writer, hasDetour := g.detours.find(to.Writer)
 	relay, isMember := g.member(writer)

@@ -1,11 +1,11 @@
 // Package group keeps this node in the Raft group of strict limits, and says where the leader is. See DESIGN.md.
 //
-//	group.go        the state, and what the node asks of it
+//	group.go        the Group type, and the methods that the node calls
 //	run.go          the loop, and this node's status
 //	peers.go        exchanging statuses
 //	route.go        where a request goes
 //	replica.go      replaying, running and stopping the replica
-//	transport.go    messages on the streams, and their way around a broken link
+//	transport.go    messages on the streams, and detours around a broken link
 //	steps.go        carrying out the steps of package founding
 //	disk.go         saving seals, and creating logs
 //	leave.go        a graceful stop
@@ -45,11 +45,11 @@ const Deadline = 3 * time.Second
 type Machine interface {
 	// Apply gets each committed entry in order, including the empty one of each term. After an error it gets the same entry again.
 	Apply(t Term, data []byte) error
-	// Skipped says that Apply will not see some entries, because a copy has replaced them or the replica has ended.
+	// Skipped notifies the machine that Apply will not get some entries, because a state copy has replaced them or the replica has stopped.
 	Skipped()
-	// Receive gets what a peer has passed to Send. It does not block, and keeps msg.
+	// Receive is called with a message that a peer has passed to Send. It must not block, and may retain msg.
 	Receive(from uint64, msg []byte)
-	// Floor returns the lowest ID of a batch that this node has not finished. An older coordinator waits for it before it stops.
+	// Floor returns the lowest ID of a batch that this node has not finished. A coordinator of an older release waits for such batches before it stops.
 	Floor() uint64
 }
 
@@ -61,11 +61,11 @@ type Config struct {
 	Isolated bool // no other node can reach this one, so there is no cluster to search for
 	Peers    *gossip.Gossip
 	Refill   *refill.Clock
-	Unread   func(local bool) []string // the stores that have never been read; local: only those in the data directory
-	Round    time.Duration             // for how long a denial may be repeated
+	Unread   func(local bool) []string // returns the stores that have never been read; if local, only those in the data directory
+	Round    time.Duration             // how long a denial may be reused for further requests
 	Log      *slog.Logger
 
-	SnapshotIntact func() bool // this run has loaded the whole snapshot on which the journal's mark depends
+	SnapshotIntact func() bool // reports whether this run has loaded the whole snapshot on which the journal's mark depends
 }
 
 // Data is the state that the log changes.
@@ -98,7 +98,7 @@ type Group struct {
 	applying  chan struct{} // holds a value while a replica or a replay calls Machine.Apply
 
 	route    atomic.Pointer[currentRoute]
-	replica  atomic.Pointer[replica] // nil: none runs
+	replica  atomic.Pointer[replica] // nil if no replica is running
 	why      atomic.Pointer[reason]  // see Unavailable
 	replayed atomic.Bool
 	used     atomic.Bool // see Use
@@ -110,16 +110,16 @@ type Group struct {
 	leaving       bool
 	saved         founding.Saved // may be ahead of the disk
 	disk          disk
-	proposed      founding.Ballot // of the log that this node is founding
-	transfer      *transfer       // nil: none is under way
-	retryPause    time.Duration   // after the last transfer, which has failed
-	own           status          // as peers see it
-	encoded       []byte          // own
-	serial        uint64          // counts the changes of own
+	proposed      founding.Ballot // the ballot of the log that this node is founding
+	transfer      *transfer       // nil if no transfer is in progress
+	retryPause    time.Duration   // the delay before the next transfer, if the last one failed
+	own           status          // this node's status, as reported to peers
+	encoded       []byte          // the encoding of own
+	serial        uint64          // incremented whenever own changes
 	view          founding.View
 	peers         map[uint64]*peer // by writer
 	tickedAt      time.Time
-	resumedAt     time.Time // when the ticks began, also after a pause of the process
+	resumedAt     time.Time // when ticking started, or resumed after the process was paused
 	replayedTo    uint64    // the next replica skips the entries up to this index
 	establishment establishment
 	upgrade       upgrade
@@ -153,7 +153,7 @@ func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
 	return handlers
 }
 
-// Wake makes the group look at the limits and the members at once.
+// Wake makes the group's loop run immediately, so that it notices changes of the limits and the members. It does not block.
 func (g *Group) Wake() {
 	select {
 	case g.wake <- struct{}{}:
@@ -161,7 +161,7 @@ func (g *Group) Wake() {
 	}
 }
 
-// Use records that the log has a decision, so that another cluster that meets this one waits for its data. It does not block.
+// Use records that the log contains a decision, so that another cluster that comes into contact with this one waits for its data. It does not block.
 func (g *Group) Use() {
 	if !g.used.Load() {
 		g.used.Store(true)
@@ -175,16 +175,17 @@ func (g *Group) Rejoin() {
 	g.Wake()
 }
 
-// Counts reports whether this node is a voter that has caught up. If a node were ready before that, a rollout could stop the next one and
-// leave no majority.
+// Counts reports whether this node counts toward the majority: it is a voter and has caught up. If a node reported ready before that, a
+// rolling restart could stop the next node and leave no majority.
 func (g *Group) Counts() bool {
-	if g.route.Load().Way == Legacy { // it gets no vote until more nodes are upgraded
+	if g.route.Load().Way == Legacy { // this node gets no vote until more nodes are upgraded
 		return g.upgrade.settled.Load()
 	}
 	return g.route.Load().appliesLog() && g.replicaStatus().Voter
 }
 
-// CanGetVote reports whether this node is on its way to count: it reaches a leader directly, or takes part in a founding.
+// CanGetVote reports whether Counts can be expected to become true, because this node reaches a leader directly, or takes part in a founding
+// or an upgrade.
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -240,7 +241,7 @@ func (g *Group) memberNamed(node string) (gossip.Member, bool) {
 	return members[i], true
 }
 
-// background runs work without the lock, then done with it, and wakes the loop. Only the loop calls it.
+// background runs work on a new goroutine without mu, then calls done with mu held, and wakes the loop. Only the loop calls it.
 func (g *Group) background(work func() error, done func(error)) {
 	g.tasks.Go(func() {
 		err := work()

@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
-// outage is what the node has logged about the leader. Messages call it the coordinator, as the API does.
+// outage tracks a period without a leader, and the last warning about it. Some messages call the leader the coordinator, as the API does.
 type outage struct {
-	since    time.Time // when this node last reached one, or needed none
+	since    time.Time // when this node last reached a leader, or needed none
 	warned   string
 	warnedAt time.Time
 }
@@ -31,17 +31,17 @@ func (g *Group) Unavailable() string {
 	return "this node denies all requests to strict limits, because " + why.text
 }
 
-// waitsForData reports whether the reason for that is that this node may have missed their data.
+// waitsForData reports whether this node denies requests to strict limits because it may have missed some of their data.
 func (g *Group) waitsForData() bool {
 	why := g.why.Load()
 	return why != nil && why.forData && !g.route.Load().isAvailable()
 }
 
-// isBlocked reports whether this node has been waiting for data for longer than a request can.
+// isBlocked reports whether this node has been waiting for data for longer than a request's Deadline.
 func (g *Group) isBlocked() bool { return g.waitsForData() && time.Since(g.outage.since) > Deadline }
 
-// noteOutage records why there is no leader, and logs that once it has lasted for longer than an election. waitsFor is the data that
-// this node lacks, if any.
+// noteOutage records why there is no leader, and logs the reason once the outage has lasted longer than an election. waitsFor describes the
+// data that this node lacks, if any.
 func (g *Group) noteOutage(waitsFor string) {
 	o, now := &g.outage, time.Now()
 	idle := !g.data.Limiter.HasStrict() || !g.data.Limiter.CaughtUp()
@@ -79,7 +79,7 @@ func (g *Group) explain(waitsFor string) reason {
 		o = g.view.Obstacles()
 	}
 	gone := slices.DeleteFunc(slices.Clone(o.Missing), g.cfg.Refill.State.Load().HasLinkTo)
-	if len(gone) > 0 { // forget rejects the others, which may only be slow
+	if len(gone) > 0 { // name only these: the forget command rejects nodes that still have a link, which may only be slow
 		o.Missing = gone
 	}
 	err, replicaErr := g.diskFailure(), g.replicaStatus().Err
@@ -98,7 +98,7 @@ func (g *Group) explain(waitsFor string) reason {
 	return reason{text: g.missingVoters(o)}
 }
 
-// missingVoters says which members keep the others from getting a leader.
+// missingVoters returns a message that names the members whose absence or failing disk prevents the election of a leader.
 func (g *Group) missingVoters(o founding.Obstacles) string {
 	switch {
 	case g.hears(func(s *status) bool { return s.Fit }):
@@ -111,7 +111,7 @@ func (g *Group) missingVoters(o founding.Obstacles) string {
 	return "they have no coordinator yet: the voters are still loading or copying their data"
 }
 
-// maxNames is how many nodes a message names.
+// maxNames is the maximum number of nodes that a message lists.
 const maxNames = 20
 
 // startOrForget returns the advice for missing nodes. It ends with the command, so that an operator can copy it.

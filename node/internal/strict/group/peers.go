@@ -17,20 +17,20 @@ var (
 // peer is one run of another member. Group.mu guards it.
 type peer struct {
 	gossip.Member
-	status *status // nil: none has arrived; never changed in place
-	serial uint64  // of status
-	knows  uint64  // the serial of this node's status that it has
-	told   uint64  // the serial of this node's status that was last sent to it
+	status *status // nil until a status has arrived; never changed in place
+	serial uint64  // the serial number of status
+	knows  uint64  // the serial number of this node's status that the peer has confirmed
+	told   uint64  // the serial number of this node's status that was last sent to the peer
 
-	calls        int // under way
+	calls        int // the number of calls in progress
 	calledAt     time.Time
-	waitingSince time.Time // of the first call after its last response; zero: none
+	waitingSince time.Time // when the oldest unanswered call started; zero if there is none
 	respondedAt  time.Time
-	heardAt      time.Time // of its last request or response
-	polledAt     time.Time // of its last regular call
+	heardAt      time.Time // when the peer's last request or response arrived
+	polledAt     time.Time // when the peer last polled this node
 }
 
-// isReachable reports whether the link to the peer has lately worked both ways.
+// isReachable reports whether the peer has recently responded to a call, which shows that the link works in both directions.
 func (p *peer) isReachable() bool { return p.status != nil && time.Since(p.respondedAt) < silence }
 
 // isSilent reports whether the peer is unreachable although this node has called it.
@@ -38,14 +38,14 @@ func (p *peer) isSilent() bool {
 	return !p.isReachable() && !p.waitingSince.IsZero() && time.Since(p.waitingSince) > silence-statusEvery
 }
 
-// isOverdue reports whether the peer has missed a response, so that this node should prepare to do without it.
+// isOverdue reports whether a response from the peer is late, in which case this node prepares for the peer's failure.
 func (p *peer) isOverdue() bool {
 	return !p.waitingSince.IsZero() && time.Since(p.waitingSince) > statusEvery+p.RTT
 }
 
 func (p *peer) isHeard() bool { return p.status != nil && time.Since(p.heardAt) < silence }
 
-// hears reports whether a recent status meets a condition.
+// hears reports whether any peer that has sent a message recently has a status that satisfies condition.
 func (g *Group) hears(condition func(*status) bool) bool {
 	for _, p := range g.peers {
 		if p.isHeard() && condition(p.status) {
@@ -83,7 +83,8 @@ func (g *Group) publish() {
 	}
 }
 
-// sendStatuses calls the peers that this node watches regularly. Changes go at once to them, and to those that watch this node.
+// sendStatuses exchanges statuses periodically with the peers that this node watches. If this node's status has changed, it is sent
+// immediately, both to those peers and to the peers that watch this node.
 func (g *Group) sendStatuses(ctx context.Context) {
 	settled := g.isSettled()
 	for _, m := range g.cfg.Peers.View().Members {
@@ -94,7 +95,7 @@ func (g *Group) sendStatuses(ctx context.Context) {
 		watched := g.watches(p, settled)
 		due := watched && time.Since(p.calledAt) >= statusEvery
 		if due && !settled && g.saved.Runs() && !p.NonVoter {
-			g.streams.Send(p.Writer, nil) // so that an election does not have to connect first
+			g.streams.Send(p.Writer, nil) // open the stream now, so that an election does not have to connect first
 		}
 		interested := watched || time.Since(p.polledAt) < silence
 		if due || interested && p.told != g.serial && p.calls < 2 {
@@ -103,21 +104,21 @@ func (g *Group) sendStatuses(ctx context.Context) {
 	}
 }
 
-// watches reports whether this node calls a peer regularly. In an idle cluster, each node calls only the one to which its route leads.
+// watches reports whether this node polls a peer. In a settled cluster, each node polls only the next node on its route to the leader.
 func (g *Group) watches(p *peer, settled bool) bool {
 	switch {
 	case p.NonVoter:
 		return !settled && !g.cfg.NonVoter && !g.own.route.isAvailable()
 	case !settled, p.Writer == g.own.route.To:
 		return true
-	case time.Since(p.HeardAt) > silence: // gossip notices its return
+	case time.Since(p.HeardAt) > silence: // the peer is down, and gossip will notice when it returns
 		return false
-	case g.own.route.Way == Local: // it may not know of the log
+	case g.own.route.Way == Local: // the leader polls silent peers, which may not know about the log
 		return !p.isHeard()
-	case g.cfg.NonVoter && g.own.route.To == g.own.route.Leader: // it may become a better relay
+	case g.cfg.NonVoter && g.own.route.To == g.own.route.Leader: // the peer may become a better relay than the leader
 		return true
 	}
-	return p.status == nil // it may belong to another cluster
+	return p.status == nil // poll until the first status, because the peer may belong to another cluster
 }
 
 func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
@@ -184,7 +185,7 @@ func (g *Group) hear(encoded []byte) (*peer, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.status == nil { // it has just started to answer
+		if p.status == nil { // the peer has just started to answer, so call it without delay
 			p.calledAt = time.Time{}
 		}
 		p.status, p.serial = s, m.serial

@@ -22,7 +22,7 @@ type replica struct {
 	voters   []string // as last passed to SetVoters; Group.mu guards it
 }
 
-// Propose appends an entry, and returns false unless this node leads the term.
+// Propose appends an entry to the log. It returns false if this node is not the leader of term t.
 func (g *Group) Propose(t Term, data []byte) bool {
 	r := g.replica.Load()
 	return r != nil && r.log == t.Log && r.Propose(t.Number, data) == nil
@@ -46,7 +46,7 @@ func (g *Group) Replayed() bool {
 	}
 }
 
-// replay applies the stored entries up to an index, and returns the last one that it has applied. No replica may be running.
+// replay applies the stored entries up to the index upTo, and returns the index of the last one that it applied. No replica may be running.
 func (g *Group) replay(ctx context.Context, upTo uint64) (applied uint64, err error) {
 	select {
 	case g.applying <- struct{}{}:
@@ -54,7 +54,7 @@ func (g *Group) replay(ctx context.Context, upTo uint64) (applied uint64, err er
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	defer func() { // as a replica does, or the entry would end the process at every start
+	defer func() { // recover as a replica does; otherwise a bad entry would crash the process at every start
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: panic: %v", errCannotApply, p)
 		}
@@ -126,7 +126,8 @@ func (g *Group) startReplica(ctx context.Context) {
 	})
 }
 
-// setVoters makes the voters of the log follow those of the cluster. Without a majority, this node's idea of those may be out of date.
+// setVoters tells the replica that the log should have the same voters as the cluster. Without a majority, this node's list of the cluster's
+// voters may be out of date, so it passes an empty list, which keeps the current members.
 func (g *Group) setVoters(r *replica) {
 	var voters []string
 	majority := g.cfg.Refill.State.Load().Majority

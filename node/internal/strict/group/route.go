@@ -17,14 +17,14 @@ const (
 	Fail               // no majority is reachable
 	Local              // this node is the leader, and has applied an entry of its term
 	Direct             // this node applies the log, and has a stream to the leader
-	Relayed            // through a peer whose way is Local or Direct
-	Legacy             // to the coordinator of an older release
+	Relayed            // the request goes through a peer whose Way is Local or Direct
+	Legacy             // the request goes to the coordinator of an older release
 )
 
-// Term is a Raft term of one log. That of an older coordinator has the log 0.
+// Term identifies a Raft term of one log. Log is 0 for the term of a coordinator of an older release.
 type Term struct{ Log, Number uint64 }
 
-// Route is where a request goes. Nodes are gossip writers.
+// Route says where a request is sent. Leader and To identify nodes by their gossip writer IDs.
 type Route struct {
 	Way    Way
 	Term   Term
@@ -123,7 +123,8 @@ func (g *Group) relayedRoute() (Route, bool) {
 	return r, true
 }
 
-// canRelay excludes a peer that is only slower to notice that the leader is gone, because a replica that waits learns what became of its batches.
+// canRelay reports whether requests may be relayed to the leader through p. It excludes a peer that is merely slower to notice that the
+// leader is gone, because a replica that waits for the new leader instead learns the outcome of its batches.
 func (g *Group) canRelay(p *peer) bool {
 	if !p.isReachable() || !p.status.route.appliesLog() {
 		return false
@@ -141,7 +142,8 @@ func (g *Group) canRelay(p *peer) bool {
 	return theirs.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)
 }
 
-// isBetterRelay prefers a follower, which can tell what became of a batch if the leader fails.
+// isBetterRelay reports whether p is a better relay than other. Among other criteria, it prefers a follower to the leader, because a
+// follower can report the outcome of a batch if the leader fails.
 func (g *Group) isBetterRelay(p, other *peer) bool {
 	a, b, current := p.status, other.status, g.own.route.To
 	switch {
@@ -183,7 +185,8 @@ func (g *Group) lacksMajority() bool {
 	return 2*inLog <= len(voters) && 2*inCluster <= votes
 }
 
-// works reports whether a member is alive, and not known to have a failing disk. Gossip vouches for those that this node has not called.
+// works reports whether a member is alive and not known to have a failing disk. For members without a recent status, it relies on gossip's
+// failure detection.
 func (g *Group) works(m gossip.Member) bool {
 	if m.Writer == g.cfg.Writer {
 		return !g.own.Failing

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	silence     = time.Second // after which a peer counts as unreachable
+	silence     = time.Second // the time without a response after which a peer counts as unreachable
 	statusEvery = 200 * time.Millisecond
-	tickEvery   = 50 * time.Millisecond // while this node has no route of its own
-	idleEvery   = time.Second           // without strict limits; Wake ends the wait
+	tickEvery   = 50 * time.Millisecond // the tick interval while the node is not settled; see isSettled
+	idleEvery   = time.Second           // the tick interval without strict limits; Wake ends the wait early
 
 	logSince = 7 // the gossip version from which nodes use the log
 )
@@ -53,7 +53,7 @@ func (g *Group) stop() {
 	g.upgrade.Wait()
 }
 
-// tick does all that is due, and returns the time until the next tick.
+// tick runs one iteration of the loop, and returns the time until the next one.
 func (g *Group) tick(ctx context.Context) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,7 +129,8 @@ func (g *Group) updateStatus() {
 	own.Fit = !g.isSettled() && g.view.IsFit()
 }
 
-// canShowSaved reports whether the replica obeys the saved state, and that is either on the disk or cannot be written.
+// canShowSaved reports whether the saved state may be published in this node's status. The replica must have stopped if the state requires
+// that, and the state must be on disk, unless the disk is failing.
 func (g *Group) canShowSaved() bool {
 	if r := g.replica.Load(); r != nil && (r.stopping.Load() || !g.saved.Runs()) {
 		return false

@@ -66,7 +66,7 @@ func (g *Group) seal(proposal founding.Log) {
 	g.disk.dirty = true
 }
 
-// isWanted reports whether a transfer serves the next step, and can still succeed.
+// isWanted reports whether transfer t still matches the next step, and can still succeed.
 func (g *Group) isWanted(t *transfer, next founding.Step) bool {
 	if t.step.Action != next.Action || t.step.Log.Ballot != next.Log.Ballot {
 		return false
@@ -97,7 +97,7 @@ func (g *Group) startTransfer(ctx context.Context, step founding.Step) {
 			t.done, g.retryPause = true, 0
 		default:
 			level := slog.LevelDebug
-			if pause < maxRetryPause && 2*pause >= maxRetryPause { // once, when it has lasted
+			if pause < maxRetryPause && 2*pause >= maxRetryPause { // warn only once, when the backoff reaches its maximum
 				level = slog.LevelWarn
 			}
 			g.cfg.Log.Log(ctx, level, "cannot copy the state of strict limits; retrying", "err", err)
@@ -106,7 +106,7 @@ func (g *Group) startTransfer(ctx context.Context, step founding.Step) {
 	})
 }
 
-// collect merges the state that a step names into this node's, and syncs it.
+// collect merges the state of a step's sources into this node's state, and syncs it.
 func (g *Group) collect(ctx context.Context, step founding.Step) error {
 	for _, m := range step.Latest {
 		if err := g.requestApplyAll(ctx, m.Writer, step.Log.Ballot); err != nil {
@@ -173,7 +173,7 @@ func (g *Group) applyAll(ctx context.Context, b founding.Ballot) error {
 func (g *Group) join(step founding.Step) {
 	l := step.Log
 	if step.Action == founding.Merge {
-		l.Used = l.Used || g.advice.Term > 0 && len(step.Latest) == 0 // by an older release
+		l.Used = l.Used || g.advice.Term > 0 && len(step.Latest) == 0 // a coordinator of an older release may have decided requests
 		g.cfg.Log.Info("founding a log for strict limits", "voters", len(l.Voters), "earlier_logs", len(step.Latest))
 	}
 	voters := g.saved.Join(l, raftlog.NewID())

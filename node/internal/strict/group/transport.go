@@ -9,19 +9,19 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// The first byte of a message on a stream says whom it is for.
+// The first byte of a message on a stream identifies its recipient.
 const (
 	forReplica byte = iota
 	forMachine
-	toForward // for the replica of the writer that follows
-	forwarded // from the replica of the writer that follows
+	toForward // to be forwarded to the replica of the node whose writer ID follows
+	forwarded // forwarded from the replica of the node whose writer ID follows
 )
 
-// detours lead Raft's messages around a broken link to the leader. Without them, the follower would fall behind, and after the leader's
-// failure nothing could be committed until it had caught up.
+// detours route Raft's messages through a third node if the link between a follower and the leader is broken. Without them, the follower
+// would fall behind, and if the leader then failed, nothing could be committed until the follower had caught up.
 type detours struct {
 	mu  sync.Mutex
-	via map[uint64]detour // by the writer at the other end
+	via map[uint64]detour // by the writer ID of the destination
 }
 
 type detour struct {
@@ -44,7 +44,7 @@ func (d *detours) find(to uint64) (relay uint64, ok bool) {
 	return found.relay, ok && time.Now().Before(found.until)
 }
 
-// updateDetour uses this node's relay while the leader does not respond. The leader answers the same way.
+// updateDetour routes Raft's messages through this node's relay while the leader does not respond directly. The leader replies through the same relay.
 func (g *Group) updateDetour() {
 	route := g.own.route
 	leader := g.peers[route.Leader]

@@ -21,7 +21,7 @@ type upgrade struct {
 
 	// Group.mu guards these.
 	started bool
-	role    legacy.Role // at the last step
+	role    legacy.Role // the role that was passed to the last Bridge.Step
 }
 
 func (g *Group) newBridge() *legacy.Bridge {
@@ -36,7 +36,8 @@ func (g *Group) newBridge() *legacy.Bridge {
 	})
 }
 
-// Open reads the file term. ranBefore says that the data directory has a member list. Call it once, before Run and before gossip starts.
+// Open reads the file `term` at the path termFile. ranBefore is true if the data directory has a member list. Call Open once, before Run and
+// before gossip starts.
 func (g *Group) Open(termFile string, ranBefore bool) {
 	opened := g.upgrade.Open(termFile, ranBefore)
 	g.upgrade.void.Store(opened.Void)
@@ -46,7 +47,8 @@ func (g *Group) Open(termFile string, ranBefore bool) {
 	g.advice = legacy.Advice{Term: opened.Term, Hold: true}
 }
 
-// discardVoidLog precedes every write to the store.
+// discardVoidLog discards the stored log if an older release has run on the data directory since the log was written. It must be called
+// before every write to the store.
 func (g *Group) discardVoidLog(ctx context.Context) error {
 	if !g.upgrade.void.Load() {
 		return nil
@@ -61,7 +63,7 @@ func (g *Group) discardVoidLog(ctx context.Context) error {
 	return nil
 }
 
-// updateAdvice tells the bridge what the last tick has found.
+// updateAdvice passes this node's state as of the last tick to the legacy bridge, and stores the bridge's advice.
 func (g *Group) updateAdvice(ctx context.Context) {
 	u := &g.upgrade
 	if !g.establishment.checked {
@@ -91,7 +93,7 @@ func (g *Group) role() legacy.Role {
 	return legacy.Role{Led: route.appliesLog() || route.Way == Relayed, Leads: route.Way == Local, Founder: proposes || g.own.Founding}
 }
 
-// wakeForNewRole spares a founder or a new leader the wait for the next tick.
+// wakeForNewRole wakes the loop if this node's role has changed, so that a founder or a new leader does not have to wait for the next tick.
 func (g *Group) wakeForNewRole() {
 	if g.role() != g.upgrade.role {
 		g.Wake()
@@ -107,7 +109,7 @@ func (g *Group) isUpgrading() bool {
 	return g.advice.Electing || g.own.Fit && g.upgradeObstacle() == ""
 }
 
-// upgradeObstacle says what keeps the log from replacing the election, or returns "".
+// upgradeObstacle returns the reason why the log cannot replace the election of older releases yet, or "".
 func (g *Group) upgradeObstacle() string {
 	switch a := &g.advice; {
 	case len(a.TooOld) > 0:

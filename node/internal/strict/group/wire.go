@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
-// Numbers are varints, and strings and lists follow their length. Later versions may append fields to the first three.
+// The formats are listed below. Numbers are varints, and strings and lists are prefixed with their length. Later versions may append fields
+// to message, status and saved.
 //
 //	message  from, serial, knows, clock, flags, status or nothing
 //	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader
@@ -22,12 +23,12 @@ import (
 
 // message is the request and the response of methodStatus.
 type message struct {
-	from    uint64       // a writer
-	serial  uint64       // of the sender's status
+	from    uint64       // the sender's writer ID
+	serial  uint64       // the serial number of the sender's status
 	knows   uint64       // the serial of the receiver's status that the sender has
 	clock   crdt.Instant // the refill clock of strict limits
-	watches bool         // the sender wants to hear of changes
-	status  []byte       // empty: the receiver has it
+	watches bool         // the sender wants to be notified when the receiver's status changes
+	status  []byte       // the sender's encoded status; empty if the receiver already has it
 }
 
 func (m *message) encode() []byte {
@@ -44,7 +45,7 @@ func decodeMessage(b []byte) (message, error) {
 
 type status struct {
 	founding.Status
-	route   Route // peers do not get its field To
+	route   Route // route.To is not sent to peers
 	overdue bool  // the node to which the route leads has not responded in time
 }
 

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// An older node can become the coordinator only if a majority of its voters has copied from one, or if every member with a vote accepts its
-// term or reports a failing disk. No status in this file says any of that.
+// An older node can become the coordinator only if a majority of its voters has copied the state of a coordinator, or if every member with a
+// vote accepts its term or reports a failing disk. The statuses that this file builds never claim any of that, so they cannot help an older
+// node win an election.
 
 var (
 	errStarting = errors.New("strict: this node has not loaded its data yet")
@@ -29,7 +30,8 @@ func (b *Bridge) answerStatus(request []byte) ([]byte, error) {
 	return b.encode(own), nil
 }
 
-// respond returns the status for an older caller, or the report if caller is nil.
+// respond returns the status to send to a caller of an older release. If caller is nil, the request came from an upgraded node, which gets
+// the result of report.
 func (b *Bridge) respond(caller *status) (status, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +42,7 @@ func (b *Bridge) respond(caller *status) (status, error) {
 		return b.report(), nil
 	case b.own.Leads:
 		return b.present(caller), nil
-	case b.own.Led: // so the caller waits for a new leader, instead of denying at once
+	case b.own.Led: // a response makes the caller wait for a new leader, instead of denying requests at once
 		return b.blank(), nil
 	}
 	b.hear(b.peer(caller.writer), *caller, true)
@@ -50,20 +52,20 @@ func (b *Bridge) respond(caller *status) (status, error) {
 	return status{}, errUpgraded // a response would make the caller's takeover wait for this node
 }
 
-// blank returns a status without a term. It says that this node is leaving, so that a coordinator removes it from its voters.
+// blank returns a status without a term. The status claims that this node is leaving, so that an older coordinator removes this node from its voters.
 func (b *Bridge) blank() status {
 	b.serial++
 	return status{id: b.id, writer: b.cfg.Writer, serial: b.serial, leaving: true}
 }
 
-// report returns what this node knows of the election. Only upgraded nodes may get it.
+// report returns this node's real election state. It must be sent only to upgraded nodes.
 func (b *Bridge) report() status {
 	s := b.blank()
 	s.saved, s.synced, s.leaving = b.saved, b.synced(), b.own.Leaving
 	return s
 }
 
-// statusFor returns what a node without a leader tells an older one.
+// statusFor returns the status that this node sends to an older node while the log has no leader.
 func (b *Bridge) statusFor(peer *status) status {
 	s, t := b.blank(), b.takeover
 	if t == nil || t.term == (term{}) {
@@ -76,7 +78,8 @@ func (b *Bridge) statusFor(peer *status) status {
 	return s
 }
 
-// present makes the leader look like a peer that relays to a coordinator. Its term is higher than any that the caller has from elsewhere.
+// present returns the status that the log's leader sends to an older node. It makes the leader look like a peer that relays to a
+// coordinator, in a term higher than any that the caller has learned from other nodes.
 func (b *Bridge) present(caller *status) status {
 	e := &b.presented.epoch
 	if e.term.number < b.saved.term.number || e.term.compare(caller.term) < 0 {
@@ -93,7 +96,7 @@ func (b *Bridge) present(caller *status) status {
 	return s
 }
 
-// upgradedVoters omits the voters of the log that have been rolled back.
+// upgradedVoters returns the sorted IDs of the log's voters, except for the caller and voters that were rolled back to an older release.
 func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	for _, m := range b.cfg.Peers.View().Members {
 		id := idOf(m.Node)
@@ -105,7 +108,7 @@ func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	return ids
 }
 
-// succeeding completes a history such that it replaces all that a peer knows.
+// succeeding returns h with its origins set so that the peer accepts h as the successor of all histories that it knows.
 func (b *Bridge) succeeding(peer *status, h history) history {
 	h.origins, h.used = b.saved.allOrigins(), true
 	if peer.exists() {
@@ -114,7 +117,8 @@ func (b *Bridge) succeeding(peer *status, h history) history {
 	return h
 }
 
-// answerStore never confirms anything. A non-voter keeps the buckets of busy keys, which older nodes withhold from gossip.
+// answerStore handles an older coordinator's request to store decisions. It always returns an error, so it never confirms a decision. A
+// non-voter still merges the buckets, because older nodes withhold the buckets of busy keys from gossip.
 func (b *Bridge) answerStore(request []byte) ([]byte, error) {
 	buckets, reservations, err := decodeStore(request)
 	if err == nil && len(reservations) == 0 && b.getsOnlyConfirmed() {

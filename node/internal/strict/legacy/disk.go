@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// Opened is what the previous run has left in the file `term`.
+// Opened is the state that the previous run left in the file `term`.
 type Opened struct {
 	Established bool
 	Term        uint64
@@ -29,7 +29,7 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 		s, stamped, err = decodeFile(content)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // early releases wrote none without strict limits
+	case errors.Is(err, fs.ErrNotExist): // early releases wrote no file unless they had strict limits
 		s.established = true
 	case err != nil:
 		b.cfg.Log.Warn("cannot read the saved term of strict limits; continuing as a node without a disk", "file", path, "err", err)
@@ -42,12 +42,12 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 	b.saved, b.void = s, void
 	b.save()
 	b.mu.Unlock()
-	// The file has to exist before the member list does, or the next run would take this one for an early release.
+	// The file has to exist before the member list does, or the next run would mistake this run for an early release.
 	_ = b.file.wait() // a failure is logged, and Step retries
 	return Opened{Established: s.established, Term: s.term.number, Void: void}
 }
 
-// Discarded records that the void log is gone. A new one may be created once it has returned nil.
+// Discarded records that the void log (see Opened.Void) has been discarded. A new log may be created once Discarded has returned nil.
 func (b *Bridge) Discarded() error {
 	b.mu.Lock()
 	b.void = false
@@ -59,7 +59,8 @@ func (b *Bridge) Discarded() error {
 // Failure returns why the file `term` cannot be written, or nil.
 func (b *Bridge) Failure() error { return b.file.failure() }
 
-// SetMark takes the note of the journal's mark, provided that all data on which it depends is loaded. Gossip must have joined.
+// SetMark sets the mark from the note that the previous run left in the journal. Call it only if all data on which the mark depends has been
+// loaded, and after gossip has joined the cluster.
 func (b *Bridge) SetMark(note []byte) {
 	m, err := decodeMark(note)
 	if err != nil || m.writer != b.cfg.Peers.View().Resumes {
@@ -70,7 +71,8 @@ func (b *Bridge) SetMark(note []byte) {
 	b.mark, b.rejoins = m, b.cfg.Peers.View().Rejoins
 }
 
-// synced returns the epoch of the mark, unless this node has been evicted, or has heard of another cluster's decisions since.
+// synced returns the epoch of the mark. It returns the zero epoch if the mark is no longer valid, because this node has since been evicted
+// or has learned of another cluster's decisions.
 func (b *Bridge) synced() epoch {
 	isNew := func(origin uint64) bool { return !slices.Contains(b.mark.origins, origin) }
 	evicted := b.cfg.Peers.View().Rejoins != b.rejoins
@@ -80,7 +82,7 @@ func (b *Bridge) synced() epoch {
 	return b.mark.synced
 }
 
-// record keeps the file such that an older release could continue from it.
+// record updates the file `term` from this node's state, so that an older release could continue from it after a rollback.
 func (b *Bridge) record() {
 	s, own := &b.saved, &b.own
 	s.established = own.Established

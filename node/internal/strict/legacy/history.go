@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// placeholder is the coordinator in every term that an upgraded node begins. No member has this ID, so older nodes never copy from it,
-	// and never count toward a majority again.
+	// placeholder is the coordinator ID in every term that an upgraded node starts. No member has this ID, so older nodes can never copy
+	// from that coordinator, and therefore never count toward a majority again.
 	placeholder = 1
 
-	unnamed    = 0 // the origin of a history that has none of its own
+	unnamed    = 0 // the origin that is assumed for a history without recorded origins
 	maxOrigins = 16
 )
 
-// idOf identifies a member across restarts.
+// idOf returns the ID of a member, which is the hash of its name and so is stable across restarts.
 func idOf(node string) uint64 { return xxhash.Sum64String(node) }
 
 // term is the period of one coordinator. The highest term wins.
@@ -26,7 +26,7 @@ func (t term) compare(o term) int {
 	return cmp.Or(cmp.Compare(t.number, o.number), cmp.Compare(t.writer, o.writer))
 }
 
-// epoch orders lists of voters.
+// epoch is the version of a list of voters: a term, and the number of changes within that term.
 type epoch struct {
 	term    term
 	changes uint64
@@ -36,12 +36,12 @@ func (e epoch) compare(o epoch) int {
 	return cmp.Or(e.term.compare(o.term), cmp.Compare(e.changes, o.changes))
 }
 
-// history says who has the decisions of one cluster. Its slices are never changed in place.
+// history records which voters have the decisions of one cluster. Its slices are never changed in place.
 type history struct {
-	origins []uint64 // the writers of its first coordinator, and of those of the clusters that it has absorbed
+	origins []uint64 // the writer IDs of the first coordinators of this cluster and of the clusters merged into it
 	epoch   epoch
 	voters  []uint64 // sorted IDs
-	used    bool     // something was decided
+	used    bool     // the cluster has decided at least one request
 }
 
 func (h history) exists() bool { return h.epoch != epoch{} }
@@ -56,7 +56,8 @@ func (h history) lists(id uint64) bool { return slices.Contains(h.voters, id) }
 
 func (h history) isUnnamed() bool { return slices.Equal(h.origins, []uint64{unnamed}) }
 
-// isSame reports whether two values describe one cluster. A log succeeds every cluster. The other rules are those of older nodes.
+// isSame reports whether two histories describe the same cluster. The history of a log matches every history, because a log succeeds them
+// all. The remaining rules are the ones that older nodes use.
 func (h history) isSame(o history) bool {
 	if h.isLog() || o.isLog() {
 		return true
@@ -67,7 +68,7 @@ func (h history) isSame(o history) bool {
 	return slices.ContainsFunc(h.origins, func(origin uint64) bool { return slices.Contains(o.origins, origin) })
 }
 
-// join returns the later of two values of one cluster, with the origins of both.
+// join returns the later of two histories of the same cluster, with the origins of both.
 func (h history) join(o history) history {
 	if o.epoch.compare(h.epoch) > 0 {
 		h, o = o, h
@@ -95,14 +96,14 @@ func addOrigins(origins, more []uint64) []uint64 {
 type saved struct {
 	term term
 	history
-	unmerged []history // of other clusters that this one has met
+	unmerged []history // the histories of other clusters that this cluster has come into contact with
 
 	established bool   // the node has the data of a cluster, or has made sure that there is none
-	enrolled    bool   // it has forgotten no term that it accepted as a voter
-	stoppedAs   uint64 // its ID if it has stopped cleanly, and has not caught up since
+	enrolled    bool   // the node still remembers every term that it accepted as a voter
+	stoppedAs   uint64 // the node's ID if it stopped cleanly and has not caught up since; otherwise 0
 }
 
-// histories returns all that a node knows, its own first.
+// histories returns all histories that the node knows, starting with its own.
 func (s *saved) histories() []history {
 	if !s.exists() {
 		return nil
@@ -110,7 +111,7 @@ func (s *saved) histories() []history {
 	return append([]history{s.history}, s.unmerged...)
 }
 
-// allOrigins returns the origins that a history needs to succeed all that the node knows.
+// allOrigins returns the origins of all histories that the node knows. A history needs all of them to be accepted as their successor.
 func (s *saved) allOrigins() (origins []uint64) {
 	for _, h := range s.histories() {
 		origins = addOrigins(origins, h.origins)
@@ -121,7 +122,7 @@ func (s *saved) allOrigins() (origins []uint64) {
 	return origins
 }
 
-// learn merges a history that a peer knows. One without decisions is dropped in favor of another.
+// learn merges a history that a peer has reported. Histories without decisions are dropped, unless none has decisions, in which case the latest is kept.
 func (s *saved) learn(heard history) {
 	var known []history
 	joined := heard

@@ -2,12 +2,12 @@
 //
 //	legacy.go    the interface
 //	peers.go     polling peers, and finding the coordinator
-//	answer.go    what older nodes are told
+//	answer.go    responses to older nodes
 //	takeover.go  ending the election before a log is founded
-//	quorum.go    whom that waits for
+//	quorum.go    the members that a takeover must wait for
 //	history.go   terms and voters of the election
 //	disk.go      the content of the file `term`, and marks
-//	termfile.go  writing that file
+//	termfile.go  writing the file `term`
 //	wire.go      formats
 package legacy
 
@@ -23,7 +23,7 @@ import (
 
 const (
 	logSince     = 7 // the gossip version from which nodes use the log
-	upgradesFrom = 6 // that of d343fc4, the oldest release that can share strict limits with this one
+	upgradesFrom = 6 // the gossip version of commit d343fc4, the oldest release that can share strict limits with this one
 
 	methodStatus gossip.Method = 8
 	methodStore  gossip.Method = 12
@@ -65,17 +65,17 @@ type Config struct {
 
 // Role is this node's part in the log.
 type Role struct {
-	Led     bool // it has a route to the leader
+	Led     bool // this node has a route to the log's leader
 	Leads   bool
-	Founder bool // it would found a log now, or is doing so
+	Founder bool // this node is ready to found a log, or is founding one
 }
 
 // Own is the state of this node.
 type Own struct {
 	Role
 	Votes  Votes
-	Term   uint64   // of the log
-	Voters []uint64 // of the log, as hashes of their names
+	Term   uint64   // the log's current term
+	Voters []uint64 // the log's voters, as hashes of their names
 
 	Strict      bool // the cluster has strict limits
 	Established bool
@@ -83,14 +83,14 @@ type Own struct {
 	Leaving     bool
 }
 
-// Advice is what the election means for this node.
+// Advice is the result of Bridge.Step. It describes the older nodes' election, and what this node may do because of it.
 type Advice struct {
-	Coordinator uint64 // the writer of an older node that decides; 0: none
+	Coordinator uint64 // the writer ID of the older node that decides requests; 0 if there is none
 	Via         uint64 // the writer of the node that gets the requests: the coordinator, or one that relays to it
-	Term        uint64 // the coordinator's, or else the highest known
+	Term        uint64 // the coordinator's term, or the highest known term if there is no coordinator
 
 	Electing bool // the older nodes have a coordinator, or can elect one
-	Settled  bool // they keep deciding until more of them are upgraded
+	Settled  bool // the older nodes will keep deciding until more of them are upgraded
 	Hold     bool // this node must not found a log yet
 	Excused  bool // a majority of the election's voters has all decisions, so the others need not be waited for
 
@@ -98,7 +98,7 @@ type Advice struct {
 	TooOld  []string // running members that must be upgraded or stopped first
 }
 
-// Bridge is one node's link to the election. It is safe for concurrent use.
+// Bridge connects one upgraded node to the election of older releases. It is safe for concurrent use.
 type Bridge struct {
 	cfg   Config
 	id    uint64
@@ -111,16 +111,16 @@ type Bridge struct {
 	saved     saved
 	void      bool // see Opened
 	mark      mark
-	rejoins   int // when the mark was read
+	rejoins   int // the value of gossip.View.Rejoins when the mark was read
 	serial    uint64
 	peers     map[uint64]*peer // by writer
 	waived    map[uint64]bool  // writers that were replaced while no limit was strict
-	electedAt time.Time        // when the older nodes last had a coordinator or could elect one, or this node began to look
+	electedAt time.Time        // when the older nodes last had a coordinator or could elect one, or else when polling began
 	takeover  *takeover
 	presented history // see present
 }
 
-// New returns a Bridge that answers nothing until its first Step.
+// New returns a Bridge. The Bridge rejects all calls from peers until its first Step.
 func New(cfg Config) *Bridge {
 	return &Bridge{cfg: cfg, id: idOf(cfg.Node), file: termFile{log: cfg.Log}, peers: map[uint64]*peer{}, waived: map[uint64]bool{}}
 }
@@ -164,14 +164,14 @@ func (b *Bridge) Step(ctx context.Context, own Own) Advice {
 	return advice
 }
 
-// Wait waits for all that Step has started, whose context must have ended.
+// Wait waits for the goroutines that Step has started. The context that was passed to Step must have ended.
 func (b *Bridge) Wait() {
 	b.tasks.Wait()
 	_ = b.file.wait() // a failure is logged
 }
 
-// MayLeave reports whether this node may leave the cluster when it stops. A voter of the log must stay a member if older nodes have votes:
-// they would elect a coordinator without its last decisions.
+// MayLeave reports whether this node may leave the cluster when it stops. A voter of the log must remain a member while older nodes have
+// votes, because they would otherwise elect a coordinator that lacks this node's last decisions.
 func (b *Bridge) MayLeave() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -179,7 +179,7 @@ func (b *Bridge) MayLeave() bool {
 	return !votes || b.survey().olderVoters() == 0
 }
 
-// Needs reports whether a member may have decisions of the election that no log has yet.
+// Needs reports whether a member may have decisions of an older coordinator that are not in any log yet.
 func (b *Bridge) Needs(node string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -17,12 +17,12 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// fake is a scripted peer. An older one saves the terms and voters that it hears.
+// fake is a scripted peer. If it has an older version, it saves the terms and voters that it receives.
 type fake struct {
 	status
 	version    int
 	down, left bool
-	hung       bool // it saves nothing
+	hung       bool // the peer's disk hangs, so it saves nothing
 }
 
 // cluster is the upgraded node a, and the peers b and c. At first, all three are voters and c coordinates.

@@ -10,14 +10,14 @@ import (
 
 const (
 	pollInterval = 200 * time.Millisecond
-	silence      = time.Second // after which a peer is unreachable
+	silence      = time.Second // the time without a response after which a peer counts as unreachable
 )
 
 // peer is what this node knows of one run of a member.
 type peer struct {
 	status      status
 	polling     bool
-	polled      bool // a call has ended
+	polled      bool // at least one call to the peer has finished
 	polledAt    time.Time
 	respondedAt time.Time
 }
@@ -58,7 +58,8 @@ func (b *Bridge) survey() *survey {
 	return s
 }
 
-// waiveReplaced notes the voters that no coordinator removes, because there is none. Their usage is only that of ordinary limits.
+// waiveReplaced records the replaced voters that a takeover need not wait for. It is called while no limit is strict: there is then no
+// coordinator to remove them from the voters, and they have only the usage of ordinary limits.
 func (b *Bridge) waiveReplaced() {
 	clear(b.waived)
 	for _, m := range b.cfg.Peers.View().Members {
@@ -121,13 +122,13 @@ func (b *Bridge) call(ctx context.Context, m *member, p *peer) {
 	}
 }
 
-// encode completes a status. The caller does not hold mu.
+// encode sets the clock and the floor of a status, and encodes it. The caller must not hold mu.
 func (b *Bridge) encode(s status) []byte {
 	s.clock, s.floor = b.cfg.Clock.SteadyNow(), b.cfg.Floor()
 	return s.encode()
 }
 
-// decode also follows the sender's clock. The caller does not hold mu.
+// decode decodes a status, and advances the strict clock to the sender's reading. The caller must not hold mu.
 func (b *Bridge) decode(message []byte) (status, error) {
 	s, err := decodeStatus(message)
 	if err == nil {
@@ -144,7 +145,7 @@ func (b *Bridge) hear(p *peer, s status, older bool) {
 		b.saved.term = s.term
 	}
 	for _, h := range s.histories() {
-		if h.isElected() || !older { // an older node may only be repeating the fence of a founder that has failed
+		if h.isElected() || !older { // an older node may only be echoing the voter list that a failed founder sent it
 			b.saved.learn(h)
 		}
 	}

@@ -13,17 +13,17 @@ type member struct {
 	id     uint64
 	status *status // nil: it is unreachable
 
-	older    bool // it is known not to use the log; the founding protocol waits for the others
+	older    bool // the member is known to run a release without the log; package founding waits for the other members
 	tooOld   bool
 	votes    bool
 	replaced bool
 	waived   bool
 }
 
-// isRunning reports whether gossip has heard the member lately.
+// isRunning reports whether gossip has recently received a message from the member.
 func (m *member) isRunning() bool { return time.Since(m.HeardAt) < silence }
 
-// survey is what this node knows at one moment. Its rules are those of a takeover in the election.
+// survey is a snapshot of the members and their statuses. Its methods apply the rules that older releases use for a takeover.
 type survey struct {
 	self    status
 	hasLog  bool
@@ -39,7 +39,7 @@ func (s *survey) member(id uint64) *member {
 	return s.members[i]
 }
 
-// statusOf returns nil unless a member is reachable, and can save a term.
+// statusOf returns a member's status, or nil if the member is unreachable or cannot save a term because its disk is failing.
 func (s *survey) statusOf(id uint64) *status {
 	m := s.member(id)
 	if m == nil || m.status == nil || m.status.failing {
@@ -58,7 +58,7 @@ func (s *survey) olderVoters() int {
 	return count(s.members, func(m *member) bool { return m.older && m.votes })
 }
 
-// isInformed reports whether a node is present, and has all that it has confirmed in a history.
+// isInformed reports whether a node is present and still has every decision that it confirmed in history h.
 func (s *survey) isInformed(id uint64, h history) bool {
 	peer := s.statusOf(id)
 	return peer != nil && peer.synced != epoch{} && peer.isElected() && peer.isSame(h)
@@ -81,7 +81,7 @@ func (s *survey) hasInformedMajority() bool {
 	return s.self.isElected()
 }
 
-// needs reports whether a member may have decisions of the election. Moving a vote does not move data, so that includes a replaced voter.
+// needs reports whether a member may have decisions of an older coordinator. That includes a replaced voter, because moving a vote does not move data.
 func (s *survey) needs(m *member) bool {
 	if !m.older && !s.self.isElected() {
 		return false
@@ -90,7 +90,8 @@ func (s *survey) needs(m *member) bool {
 	return m.votes || !m.waived && slices.ContainsFunc(s.self.histories(), mayList)
 }
 
-// mayLackVoter reports whether the last coordinator may have added a voter, decided with it alone, and lost the record of both with its disk.
+// mayLackVoter reports whether the voter list of h may be incomplete: the last coordinator may have added a voter, confirmed decisions with
+// only that voter, and then lost the record of both together with its disk.
 func (s *survey) mayLackVoter(h history) bool {
 	keptDisk := func(id uint64) bool { return !s.isPresent(id) || s.statusOf(id).enrolled }
 	return !keptDisk(h.epoch.term.node) && !isMajority(h.voters, keptDisk)
@@ -117,8 +118,8 @@ func (s *survey) obstacles() (missing, tooOld []string) {
 	return slices.Compact(missing), tooOld
 }
 
-// missingLeavers returns the voters that stopped together with one that is back, unless a majority is. Each may have seen the others leave,
-// and must not start again as the whole cluster.
+// missingLeavers returns the absent voters that stopped together with a voter that has returned, unless a majority has returned. Each of
+// those voters may have seen the others leave, and must not restart as if it were the whole cluster.
 func (s *survey) missingLeavers(h history) []string {
 	returned := func(id uint64) bool {
 		peer := s.statusOf(id)

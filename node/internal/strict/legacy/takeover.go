@@ -15,23 +15,24 @@ type phase uint8
 
 const (
 	fencing   phase = iota // the older voters save a higher term, which freezes their decisions and their list of voters
-	delisting              // they save a list without themselves, so they cannot elect again
+	delisting              // the older voters save a voter list that excludes them, so they cannot elect a coordinator again
 	copying
 	finished
 )
 
-// takeover is a founder's attempt to end the election.
+// takeover is a founder's attempt to take over strict limits from the nodes of an older release.
 type takeover struct {
 	term        term // zero: there is no older node to fence
 	phase       phase
-	olderVoters int // at the start
+	olderVoters int // the number of older voters when the takeover began
 	cancel      context.CancelFunc
-	sources     []*member // fixed at the end of fencing, like what follows
-	epoch       epoch     // the last of the election
+	sources     []*member // the nodes to copy from; this field and the next two are set when fencing ends
+	epoch       epoch     // the last epoch of the older nodes' election
 	excused     bool
 }
 
-// awaits reports whether a reachable older node has yet to save what the phase requires. It announces only what is on its disk.
+// awaits reports whether m is a reachable older node that has not yet saved what the current phase requires. Its status shows this, because
+// an older node announces only what is on its disk.
 func (t *takeover) awaits(m *member) bool {
 	if t == nil || !m.older || m.status == nil {
 		return false
@@ -45,7 +46,8 @@ func (t *takeover) awaits(m *member) bool {
 	return false
 }
 
-// takeOver takes the next steps. It reports whether the election is over, and this node has all of its decisions.
+// takeOver advances the takeover as far as possible, and starts one if it is due. It reports whether the older nodes can no longer elect a
+// coordinator and this node has all their decisions.
 func (b *Bridge) takeOver(ctx context.Context, s *survey) bool {
 	if b.takeover != nil && b.hasFailed(s) {
 		b.abandon()
@@ -91,7 +93,7 @@ func (b *Bridge) hasFailed(s *survey) bool {
 	overtaken := slices.ContainsFunc(s.reachableOlder(), func(m *member) bool { return m.status.term.compare(t.term) > 0 })
 	lost := func(m *member) bool { return !s.isPresent(m.id) || s.member(m.id).Writer != m.Writer }
 	switch {
-	case s.olderVoters() > t.olderVoters: // the founding protocol does not wait for the new one
+	case s.olderVoters() > t.olderVoters: // the founding protocol would not wait for the additional older voter
 		return true
 	case t.phase == fencing:
 		return !b.own.Founder || overtaken || !s.isQuorum()
@@ -130,7 +132,8 @@ func (b *Bridge) startCopies(ctx context.Context, t *takeover) {
 	})
 }
 
-// copyFrom delays a failure, and with it the next attempt. The caller does not hold mu.
+// copyFrom copies the state of all sources in parallel. After a failure it sleeps before it returns, which delays the next attempt. The
+// caller must not hold mu.
 func (b *Bridge) copyFrom(ctx context.Context, sources []*member) error {
 	var copies errgroup.Group
 	for _, m := range sources {

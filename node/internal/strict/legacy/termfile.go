@@ -18,7 +18,7 @@ const (
 
 var errSaveHung = errors.New("the disk does not respond")
 
-// termFile writes the file `term`. It does so on a goroutine of its own, so that a hung disk blocks only those who choose to wait.
+// termFile writes the file `term` on a separate goroutine, so that a hung disk blocks only the callers of wait.
 type termFile struct {
 	path string // "": there is no data directory, and every value counts as saved
 	log  *slog.Logger
@@ -26,12 +26,12 @@ type termFile struct {
 	mu      sync.Mutex // guards the rest; never held during I/O
 	saved   []byte
 	wanted  []byte
-	writing chan struct{} // closed when the write ends; nil: none is under way
-	began   time.Time     // of the last write
-	err     error         // of the last write
+	writing chan struct{} // closed when the current write ends; nil if no write is in progress
+	began   time.Time     // when the last write started
+	err     error         // the result of the last write
 }
 
-// set starts to write a value unless it is saved. Call it regularly, as it also retries a write that has failed.
+// set starts writing s in the background, unless the file already has that content. Call it regularly, because it also retries a failed write.
 func (f *termFile) set(s []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

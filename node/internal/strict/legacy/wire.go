@@ -16,30 +16,30 @@ import (
 //	file    format 1, saved, more, stamp           mark      writer, synced, [origin…]
 //	status  id, writer, saved, serial, synced, flags, clock, floor, more
 //
-// Nodes before gossip version 4 neither write nor read more. Those before version 7 drop the stamp when they write the file.
+// Nodes before gossip version 4 neither write nor read the section "more". Nodes before version 7 drop the stamp when they write the file.
 const (
 	fileFormat = 1
 	stamp      = "log"
 )
 
-// status is what nodes tell each other.
+// status is the message that nodes exchange in the election protocol of older releases.
 type status struct {
-	id, writer uint64 // of the sender
+	id, writer uint64 // identify the sender
 	saved
 	serial uint64       // orders the statuses of one run
-	synced epoch        // at which it last had all of a coordinator's state; zero: it may have forgotten something
+	synced epoch        // when the sender last had all of a coordinator's state; zero if it may have lost some since
 	clock  crdt.Instant // the refill clock of strict limits
-	floor  uint64       // it has finished all its batches with lower IDs
+	floor  uint64       // the sender has finished all its batches with lower IDs
 
-	serving bool // it coordinates the term, and has finished its takeover
-	working bool // it coordinates the term, and reaches enough voters to decide or to take over
-	relays  bool // it reaches a working coordinator
-	fit     bool // it could take over
+	serving bool // the sender is the coordinator of the term, and has finished its takeover
+	working bool // the sender is the coordinator of the term, and reaches enough voters to decide or to take over
+	relays  bool // the sender reaches a working coordinator
+	fit     bool // the sender could take over as the coordinator
 	leaving bool
-	failing bool // its disk is full or hung
+	failing bool // the sender's disk is full or hung
 }
 
-// mark says that a run had synced all that it confirmed.
+// mark is a note in the journal, which states that one run of a node had synced every decision that it confirmed.
 type mark struct {
 	writer  uint64
 	synced  epoch
@@ -70,7 +70,7 @@ func readVoters(r *codec.Reader) (ids []uint64) {
 	return ids
 }
 
-// readOrigins requires origins exactly if there is an epoch.
+// readOrigins reads a list of origins. It fails unless the list is empty exactly when e is the zero epoch.
 func readOrigins(r *codec.Reader, e epoch) (origins []uint64) {
 	for range r.UpTo(maxOrigins) {
 		origins = append(origins, r.Uint())

@@ -24,11 +24,12 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 	return a.Call(ctx, a.from, method, request)
 }
 
-// compares assumes that a peer of an unknown version is recent. The opposite would silently leave out its top-ups.
+// compares reports whether the peer can compare checksums and send only the differences. A peer of unknown version is assumed to be able to,
+// because treating it as old would silently omit its top-ups.
 func (a *attempt) compares() bool { return a.from.Version == 0 || a.from.Version >= comparesSince }
 
 func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
-	if !a.compares() { // such a node forgets records by the clock
+	if !a.compares() { // such an old node has no horizon, and expires records by the wall clock
 		return overview{horizon: uint64(a.Limiter.Now().Unix())}, nil
 	}
 	response, err := a.request(ctx, methodSummary, nil)
@@ -54,7 +55,7 @@ func (a *attempt) fetch(ctx context.Context, o overview) (err error) {
 	return a.Journal.Sync(ctx)
 }
 
-// keep merges and journals a page.
+// keep merges a page into this node's state, and writes it to the journal if the attempt journals.
 func (a *attempt) keep(ctx context.Context, page state) error {
 	_, err := a.records().Merge(page.buckets, page.reservations)
 	if err != nil || !a.journals {
@@ -64,7 +65,7 @@ func (a *attempt) keep(ctx context.Context, page state) error {
 }
 
 func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
-	own := a.index(time.Second) // what an older one lacks is only fetched in vain
+	own := a.index(time.Second) // a slightly stale index is safe: it only causes some items to be fetched unnecessarily
 	var reservations [copyParts][][]byte
 	g, parts := errgroup.WithContext(ctx)
 	for part := range uint64(copyParts) {
@@ -91,7 +92,8 @@ func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
 	return nil
 }
 
-// journalMatching journals what the peer need not send, once for all copies that share an index.
+// journalMatching journals this node's own state, because the peer does not send the items that already match. Copies that share an index do
+// this only once.
 func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 	if done := <-own.journaled; !done {
 		err = a.journalAll(ctx)
@@ -100,7 +102,8 @@ func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 	return err
 }
 
-// fetchPart keeps the differing buckets of a part. It returns the reservations, which must not be merged before their buckets in other parts.
+// fetchPart fetches the differing items of one part, and merges the buckets. It returns the reservations instead of merging them, because
+// their buckets may be in other parts and must be merged first.
 func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations [][]byte, err error) {
 	for {
 		began := time.Now()
@@ -135,8 +138,8 @@ func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations 
 	}
 }
 
-// fetchAll copies everything, which also works with a node that is older than comparesSince. Buckets come first: a reservation that records a refund must not be
-// missing if the refund is here.
+// fetchAll copies all state without comparing checksums, which also works with a node older than comparesSince. It fetches the buckets
+// before the reservations, so that for every refund in a copied bucket, the reservation that records the refund is copied too.
 func (a *attempt) fetchAll(ctx context.Context) error {
 	g, parts := errgroup.WithContext(ctx)
 	for part := range uint64(copyParts) {

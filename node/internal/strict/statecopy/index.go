@@ -20,13 +20,13 @@ const (
 // item is a strict bucket or reservation. name is a hash that is the same on all nodes, and selects its part and its range in that part.
 type item struct {
 	name, sum uint64
-	id        uint32 // in its collection
+	id        uint32 // the item's ID in its collection
 }
 
 // summary has the number of items in each part, and the sum of their checksums.
 type summary [copyParts]struct{ count, sum uint64 }
 
-// index has the checksums of this node's strict state. Only journaled changes after it is built.
+// index holds the checksums of this node's strict state. It is immutable once built, except for the field journaled.
 type index struct {
 	number  uint64
 	at      time.Time
@@ -34,7 +34,8 @@ type index struct {
 	summary summary
 	parts   [copyParts][]item
 
-	journaled chan bool // holds one value, which also serves as a lock: whether the journal has all that the index lists
+	// journaled holds one value: whether the journal has every item in the index. Receiving the value also acts as a lock.
+	journaled chan bool
 }
 
 // indexes lets concurrent copies share an index.
@@ -51,7 +52,8 @@ func (x *indexes) expire(number uint64) {
 	}
 }
 
-// index returns an index that lacks at most the changes of the last maxAge. With 0, it has all that this node held at the call.
+// index returns an index that is at most maxAge old, and builds one if necessary. If maxAge is 0, the index includes everything that this
+// node held at the time of the call.
 func (c *Copier) index(maxAge time.Duration) *index {
 	x := &c.indexes
 	before := x.begun.Load()
@@ -62,7 +64,7 @@ func (c *Copier) index(maxAge time.Duration) *index {
 	}
 	i := &index{number: x.begun.Add(1), at: time.Now(), edition: c.Limiter.Edition(), journaled: make(chan bool, 1)}
 	i.journaled <- false
-	// Buckets come first: a reservation that records a refund must not be missing if the refund is there.
+	// Index the buckets before the reservations, so that for every refund in an indexed bucket, the reservation that records it is indexed too.
 	c.Limiter.Buckets().StrictSums(func(id uint32, name, sum uint64) { i.add(item{name &^ reservationBit, sum, id}) })
 	c.Reservations.Items().StrictSums(func(id uint32, name, sum uint64) { i.add(item{name | reservationBit, sum, id}) })
 	x.latest.Store(i)
@@ -89,7 +91,8 @@ func (i *index) sums(part uint64, ranges int) []uint64 {
 	return sums
 }
 
-// differing returns the items that a comparison asks for, sorted by name. A cursor is therefore also valid in a later index.
+// differing returns the items from c.cursor on that are in ranges whose checksums differ from those in c. They are sorted by name, so a
+// cursor is also valid in a later index.
 func (i *index) differing(c *comparison) (items []item) {
 	own := i.sums(c.part, len(c.sums))
 	for _, it := range i.parts[c.part] {

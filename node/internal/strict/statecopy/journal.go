@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 )
 
-// journal writes batches that this node has in memory, without waiting for a sync.
+// journal writes batches to the journal without waiting for a sync. The batches must already be merged into this node's memory.
 func (c *Copier) journal(ctx context.Context, batches ...durable.Batch) error {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
@@ -43,14 +43,14 @@ func (c *Copier) journalAll(ctx context.Context) error {
 	return nil
 }
 
-// batches returns valid state in the journal's format.
+// batches converts st, which must be valid, to batches for the journal.
 func (st state) batches() []durable.Batch {
 	var batches []durable.Batch
 	for _, b := range split(st.buckets, splitBuckets) {
 		batches = append(batches, durable.Batch{Kind: account.BucketsKind, Data: b})
 	}
 	records := split(st.reservations, splitReservations)
-	if reservations.HasKeys(st.reservations) { // a node that is rolled back must still read the reservations
+	if reservations.HasKeys(st.reservations) { // separate the idempotency keys, so that a rolled-back node can still read the reservations
 		records = splitReservations(st.reservations)
 	}
 	for _, b := range records {

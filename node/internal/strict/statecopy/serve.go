@@ -27,7 +27,7 @@ func (c *Copier) answerDifferences(request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	items := c.index(keepIndex).differing(&asked) // it is at least as new as the caller's summary
+	items := c.index(keepIndex).differing(&asked) // the latest index is at least as new as the summary that the caller received
 	var buckets, reservations []uint32
 	for _, it := range items {
 		if it.name&reservationBit == 0 {
@@ -41,7 +41,7 @@ func (c *Copier) answerDifferences(request []byte) ([]byte, error) {
 	c.Reservations.Lock()
 	defer c.Reservations.Unlock()
 	page.state.buckets, packed = c.Limiter.Buckets().Pack(nil, buckets, int(asked.size))
-	// A batch has at least one item, whatever its size, so it needs room for the largest one.
+	// Pack always includes at least one item, whatever its size, so add reservations only if the largest one would fit.
 	if room := int(asked.size) - len(page.state.buckets); packed == len(buckets) && (packed == 0 || room >= minPageSize) {
 		page.state.reservations, more = c.Reservations.Items().Pack(nil, reservations, room)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The first three methods are also those of releases without a log.
+// methodCopy, methodSummary and methodDifferences are also used by releases without a log.
 const (
 	methodCopy        gossip.Method = 9
 	methodSummary     gossip.Method = 14
@@ -32,15 +32,15 @@ const (
 const (
 	comparesSince = 5 // the gossip version from which nodes send only differences
 
-	copyParts = 8       // that are fetched in parallel
-	rangeSize = 16      // items that share a checksum
-	maxRanges = 1 << 16 // in one request
+	copyParts = 8       // the number of parts that are fetched in parallel
+	rangeSize = 16      // the average number of items that share a checksum
+	maxRanges = 1 << 16 // the maximum number of ranges in one request
 
 	minCopyPause = 100 * time.Millisecond
 	maxCopyPause = 4 * time.Second
 	pageTimeout  = 5 * time.Second
 	pageSize     = gossip.MaxCall - 64
-	minPageSize  = pageSize / 64 // on a link that is too slow for larger ones
+	minPageSize  = pageSize / 64 // the page size for a link that is too slow for larger pages
 )
 
 var errSameName = errors.New("strict: more keys have the same hash than fit into a page")
@@ -59,7 +59,7 @@ type Config struct {
 type Copier struct {
 	Config
 	indexes indexes
-	pause   atomic.Int64 // the time.Duration for which the last failed copy has waited
+	pause   atomic.Int64 // the current backoff after a failed copy, as a time.Duration
 }
 
 // New returns a Copier.
@@ -75,8 +75,9 @@ func (c *Copier) Handlers() map[gossip.Method]gossip.Handler {
 	}
 }
 
-// Copy merges the strict buckets, records and top-ups that a peer had at the call, and syncs them to the journal, including those that gossip had
-// already delivered. It also adopts the peer's horizon and strict clock, which the log stores: see Clocks.
+// Copy merges the strict buckets, reservation records and top-ups that a peer had at the time of the call. It syncs them to the journal,
+// including those that gossip had already delivered. It also adopts the peer's horizon and strict clock, which are stored in the log; see
+// Clocks.
 func (c *Copier) Copy(ctx context.Context, from gossip.Member) error {
 	return c.run(ctx, &attempt{Copier: c, from: from, journals: true})
 }
@@ -117,7 +118,7 @@ func (c *Copier) Clocks() []byte {
 	return codec.Writer{}.Int(c.records().Horizon()).Int(c.Refill.Steady.Load())
 }
 
-// RaiseClocks merges the result of Clocks. It ignores anything else.
+// RaiseClocks advances the horizon and the strict clock to the values in b, which is a result of Clocks. It ignores malformed input.
 func (c *Copier) RaiseClocks(b []byte) {
 	r := codec.NewReader(b)
 	horizon, clock := r.Int(), r.Int()
@@ -127,7 +128,8 @@ func (c *Copier) RaiseClocks(b []byte) {
 	}
 }
 
-// backOff delays the next attempt, because each one costs both nodes a walk over their state, and this one room in its journal.
+// backOff sleeps after a failed copy, for twice as long each time. Each attempt makes both nodes walk their whole state, and uses space in
+// this node's journal.
 func (c *Copier) backOff(ctx context.Context) {
 	pause := min(max(2*time.Duration(c.pause.Load()), minCopyPause), maxCopyPause)
 	c.pause.Store(int64(pause))

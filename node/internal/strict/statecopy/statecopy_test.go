@@ -70,8 +70,8 @@ func (s *testNode) afterPowerFailure() *testNode {
 	return newNode(s.t, dir)
 }
 
-// copyOver copies from a node, checks that both have the same state then, and returns the bytes that this took. A response of more than most bytes
-// never arrives.
+// copyOver copies the state of from, checks that both nodes then have the same state, and returns the number of bytes transferred. Responses
+// larger than most bytes are lost.
 func (s *testNode) copyOver(from *testNode, version, most int) int64 {
 	s.t.Helper()
 	var sent atomic.Int64
@@ -95,7 +95,7 @@ func (s *testNode) asks(key int) []limiter.Ask {
 	return []limiter.Ask{{Key: fmt.Sprint("customer-", key), Decision: limiter.Decision{Limit: s.Limiter.Find("ten"), Cost: 1}}}
 }
 
-// withReservations returns a node that has so many buckets, each with a reservation.
+// withReservations returns a node that has the given number of buckets, each with a reservation.
 func withReservations(t *testing.T, keys int) *testNode {
 	s := newNode(t, t.TempDir())
 	s.Limiter.Begin()

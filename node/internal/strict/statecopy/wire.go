@@ -35,7 +35,7 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 	return p, r.Err()
 }
 
-// overview is what a copy starts with.
+// overview is the response to methodSummary, the first call of a copy.
 type overview struct {
 	summary summary
 	horizon uint64 // see node/reserve/horizon.go
@@ -67,12 +67,12 @@ func decodeOverview(b []byte) (o overview, err error) {
 	return o, r.Err()
 }
 
-// comparison asks for the items of a part that are in ranges with other checksums than the sender's.
+// comparison is the request of methodDifferences. It asks for the items of one part that are in ranges whose checksums differ from the sender's.
 type comparison struct {
 	part   uint64
 	cursor uint64   // the lowest name to send
-	size   uint64   // of the response in bytes, at most, unless its only item is larger
-	sums   []uint64 // of each range
+	size   uint64   // the maximum size of the response in bytes, unless its only item is larger
+	sums   []uint64 // the sender's checksum of each range
 }
 
 func (c *comparison) encode() []byte {
@@ -89,7 +89,7 @@ func decodeComparison(b []byte) (comparison, error) {
 type differences struct {
 	cursor  uint64 // for the next request; 0: there is no more
 	state   state
-	pending state // what a release without a log has not confirmed; it is merged first
+	pending state // unconfirmed state, sent only by releases without a log; it is merged first
 }
 
 func (d *differences) encode() []byte {

@@ -36,7 +36,7 @@ var (
 	aSummary = summary{0: {2, 9}, 7: {1, 300}}
 )
 
-// Releases without a log use the first four.
+// Releases without a log also use the first four formats, so those must not change.
 var formats = []wireFormat{
 	format("03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
 	format("0209000000000000000000000000"+"01ac02"+"05", overview{summary: aSummary, horizon: 5}, (*overview).encode, decodeOverview),
