@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	answerWithin  = 300 * time.Millisecond  // after the deadline, in addition to two round trips
-	executeWithin = 3500 * time.Millisecond // a strict request takes up to 3 s
+	answerWithin  = 300 * time.Millisecond  // how long to wait for the owner's answer after the deadline, in addition to two round trips
+	executeWithin = 3500 * time.Millisecond // how long to wait for a request that is being executed; a strict request takes up to 3 s
 )
 
 // caller is a call of Wait on this node.
 type caller struct {
 	id                uint64
-	request           *request // replaced, never changed
+	request           *request // never modified in place; rejoin replaces the pointer
 	arrived, deadline time.Time
 	serial            uint64
-	lateSerial        uint64   // of the join that has asked for a late grant again
-	owners            []uint64 // that it has joined; the current one is last
+	lateSerial        uint64   // the serial of the join that requested a late grant again; see isOutdated
+	owners            []uint64 // the writer IDs of the queue owners that the caller has joined; the current one is last
 	joined            time.Time
-	last              bool // its time is up
+	last              bool // the caller's deadline has passed
 	busy              bool // see kindBusy
 	seat              seat
 	policies          []crdt.Policy // see prepared.policies
@@ -45,7 +45,8 @@ func (c *caller) owner() uint64 { return c.owners[len(c.owners)-1] }
 
 func (c *caller) isAnswered() bool { return c.answer != nil || c.err != nil }
 
-// cutShort makes a caller's deadline pass now. Its owner still has the last word, so that no grant has to be undone. Caller holds mu.
+// cutShort ends a caller's wait as if its deadline had passed. The queue's owner still decides between a grant and a denial, so that no
+// grant has to be undone. Caller holds mu.
 func (c *caller) cutShort(why ending) {
 	if c.cutFor == "" {
 		c.cutFor = why
@@ -53,8 +54,9 @@ func (c *caller) cutShort(why ending) {
 	}
 }
 
-// Wait decides a take or a reservation when it is its turn, and overwrites res. A request that gets no turn is denied, and the state says if
-// the queue itself was the reason. If ctx ends first, Wait returns its error, and nothing is consumed.
+// Wait queues a take or a reservation, executes it when its turn comes, and stores the result in res. A request that gets no turn is denied,
+// and the returned state says whether the queue itself was the reason. If ctx ends first, Wait returns the context's error and consumes
+// nothing.
 func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, res *decision.Result) (api.QueueState, error) {
 	if err := cmp.Or(o.check(), reserve.CheckTTL(cmp.Or(req.TTL, reserve.DefaultTTL)), ctx.Err()); err != nil {
 		return "", err
@@ -90,7 +92,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 
 func newCaller(req *decision.Request, p *prepared, o Options) *caller {
 	r := &request{Call: decision.Detach(req), Queue: p.queue, Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
-	if r.Generated { // so that two owners count it once, and a grant can be undone
+	if r.Generated { // with a key, grants by two owners count only once, and a grant can be undone
 		r.Call.IdempotencyKey = rand.Text()
 	}
 	now := time.Now()
@@ -101,7 +103,7 @@ func newCaller(req *decision.Request, p *prepared, o Options) *caller {
 	}
 }
 
-// enter registers a caller, or returns why it cannot wait.
+// enter registers a caller and sends it to its queue's owner. It returns "" on success, or the reason why the caller cannot wait.
 func (s *Service) enter(c *caller) ending {
 	s.mu.Lock()
 	defer s.unlock()
@@ -132,7 +134,8 @@ func (s *Service) cutIfStalled(c *caller) {
 	}
 }
 
-// await returns when a caller has an answer, or will get none. At the deadline it asks the owner for one, because a grant may be on its way.
+// await blocks until the caller has an answer, or none can be expected. At the deadline it asks the owner for a final answer, because a
+// grant may already be in transit.
 func (s *Service) await(ctx context.Context, c *caller) {
 	endsWithin := func(d time.Duration, interrupt <-chan struct{}) bool {
 		select {
@@ -164,7 +167,7 @@ func (s *Service) await(ctx context.Context, c *caller) {
 	}
 }
 
-// leave removes a caller, and tells each of its owners what became of it. It returns the error of ctx.
+// leave unregisters a caller, and tells every owner that it has joined whether it received a grant, and whose. It returns ctx.Err().
 func (s *Service) leave(ctx context.Context, c *caller) error {
 	defer s.waits.Done()
 	s.mu.Lock()
@@ -186,7 +189,7 @@ func (s *Service) leave(ctx context.Context, c *caller) error {
 	return gone
 }
 
-// conclude sets the result of a caller that has left.
+// conclude stores the result of a finished wait in p.res, and returns how the wait ended. gone is the error of the caller's context.
 func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 	if current, err := s.prepare(c.request.Call.Request(), c.request.Queue.Limit); err == nil {
 		*p = *current
@@ -235,7 +238,7 @@ func (s *Service) join(c *caller) {
 		Last: c.last, Moved: moved, Pause: s.pauses.left(c.request.Queue.hash(), c.joined)})
 }
 
-// renew tells the owners who is still waiting. Caller holds mu.
+// renew sends each owner the IDs of the callers that are still waiting, at most once per renewEvery. Caller holds mu.
 func (s *Service) renew(now time.Time) {
 	if now.Sub(s.renewed) < renewEvery {
 		return
@@ -252,7 +255,7 @@ func (s *Service) renew(now time.Time) {
 	}
 }
 
-// onReply handles a message from an owner. Of a former owner, only a grant counts.
+// onReply handles a message from a queue's owner. Messages from a former owner are ignored unless they carry a grant.
 func (s *Service) onReply(from uint64, m *message) {
 	switch c := s.callers[m.ID]; {
 	case c == nil || c.isAnswered() || from != c.owner() && m.Ending != endGranted:
@@ -268,14 +271,15 @@ func (s *Service) onReply(from uint64, m *message) {
 	}
 }
 
-// rejoin sends a caller again that its owner has forgotten, or cannot prepare under its limits.
+// rejoin sends a caller to its owner again after kindMissing, which means that the owner has forgotten the caller or cannot prepare the
+// request under its own limits.
 func (s *Service) rejoin(c *caller) {
 	r := *c.request
 	p, err := s.prepare(r.Call.Request(), r.Queue.Limit)
 	c.err = err
 	if err != nil {
 		close(c.answered)
-	} else if time.Since(c.joined) >= renewEvery/2 { // otherwise the next renewal gets here again
+	} else if time.Since(c.joined) >= renewEvery/2 { // otherwise the next renewal triggers another rejoin
 		r.Queue, c.request = p.queue, &r
 		s.join(c)
 	}

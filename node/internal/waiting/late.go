@@ -9,17 +9,21 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// When a node freezes or crashes, the owner grants to its callers until it notices. They then retry on another node, and would get all those
-// grants at once, on top of what has refilled since. So such a retry waits for another turn, and pays for that refill. Quotas and slots do not
-// refill, and count it once. Grants that a failed link has delayed would arrive at once too. The caller's node asks for each again, and the owner
-// makes it pay likewise, and sets a new time for it. In this file, callers hold mu, except for that of awaitDue.
+// When a node freezes or crashes, the owner keeps granting to that node's callers until it notices. The callers then retry on another node,
+// and would get all those grants at once, in addition to the tokens that have refilled since. Such a retry therefore waits for another turn,
+// and is charged for that refill. Quotas and concurrency slots do not refill, so they count the request only once.
+//
+// Grants that were delayed by a failed link would also arrive all at once. The caller's node requests each of them again, and the owner
+// charges the refill in the same way and sets a new time at which the grant may be used.
+//
+// All methods in this file except awaitDue require the caller to hold mu.
 
 const (
-	lateAfter        = time.Second // a grant that is delivered sooner needs no other turn
+	lateAfter        = time.Second // a grant that is delivered within this time is not late
 	rememberGrantFor = 2 * time.Minute
 )
 
-// lateBy returns the age of a job's earlier grant if nobody has confirmed its delivery, and otherwise 0.
+// lateBy returns the age of a job's earlier grant if that grant is at least lateAfter old and its delivery was never confirmed. Otherwise it returns 0.
 func (s *Service) lateBy(j *job, now time.Time) time.Duration {
 	granted, ok := s.undelivered[j.id]
 	if !ok || now.Sub(granted) < lateAfter {
@@ -28,7 +32,8 @@ func (s *Service) lateBy(j *job, now time.Time) time.Duration {
 	return now.Sub(granted)
 }
 
-// postponeIfLate lets a late grant fall due when its buckets can pay for it. It has had its turn, so it takes the tokens before any waiter can.
+// postponeIfLate charges a late grant for the refill since it was made, and postpones it until its buckets can cover that charge. The job
+// has already had its turn, so it takes the tokens ahead of all waiters.
 func (s *Service) postponeIfLate(j *job, now time.Time) {
 	age, p := s.lateBy(j, now), s.prepareHere(j.request)
 	if age == 0 || p == nil || j.answer.Ending != endGranted {
@@ -42,7 +47,8 @@ func (s *Service) postponeIfLate(j *job, now time.Time) {
 	s.undelivered[j.id] = now.Add(wait)
 }
 
-// isOutdated reports whether a caller has to ask for a grant again. Only the first grant is judged by its age, so that a slow link still delivers.
+// isOutdated reports whether the grant in m arrived too late, so that the caller has to request it again. Only the first grant is checked
+// for its age, so that a slow link can still deliver one.
 func (s *Service) isOutdated(c *caller, m *message) bool {
 	if m.Due == 0 || c.last {
 		return false
@@ -53,7 +59,7 @@ func (s *Service) isOutdated(c *caller, m *message) bool {
 	return m.Serial < c.lateSerial
 }
 
-// awaitDue holds a postponed grant until it is due, or until the caller's time is up.
+// awaitDue blocks until a postponed grant may be used, or until the caller's wait ends.
 func (s *Service) awaitDue(ctx context.Context, c *caller) {
 	s.mu.Lock()
 	m := c.answer
@@ -68,7 +74,7 @@ func (s *Service) awaitDue(ctx context.Context, c *caller) {
 	}
 }
 
-// refilledSince reduces claims to what their buckets have refilled in some time.
+// refilledSince returns the claims on refilling buckets, with each cost capped at the tokens that the bucket refills during age.
 func refilledSince(claims []claim, age time.Duration) (refilled []claim) {
 	for _, c := range claims {
 		l := c.ask.Limit

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// kind is what a message says. The numbers are part of the wire format.
+// kind is the type of a message. The numbers are part of the wire format.
 type kind uint8
 
 const (
@@ -20,37 +20,37 @@ const (
 	kindJoin       kind = iota + 1
 	kindRenew           // the callers with IDs are still waiting
 	kindMoved           // the caller waits at another owner, but still accepts a grant
-	kindDelivered       // it has this owner's grant
-	kindSuperseded      // it has another owner's grant
-	kindAbandoned       // it has gone without a grant
+	kindDelivered       // the caller has received this owner's grant
+	kindSuperseded      // the caller has received another owner's grant
+	kindAbandoned       // the caller has left without a grant
 
 	// From the owner.
 	kindAnswer
-	kindBusy    // the time is up, but the request is being executed
+	kindBusy    // the deadline has passed, but the request is being executed
 	kindMissing // the owner does not have the caller
 
-	// Each of these is alone in its call, and has a response.
-	kindPause  // to all members: the time left, or 0 without room for it
-	kindPauses // from a node that starts: the time left of each pause
+	// A message of the following kinds is the only one in its call, and gets a response.
+	kindPause  // to all members; the response is the time left, or 0 if the member has too many pauses
+	kindPauses // from a starting node; the response has the time left of each pause
 	kindReport // to the owner: see onReport
-	kindRelay  // to a peer that reaches To: the response to Body
+	kindRelay  // to a peer that reaches the node To; the response is that node's response to Body
 )
 
-// message is encoded as a msgpack map, so later versions can add fields. Each may be lost, repeated or overtaken.
+// message is encoded as a msgpack map, so later versions can add fields. Messages may be lost, duplicated or reordered.
 type message struct {
 	Kind    kind          `msgpack:"k"`
-	ID      uint64        `msgpack:"i,omitempty"` // of the caller
-	Serial  uint64        `msgpack:"s,omitempty"` // orders the messages from one caller; a grant has that of the latest one
+	ID      uint64        `msgpack:"i,omitempty"` // identifies the caller on its node
+	Serial  uint64        `msgpack:"s,omitempty"` // orders one caller's messages; a grant echoes the latest serial
 	IDs     []uint64      `msgpack:"l,omitempty"`
 	Request *request      `msgpack:"r,omitempty"`
-	Arrived time.Duration `msgpack:"a,omitempty"` // on envelope.Clock
+	Arrived time.Duration `msgpack:"a,omitempty"` // the caller's arrival time, on the clock of envelope.Clock
 	Until   time.Duration `msgpack:"u,omitempty"` // the deadline, on the same clock
-	Last    bool          `msgpack:"z,omitempty"` // answer now
-	Moved   bool          `msgpack:"m,omitempty"` // it has waited at another owner
+	Last    bool          `msgpack:"z,omitempty"` // the deadline has passed, so the owner must answer now
+	Moved   bool          `msgpack:"m,omitempty"` // the caller was previously queued at another owner
 	Pause   time.Duration `msgpack:"p,omitempty"`
 
 	Remaining int64  `msgpack:"n,omitempty"`
-	To        uint64 `msgpack:"t,omitempty"` // a writer
+	To        uint64 `msgpack:"t,omitempty"` // the writer ID of the destination of a kindRelay
 	Body      []byte `msgpack:"b,omitempty"`
 
 	Outcome *decision.Outcome `msgpack:"o,omitempty"`
@@ -59,18 +59,18 @@ type message struct {
 	Due     time.Duration     `msgpack:"d,omitempty"` // when a grant is to be used, on the clock of the caller's node
 }
 
-// envelope starts a call. The messages follow it.
+// envelope is the header of a call. The messages follow it.
 type envelope struct {
-	From  uint64        `msgpack:"f"` // the writer
-	Clock time.Duration `msgpack:"c"` // since the sender started
+	From  uint64        `msgpack:"f"` // the sender's writer ID
+	Clock time.Duration `msgpack:"c"` // the time since the sender started
 }
 
 const (
-	maxCalls  = 64   // to one member at once
-	batchSize = 1050 // bytes, so that a call fits into a packet, also if it is relayed
+	maxCalls  = 64   // the maximum number of concurrent calls to one member
+	batchSize = 1050 // the maximum size of a call in bytes, so that it fits into one packet even if it is relayed
 )
 
-// link holds the messages for another member. It exists only while there are some.
+// link holds the outgoing messages for another member. It exists only while messages are pending or calls are in progress.
 type link struct {
 	writer  uint64
 	pending []pending
@@ -87,12 +87,12 @@ func encode(v any) []byte {
 	e := msgpack.NewEncoder(&b)
 	e.UseCompactInts(true)
 	if err := e.Encode(v); err != nil {
-		panic(err) // our own types
+		panic(err) // only this package's types are encoded, which cannot fail
 	}
 	return b.Bytes()
 }
 
-// send queues a message for unlock. Caller holds mu.
+// send queues a message, which is delivered when unlock is called. Caller holds mu.
 func (s *Service) send(to uint64, m message) {
 	if to == s.cfg.Writer {
 		s.local = append(s.local, m)
@@ -117,7 +117,7 @@ func (s *Service) envelope() []byte {
 	return encode(&envelope{From: s.cfg.Writer, Clock: time.Since(s.started)})
 }
 
-// requestOf returns a call with one message.
+// requestOf encodes a call that contains only m.
 func (s *Service) requestOf(m *message) []byte { return append(s.envelope(), encode(m)...) }
 
 // flush starts calls with the pending messages of a link. It drops those that have waited for forgetAfter. Caller holds mu.

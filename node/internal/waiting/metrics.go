@@ -12,8 +12,8 @@ type ending string
 
 const (
 	endGranted  ending = "granted"
-	endTimeout  ending = "timeout" // also if the deadline was ruled out
-	endDenied   ending = "denied"  // by something that requests do not wait for
+	endTimeout  ending = "timeout" // also used if the request cannot possibly be granted before its deadline
+	endDenied   ending = "denied"  // denied for a reason that the queue does not wait for, such as a block
 	endCanceled ending = "canceled"
 	endFull     ending = "full"
 	endShutdown ending = "shutdown"

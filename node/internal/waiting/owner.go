@@ -10,24 +10,25 @@ import (
 	"github.com/openclaw/edge/node/internal/waiting/fair"
 )
 
-// gatherFor is how long a new owner waits for the other callers of a queue, and for the last takes of the former owner.
+// gatherFor is how long the new owner of a queue delays grants, so that the remaining callers can join and gossip can deliver the former
+// owner's last takes.
 const gatherFor = 300 * time.Millisecond
 
-// queue exists while it has jobs that are waiting or being executed.
+// queue is the owner's queue for one bucket. It exists only while it has jobs that are waiting or being executed.
 type queue struct {
 	fair.Queue[*job]
 	bucket    bucket
-	head      head     // as of the last look
+	head      head     // the first job, as prepared by the last call of look
 	listed    []bucket // see Service.list
 	executing int
-	due       time.Time // of the next look at its first job
+	due       time.Time // when the first job is checked next
 	heldUntil time.Time
-	gathered  time.Time // when it last began to wait for callers from a former owner
+	gathered  time.Time // when the queue last began to wait for callers from a former owner
 
-	refundsUntil time.Time // a job is waiting for a refund, which may be on its way until then
+	refundsUntil time.Time // until this time, a refund that a job is waiting for may still arrive
 }
 
-// job is a request at its owner. Retries with the same idempotency key share it, and so keep its place.
+// job is a waiting request on the node that owns its queue. Retries with the same idempotency key share one job, and so keep its position.
 type job struct {
 	fair.Item[*job]
 	id      jobID
@@ -37,8 +38,8 @@ type job struct {
 	state   jobState
 	answer  message
 
-	mayBeUsed  bool // a caller may have its grant
-	inDoubt    bool // the coordinator may have counted its take without confirming it
+	mayBeUsed  bool // a caller may have received the grant, so it must not be undone
+	inDoubt    bool // the coordinator of strict limits may have counted the take without confirming it
 	superseded bool // a caller has the grant of another owner
 }
 
@@ -56,15 +57,15 @@ const (
 	jobUndone
 )
 
-// ticket is a caller, as its owner knows it. Without a job, it only keeps late messages from having an effect.
+// ticket is the owner's record of a caller. A ticket without a job is kept only so that delayed messages from that caller are ignored.
 type ticket struct {
 	id              ticketID
 	serial          uint64
 	job             *job
 	heard, deadline time.Time
-	epoch           time.Time // of the clock of the caller's node
+	epoch           time.Time // the local time at which the clock of the caller's node read zero
 	last            bool      // see message.Last
-	again           bool      // it has joined the job of an earlier attempt
+	again           bool      // the caller has joined the job of an earlier attempt with the same idempotency key
 }
 
 type ticketID struct{ writer, caller uint64 }
@@ -113,7 +114,8 @@ func (s *Service) onJoin(from *envelope, m *message) {
 	}
 }
 
-// arrival converts a time on a sender's clock. The offset ignores jitter, which would otherwise reorder that sender's callers.
+// arrival converts a time on the sender's clock to this node's clock. The offset between the clocks is updated only if it moves by more than
+// 50 ms, because network jitter would otherwise reorder the sender's callers.
 func (s *Service) arrival(from *envelope, at time.Duration) int64 {
 	m, _ := s.member(from.From)
 	if epoch := time.Now().Add(-from.Clock - m.RTT/2); epoch.Sub(s.epochs[from.From]).Abs() > 50*time.Millisecond {
@@ -122,7 +124,8 @@ func (s *Service) arrival(from *envelope, at time.Duration) int64 {
 	return int64(s.epochs[from.From].Sub(s.started) + at)
 }
 
-// admit gives a ticket its job, or replies why it cannot.
+// admit attaches a ticket to an existing or a new job, and reports whether it succeeded. If the request is invalid here or the queue is
+// full, it replies to the caller.
 func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	p := s.prepareHere(r)
 	if p == nil {
@@ -131,11 +134,12 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	}
 	id := jobID{r.Queue, decision.Identify(&p.req, &p.res)}
 	j := s.jobs[id]
-	if j != nil && j.state == jobUndone { // the rejoin finds what has become of its key
+	// A grant for the same idempotency key is being undone. The caller joins again after its next renewal, and then sees the key's final state.
+	if j != nil && j.state == jobUndone {
 		return false
 	}
 	if t.again = j != nil && j.state != jobAnswered; !t.again {
-		if j != nil { // the retry replays its grant
+		if j != nil { // the retry will replay the earlier job's grant, which therefore must not be undone
 			j.mayBeUsed = true
 		}
 		j = &job{id: id, request: r, queue: cmp.Or(s.queues[r.Queue], &queue{bucket: r.Queue})}
@@ -150,7 +154,8 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	return true
 }
 
-// prepareHere returns nil if a request does not lead to its queue under this node's limits. The caller's node decides what follows.
+// prepareHere prepares a request under this node's limits. It returns nil if the request is invalid here or maps to a different queue. The
+// caller's node then decides how to proceed.
 func (s *Service) prepareHere(r *request) *prepared {
 	if p, err := s.prepare(r.Call.Request(), r.Queue.Limit); err == nil && p.queue == r.Queue {
 		return p
@@ -161,9 +166,13 @@ func (s *Service) prepareHere(r *request) *prepared {
 func (s *Service) onRenew(from uint64, callers []uint64) {
 	now := time.Now()
 	for _, id := range callers {
-		if t := s.tickets[ticketID{from, id}]; t == nil || t.job == nil {
+		t := s.tickets[ticketID{from, id}]
+		if t == nil || t.job == nil {
 			s.send(from, message{Kind: kindMissing, ID: id})
-		} else if t.heard = now; t.job.state == jobAnswered {
+			continue
+		}
+		t.heard = now
+		if t.job.state == jobAnswered {
 			s.answer(t)
 		}
 	}
@@ -179,12 +188,12 @@ func (s *Service) onLeave(from uint64, m *message) {
 		}
 		s.detach(t)
 	}
-	if t != nil && t.job == nil && from == s.cfg.Writer { // local messages are never late
+	if t != nil && t.job == nil && from == s.cfg.Writer { // local messages are never delayed, so the ticket is not needed to reject them
 		delete(s.tickets, t.id)
 	}
 }
 
-// sweep forgets silent callers, once a second.
+// sweep removes the callers that have stopped renewing, and other expired state. It runs at most once a second.
 func (s *Service) sweep(now time.Time) {
 	if now.Sub(s.swept) < time.Second {
 		return
@@ -212,7 +221,7 @@ func (s *Service) detach(t *ticket) {
 	s.release(j)
 }
 
-// release ends a job if it has no callers left, and undoes its grant if none of them has got that.
+// release removes a job that has no callers left. If the job was granted but no caller received the grant, release undoes the grant.
 func (s *Service) release(j *job) {
 	switch {
 	case len(j.tickets) > 0 || j.state == jobExecuting:

@@ -12,11 +12,11 @@ import (
 // relaysSince is the gossip version from which nodes relay messages, take reports, and give the queues of groups one owner.
 const relaysSince = 7
 
-// ownership is what decides who owns a queue.
+// ownership holds the inputs that determine which node owns each queue.
 type ownership struct {
 	candidates []gossip.Member
-	edition    crdt.Edition // of the limits
-	isMixed    bool         // an older member must come to the same result
+	edition    crdt.Edition // the version of the limits
+	isMixed    bool         // a member predates relaysSince, so owners must be chosen by its rules
 }
 
 func (o *ownership) equal(other *ownership) bool {
@@ -24,8 +24,8 @@ func (o *ownership) equal(other *ownership) bool {
 	return o.edition == other.edition && o.isMixed == other.isMixed && slices.EqualFunc(o.candidates, other.candidates, sameRun)
 }
 
-// ownerOf returns the writer of a queue's owner. The limits of groups all have the same one, because their queues can share buckets. A node that
-// has no candidate owns its queues itself.
+// ownerOf returns the writer ID of a queue's owner. The queues of all limits that are in groups have the same owner, because they can share
+// buckets. If there are no candidates, this node is the owner.
 func (s *Service) ownerOf(b bucket) uint64 {
 	candidates, hash := s.ownership.candidates, b.hash()
 	if l := s.cfg.Decisions.Limiter.Find(b.Limit); l != nil && len(l.Groups) > 0 && !s.ownership.isMixed {
@@ -58,8 +58,8 @@ func (s *Service) followOwners() {
 	}
 }
 
-// reachable returns the members with queues that this node reaches, directly or through a peer, including itself once it has joined. Any two
-// nodes that reach a majority have a peer in common, so each is in the other's list.
+// reachable returns the members that support queues and that this node reaches, directly or through a peer. The list includes this node once
+// it has joined. Any two nodes that reach a majority have a peer in common, so each is in the other's list.
 func (s *Service) reachable() []gossip.Member {
 	state := s.cfg.Refill.State.Load()
 	reaches := state.HasLinkTo
@@ -69,7 +69,8 @@ func (s *Service) reachable() []gossip.Member {
 	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < Since || !reaches(m.Node) })
 }
 
-// isMixed ignores the version 0, which a member has until it has announced its own.
+// isMixed reports whether any member runs a version before relaysSince. It ignores version 0, which only means that a member has not
+// announced its version yet.
 func (s *Service) isMixed() bool {
 	return slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < relaysSince })
 }

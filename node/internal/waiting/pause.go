@@ -20,15 +20,15 @@ const tellWithin = time.Second
 var errTooManyPauses = &api.Refusal{Status: http.StatusTooManyRequests, Again: true, Reason: api.ReasonRateLimited,
 	Detail: "this node has reached its maximum of 10,000 paused queues; retry when a pause has ended"}
 
-// pauses holds the end of each pause. Ended ones are removed only to make room, so they need no timer.
+// pauses holds the end time of each pause. Expired pauses are removed only when the map is full, so no timer is needed.
 type pauses struct {
-	until    map[uint64]time.Time // by the hash of the queue, so that all fit into one call
+	until    map[uint64]time.Time // keyed by the queue's hash, which is short enough for all pauses to fit into one call
 	firstEnd time.Time            // no pause ends earlier
 }
 
 func (p *pauses) left(b uint64, now time.Time) time.Duration { return max(0, p.until[b].Sub(now)) }
 
-// extend returns the time left, or 0 if there is no room.
+// extend pauses the queue with hash b for at least length. It returns the time left, or 0 if there are already maxPauses other pauses.
 func (p *pauses) extend(b uint64, now time.Time, length time.Duration) time.Duration {
 	if len(p.until) >= maxPauses && !now.Before(p.firstEnd) {
 		p.firstEnd = now.Add(MaxWait)
@@ -50,14 +50,15 @@ func (p *pauses) extend(b uint64, now time.Time, length time.Duration) time.Dura
 	return length
 }
 
-// learn adopts a pause that a peer knows. It ignores what the delay of the message explains, or a pause would grow with each one.
+// learn adopts a pause that a peer has reported. It ignores an extension of up to one second, which message delay can explain. Otherwise a
+// pause would grow with every message.
 func (p *pauses) learn(b uint64, now time.Time, theirs time.Duration) {
 	if left := p.left(b, now); theirs > 0 && (left == 0 || theirs > left+time.Second) {
 		p.extend(b, now, min(theirs, MaxWait))
 	}
 }
 
-// pause is Pause on this node alone.
+// pause pauses a queue on this node only, and returns the time left.
 func (s *Service) pause(b bucket, length time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.unlock()
@@ -118,7 +119,7 @@ func (s *Service) fetchPauses() {
 	adopt(nil)
 }
 
-// ask sends a message to the others among some members, and yields their responses as they arrive, for at most tellWithin.
+// ask sends m to each of members except this node, and yields the responses as they arrive, for at most tellWithin.
 func (s *Service) ask(members []gossip.Member, m *message) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		ctx, cancel := context.WithTimeout(s.calls, tellWithin)

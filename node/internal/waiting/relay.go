@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// routeEvery is after how long a call that has no response looks for another route.
+// routeEvery is how long a call waits for a response before it is retried, possibly over another route.
 const routeEvery = 2 * time.Second
 
 var errNoLink = errors.New("waiting: this node does not reach that member")

@@ -15,8 +15,9 @@ import (
 var errNoOwner = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "the node that owns this queue has not confirmed the report; it is safe to repeat"}
 
-// Report lowers the bucket of a request's queue to the tokens that a provider has left, and returns by how much. The queue's owner does that,
-// so reports of the same figure on several nodes count once. For a single limit, queue may be empty.
+// Report lowers the bucket of a request's queue to the number of tokens that an upstream provider reports as remaining, and returns how many
+// tokens it removed. The queue's owner makes the change, so the same figure reported on several nodes counts once. For a single limit, queue
+// may be empty.
 func (s *Service) Report(req decision.Request, queue string, remaining int64) (int64, error) {
 	if remaining < -crdt.MaxUsed {
 		return 0, api.Refuse("%s must be at least -%d", api.HeaderLegacyRemaining, crdt.MaxUsed)
@@ -61,7 +62,8 @@ func (s *Service) reportTo(owner uint64, m *message) ([]byte, error) {
 	return response, nil
 }
 
-// onReport returns the encoded number of tokens that it has removed, or nil if this node cannot tell what the bucket holds.
+// onReport handles a report on the queue's owner. It returns the encoded number of tokens that it removed, or nil if this node cannot
+// determine the bucket's level.
 func (s *Service) onReport(m *message) []byte {
 	s.mu.Lock()
 	defer s.unlock()
@@ -79,7 +81,7 @@ func (s *Service) onReport(m *message) []byte {
 	return encode(a.Cost)
 }
 
-// charge takes an ask's cost from its bucket, whatever is left. Caller holds mu.
+// charge deducts an ask's cost from its bucket, even if the bucket has too few tokens. Caller holds mu.
 func (s *Service) charge(a limiter.Ask) {
 	if a.Cost == 0 {
 		return
@@ -87,6 +89,6 @@ func (s *Service) charge(a limiter.Ask) {
 	takes := s.cfg.Decisions.Limiter
 	takes.AdjustAt(a.Limit, a.Key, a.Cost)
 	if a.Limit.Strict {
-		s.spawn(func() { takes.Share([]limiter.Ask{a}, nil) }) // without a leader, it is journaled and gossiped
+		s.spawn(func() { takes.Share([]limiter.Ask{a}, nil) }) // without a leader, the charge is journaled and gossiped instead
 	}
 }

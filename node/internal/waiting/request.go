@@ -22,12 +22,12 @@ var priorities = map[api.Priority]int{api.PriorityHigh: 0, api.PriorityNormal: 1
 // Options says where a request waits, and for how long. Errors name the corresponding HTTP headers.
 type Options struct {
 	api.Queue
-	Wait time.Duration // or the length of a pause
+	Wait time.Duration // the maximum wait, or the length of a pause
 
-	// A front end describes what the waiting request occupies.
-	Bytes  int                              // that it keeps in memory
+	// The front end sets the following fields to describe the resources that the waiting request holds.
+	Bytes  int                              // the memory that the request uses
 	Source string                           // the client's address
-	Hold   func() (release func(), ok bool) // counts its connection as waiting, unless too many are
+	Hold   func() (release func(), ok bool) // counts the request's connection as waiting; ok is false if too many are
 }
 
 func (o *Options) check() error {
@@ -43,7 +43,7 @@ func (o *Options) check() error {
 	return nil
 }
 
-// bucket names a queue. The buckets that a caller-sized limit has for one key share it.
+// bucket identifies a queue. If callers supply a limit's size, all of its buckets for one key share a queue.
 type bucket struct{ Limit, Key string }
 
 func (b bucket) hash() uint64 { return crdt.HashKey(b.Limit, b.Key) }
@@ -61,7 +61,7 @@ type request struct {
 	Generated bool              `msgpack:"g,omitempty"` // the caller has sent no idempotency key
 }
 
-// prepared is a request under the current limits.
+// prepared is a request that has been validated and resolved under the current limits.
 type prepared struct {
 	req    decision.Request
 	res    decision.Result
@@ -103,7 +103,7 @@ type claim struct {
 	ask    limiter.Ask
 }
 
-// claims returns those of the shared limits.
+// claims returns the request's claims on the buckets that all requests in its queue share.
 func (p *prepared) claims() (all []claim) {
 	for _, a := range p.res.Asks() {
 		if p.isShared(&a) {
@@ -113,7 +113,8 @@ func (p *prepared) claims() (all []claim) {
 	return all
 }
 
-// policies returns the refill clocks on which the request waits. A strict limit needs a majority, as quorum does.
+// policies returns the refill policies of the buckets that the request waits for. A strict limit is reported as crdt.Quorum, because it also
+// needs a majority.
 func (p *prepared) policies() (all []crdt.Policy) {
 	for _, c := range p.claims() {
 		switch l := c.ask.Limit; {
@@ -132,7 +133,7 @@ func (p *prepared) isShared(a *limiter.Ask) bool {
 	return !slices.ContainsFunc(a.Limit.Keys, func(name string) bool { return !decision.HasName(p.ask().Limit.Keys, name) })
 }
 
-// isHopeless reports whether the request is denied whatever its buckets hold.
+// isHopeless reports whether the request would be denied no matter how many tokens its buckets have.
 func (p *prepared) isHopeless() bool {
 	return slices.ContainsFunc(p.res.Asks(), func(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow })
 }

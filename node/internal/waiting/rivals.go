@@ -8,11 +8,11 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// Queues are rivals if their first jobs claim the same bucket, as two models do under one account's limit. Rivals are served in the order of
-// priorities and fair shares, as if they were one queue. But a job may overtake one that it does not delay, so a paused model holds up no other.
-// In this file, callers hold mu.
+// Two queues are rivals if their first jobs claim the same bucket, as the queues of two AI models do under one account-wide limit. Rivals
+// are served by priority and fair share, as if they were one queue. However, a job may overtake another job that it does not delay, so a
+// paused queue does not hold up its rivals. All methods in this file require the caller to hold mu.
 
-// list makes a queue the rival of those that claim the same buckets.
+// list registers q as a claimant of the buckets that its first job claims, which makes it a rival of their other claimants.
 func (s *Service) list(q *queue) {
 	for _, c := range q.head.claims {
 		if slices.Contains(q.listed, c.bucket) {
@@ -66,7 +66,8 @@ func (s *Service) nextOf(q *queue, now time.Time) *queue {
 	return q
 }
 
-// rivalsAhead returns the rivals that go before q and whose first jobs fit, and whether q leaves enough for the others.
+// rivalsAhead returns the rivals that are ahead of q and whose first jobs have enough tokens. mayGo is false if serving q would delay a
+// rival that is ahead of it and is still waiting for tokens.
 func (s *Service) rivalsAhead(q *queue, now time.Time) (fitting []*queue, mayGo bool) {
 	for rival := range s.rivals(q) {
 		if first := rival.First(); first != nil && first.Value != rival.head.job {
@@ -85,7 +86,7 @@ func (s *Service) rivalsAhead(q *queue, now time.Time) (fitting []*queue, mayGo 
 	return fitting, true
 }
 
-// waitAfter returns how long the first job of q would wait for the buckets that it has in common with a rival, if the rival's went first.
+// waitAfter returns how long the first job of q would wait for the buckets that it shares with rival, if the first job of rival were served first.
 func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
 	for _, ours := range q.head.claims {
 		for _, theirs := range rival.head.claims {
@@ -97,7 +98,7 @@ func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
 	return wait
 }
 
-// takeTurn removes the first job of a queue, and brings the rivals of its priority that much closer to their turns.
+// takeTurn removes the first job of a queue, and advances the fair-queueing counters of the rivals whose first jobs have the same priority.
 func (s *Service) takeTurn(q *queue) {
 	priority, lead := q.First().Priority, q.Lead()
 	for rival := range s.rivals(q) {

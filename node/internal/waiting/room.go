@@ -6,15 +6,16 @@ import (
 )
 
 const (
-	maxPlaces  = 4096    // on one node
-	placeBytes = 4 << 10 // a larger request takes several places, so their number bounds the memory
+	maxPlaces  = 4096    // the number of places for waiting callers on one node
+	placeBytes = 4 << 10 // a request takes one more place for each placeBytes of its size, so maxPlaces bounds memory
 )
 
-// room has the places of this node's callers. When it is full, a better claim displaces the last caller of the largest batch.
+// room limits how many callers may wait on this node. Each caller takes one or more places. When the room is full, a newcomer with a better
+// standing displaces the newest caller of the batch with the worst standing.
 type room struct {
 	places  int
 	batches map[batchID]*batch
-	queues  map[bucket]int // places
+	queues  map[bucket]int // the number of places that each queue uses
 }
 
 type batchID struct {
@@ -23,19 +24,19 @@ type batchID struct {
 	priority       int
 }
 
-// batch is the callers that differ only in their order.
+// batch groups the callers with the same queue, tenant, source address and priority.
 type batch struct {
 	batchID
 	callers []*caller // by arrival; never empty
 	places  int
 }
 
-// seat is what a caller occupies.
+// seat holds the resources that one caller uses in the room.
 type seat struct {
 	batchID
 	places  int
-	hold    func() (release func(), ok bool) // see Options.Hold; nil: it has no connection
-	release func()                           // nil: it holds none
+	hold    func() (release func(), ok bool) // see Options.Hold; nil if the caller has no connection
+	release func()                           // nil unless the caller's connection is counted as waiting
 	isTaken bool
 }
 
@@ -57,14 +58,15 @@ func (s *seat) releaseConnection() {
 	}
 }
 
-// standing is how much a batch already has. The smaller one has the better claim to another place.
+// standing ranks a batch by its priority, then by the places that it uses, then by the places that its queue uses. A lower standing has the
+// better claim to another place.
 type standing struct{ priority, batch, queue int }
 
 func (s standing) compare(o standing) int {
 	return cmp.Or(cmp.Compare(s.priority, o.priority), cmp.Compare(s.batch, o.batch), cmp.Compare(s.queue, o.queue))
 }
 
-// enter reports whether a caller has got its places. It returns the callers that have lost theirs.
+// enter tries to give c its places, and reports whether it succeeded. It also returns the callers that it displaced.
 func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 	if !c.seat.holdConnection() {
 		victim := r.takeConnection(c)
@@ -93,8 +95,8 @@ func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 	return displaced, true
 }
 
-// takeConnection gives c another caller's share of the connections, and returns that caller. If c's address has used up its own share, only a
-// caller from that address can make room.
+// takeConnection gives c the slot for a waiting connection that another caller holds, and returns that caller, or nil if none can be
+// displaced. If c's source address has reached its own limit, only a caller from the same address can make room.
 func (r *room) takeConnection(c *caller) *caller {
 	for _, sameSource := range []bool{false, true} {
 		victim := r.victimFor(c, sameSource)
@@ -110,8 +112,8 @@ func (r *room) takeConnection(c *caller) *caller {
 	return nil
 }
 
-// victimFor returns the caller with the worst claim, or nil if c's is no better. The first caller of a queue may displace a higher priority
-// too, since its bucket may be idle.
+// victimFor returns the caller that c may displace: the newest one in the batch with the worst standing. It returns nil if c's standing is
+// no better. The first caller of a queue may even displace one with a higher priority, because its own bucket may be idle.
 func (r *room) victimFor(c *caller, sameSource bool) *caller {
 	var worst *batch
 	var theirs standing

@@ -17,7 +17,7 @@ func newRoom() *room { return &room{batches: map[batchID]*batch{}, queues: map[b
 func TestABetterClaimDisplacesTheLastOfTheLargestBatch(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
-		full     []string // each has an eighth of the places
+		full     []string // the callers already waiting; each takes an eighth of the places
 		newcomer string
 		victim   int // -1: the newcomer is refused
 	}{

@@ -3,7 +3,7 @@
 //	request.go    options, and which queue a request is for
 //	caller.go     the node that has the caller's connection
 //	room.go       the same node: who may wait when it is full
-//	ownership.go  the same node: where a queue is
+//	ownership.go  the same node: finding the owner of a queue
 //	owner.go      the node that has the queue: who is waiting
 //	turn.go       the same node: grants and denials
 //	rivals.go     the same node: queues that share a bucket
@@ -12,7 +12,7 @@
 //	pause.go      pauses
 //	report.go     lowering a bucket to what a provider has left
 //	link.go       messages between the nodes
-//	relay.go      their way around a failed link
+//	relay.go      relaying messages around a failed link
 package waiting
 
 import (
@@ -31,12 +31,12 @@ const (
 	// Since is the gossip version from which nodes own queues.
 	Since = 6
 
-	maxPauses = 10_000 // on one node
+	maxPauses = 10_000 // the maximum number of paused queues on one node
 
 	tickEvery   = 10 * time.Millisecond
 	renewEvery  = 2 * time.Second
 	forgetAfter = 3 * renewEvery
-	retryAfter  = time.Second // of a denial, if nothing better is known
+	retryAfter  = time.Second // the retry delay in a denial, if no better estimate is known
 )
 
 // Config is what a Service needs from its node.
@@ -58,10 +58,10 @@ type Service struct {
 	calls    context.Context // ends when Run returns
 	endCalls context.CancelFunc
 	waits    sync.WaitGroup // calls of Wait
-	running  sync.WaitGroup // goroutines
-	undoing  atomic.Int64   // calls of undo
+	running  sync.WaitGroup // the goroutines that Run waits for
+	undoing  atomic.Int64   // the number of undo calls in progress
 
-	mu         sync.Mutex // guards what follows; release it with unlock
+	mu         sync.Mutex // guards the fields below; release it with Service.unlock
 	hasStarted bool       // this node has caught up, and knows the pauses
 	isStopping bool
 	closed     bool
@@ -69,7 +69,7 @@ type Service struct {
 	ticked     time.Time
 	resumed    time.Time // see mayGrant
 	pauses     pauses
-	local      []message        // to this node itself
+	local      []message        // pending messages from this node to itself
 	links      map[uint64]*link // by writer
 
 	callers   map[uint64]*caller
@@ -81,12 +81,12 @@ type Service struct {
 	queues   map[bucket]*queue
 	jobs     map[jobID]*job
 	tickets  map[ticketID]*ticket
-	underWay map[bucket]int64     // costs that wait for the coordinator of strict limits
+	underWay map[bucket]int64     // the total cost of the requests that are waiting for the coordinator of strict limits
 	epochs   map[uint64]time.Time // see arrival
 	swept    time.Time
 
 	claimants   map[bucket]map[*queue]bool // see rivals.go
-	undelivered map[jobID]time.Time        // when each was granted; see late.go
+	undelivered map[jobID]time.Time        // the times of grants whose delivery is unconfirmed; see late.go
 }
 
 // New returns a Service without waiters.
@@ -101,8 +101,9 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Run fetches the pauses once the node has caught up. When ctx ends, it stops granting, denies this node's callers, and waits for the timer, the calls to other members and the
-// strict requests, which are started on demand. Gossip must run until it returns.
+// Run fetches the pauses from the other members once the node has caught up. When ctx ends, it stops granting and denies this node's
+// callers. It then waits for the goroutines that were started on demand: the timer, calls to other members, and strict requests. Gossip must
+// run until Run returns.
 func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil && !s.cfg.Decisions.Limiter.CaughtUp() {
 		time.Sleep(tickEvery)
@@ -168,7 +169,7 @@ func (s *Service) unlock() {
 
 func (s *Service) hasWaiters() bool { return !s.closed && len(s.callers)+len(s.queues) > 0 }
 
-// tick does what is due, and reports whether another tick is needed.
+// tick does the periodic work for callers and queues, and reports whether another tick is needed.
 func (s *Service) tick() bool {
 	s.mu.Lock()
 	defer s.unlock()

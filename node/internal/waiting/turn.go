@@ -11,10 +11,10 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// looksPerTick bounds how many queues a tick checks for tokens that come sooner than expected, as from a settlement.
+// looksPerTick is roughly how many queues one tick checks for tokens that arrive earlier than forecast, as after a settlement.
 const looksPerTick = 32
 
-// refundWithin is how long a refund may take to follow the record of its settlement.
+// refundWithin is the longest expected delay between the arrival of a settlement's record and the arrival of its refund.
 const refundWithin = time.Second
 
 // head is a job that is prepared for its turn.
@@ -25,7 +25,7 @@ type head struct {
 	isLate bool // see late.go
 }
 
-// serve executes the jobs of a queue, and those of its rivals that go first, for as long as they fit. Caller holds mu.
+// serve executes the jobs of a queue, and the jobs of rivals that are ahead of them, for as long as there are enough tokens. Caller holds mu.
 func (s *Service) serve(q *queue, now time.Time) {
 	for s.look(q, now) {
 		next := s.nextOf(q, now)
@@ -42,7 +42,7 @@ func (s *Service) serve(q *queue, now time.Time) {
 	}
 }
 
-// look prepares the first job of a queue, and reports whether it fits.
+// look prepares the first job of a queue, schedules the next check, and reports whether the job can be granted now.
 func (s *Service) look(q *queue, now time.Time) bool {
 	for q.First() != nil {
 		h, waits := s.screen(q.First().Value, now)
@@ -62,13 +62,15 @@ func (s *Service) lookEvery() time.Duration {
 	return tickEvery * time.Duration(len(s.queues)/looksPerTick)
 }
 
-// mayGrant is also false just after the process was suspended: its callers may have left, and another owner may have served them.
+// mayGrant reports whether this node may grant requests. It is false while the node is starting or stopping. It is also false just after the
+// process was suspended, because the callers may have left meanwhile, or been served by another owner.
 func (s *Service) mayGrant() bool {
 	wasSuspended := s.ticking && time.Since(s.ticked) > renewEvery || time.Since(s.resumed) < time.Second
 	return !wasSuspended && !s.isStopping && s.hasStarted
 }
 
-// screen prepares a queued job. If the job needs no turn or cannot get one in time, screen takes it out of the queue and returns false.
+// screen prepares a queued job and reports whether it keeps waiting. If the job needs no turn, screen removes it from the queue and executes
+// it. If the job cannot get a turn before its deadline, screen removes and denies it.
 func (s *Service) screen(j *job, now time.Time) (h head, waits bool) {
 	p := s.prepareHere(j.request)
 	if p == nil || !slices.ContainsFunc(j.tickets, s.canAnswer) {
@@ -123,7 +125,8 @@ func (s *Service) canAnswer(t *ticket) bool {
 	return t.id.writer == s.cfg.Writer || isMember && min(time.Since(m.HeardAt), time.Since(t.heard)) < s.cfg.Refill.Lease
 }
 
-// untilFits returns how long the first job of a queue has to wait for its claims, after the requests under way, and for any pause.
+// untilFits returns how long the first job of a queue has to wait until any pause has ended and its buckets have enough tokens, allowing for
+// the strict requests in progress.
 func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 	wait := max(s.pausedFor(q.head.prepared, now), q.heldUntil.Sub(now))
 	for _, c := range q.head.claims {
@@ -132,7 +135,8 @@ func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 	return wait
 }
 
-// longestWait returns the ask that would hold a request longest if it were first. atBest assumes that all reservations end now, without usage.
+// longestWait returns the index of the ask that would delay the request longest if it were first in its queue, and that delay. If atBest is
+// true, it assumes that all open reservations are refunded in full now.
 func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, longest time.Duration) {
 	at, longest = p.queued, s.pausedFor(p, now)
 	for i, a := range p.res.Asks() {
@@ -207,9 +211,10 @@ func (s *Service) execute(h head) {
 	})
 }
 
-// executed answers a job, or gives it its turn back if another take was faster.
+// executed sends a job's result to its callers. If a concurrent take got the tokens first, it puts the job back at the front of its queue instead.
 func (s *Service) executed(j *job, p *prepared, err error) {
-	if now := time.Now(); err == nil && p.lostRace() && len(j.tickets) > 0 && j.queue.Push(&j.Item) {
+	now := time.Now()
+	if err == nil && p.lostRace() && len(j.tickets) > 0 && j.queue.Push(&j.Item) {
 		j.state, j.queue.heldUntil = jobQueued, now.Add(min(max(tickEvery, p.res.Tightest().ResetAfter), gatherFor))
 		s.expire(j, now)
 		return

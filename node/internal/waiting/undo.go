@@ -11,21 +11,23 @@ const undoWithin = 5 * time.Minute
 
 // isWasted reports whether a job has consumed something that nobody uses.
 func (j *job) isWasted() bool {
-	switch o := j.answer.Outcome; {
+	o := j.answer.Outcome
+	switch {
 	case j.mayBeUsed:
 		return false
-	case j.inDoubt: // a caller with a key of its own retries or refunds
+	case j.inDoubt: // a caller that sent its own idempotency key can retry or refund the take itself
 		return j.request.Generated && !j.superseded && o.Key != decision.KeyIgnored
 	case j.answer.Ending != endGranted:
 		return false
-	case j.superseded: // with a key, the two grants are one
+	case j.superseded: // if the idempotency key was honored, the two grants count as one
 		return o.Key == decision.KeyIgnored
 	default:
 		return o.Key != decision.KeyAgain || j.request.Generated
 	}
 }
 
-// undo gives back what a job has consumed. Only a refund with a key can be repeated.
+// undo refunds what a job has consumed. It retries after a failure only if the take has an idempotency key, because repeating any other
+// refund could count it twice.
 func (s *Service) undo(j *job) {
 	o, end := j.answer.Outcome, time.Now().Add(undoWithin)
 	mayRetry := s.undoing.Add(1) <= maxPlaces && o.Key != decision.KeyIgnored

@@ -10,20 +10,20 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A denial changes no bucket, so the node that has decided it remembers it, and sends quota.denied itself.
+// A denial does not change any bucket, so other nodes cannot see it. The node that denied the request records the denial and sends quota.denied itself.
 
-// maxDenials bounds the keys that wait for their event, and also those that have had it. A further one replaces a random one.
+// maxDenials is the maximum size of denials.waiting and of denials.sent. When a map is full, a new key replaces a random one.
 const maxDenials = 10_000
 
 type denial struct {
-	cost     int64 // the highest
+	cost     int64 // the highest cost that was denied
 	erasedAt crdt.Stamp
 }
 
 type denials struct {
 	mu      sync.RWMutex
 	waiting map[bucketID]denial
-	sent    map[bucketID]epochEvent // in place of a marker
+	sent    map[bucketID]epochEvent // the last event sent for each key, since buckets have no marker for denials
 }
 
 func deniedID(l *limit.Limit, key string) bucketID {
@@ -34,7 +34,8 @@ func deniedID(l *limit.Limit, key string) bucketID {
 	return id
 }
 
-// NoteDenial records that a quota, or the chain that it starts, has denied a cost at a level. It allocates nothing for a key that is waiting.
+// NoteDenial records that a quota, or the spending chain that starts with it, denied a request for cost tokens while its bucket had level
+// tokens left. It does not allocate if the key already has a pending denial of at least that cost.
 func (s *Sender) NoteDenial(l *limit.Limit, key string, cost int64, level crdt.Milli) {
 	if s.receiver.Load() == nil || !hasEvents(l) && l.Then == "" {
 		return
@@ -43,10 +44,11 @@ func (s *Sender) NoteDenial(l *limit.Limit, key string, cost int64, level crdt.M
 	t.mu.RLock()
 	known, crowded := t.waiting[id].cost >= cost, len(t.waiting) >= maxDenials/2
 	t.mu.RUnlock()
-	if known || crowded && level < crdt.Token { // most empty buckets have no remainder, and must not displace those that do
+	// quota.denied is sent only if tokens remain. Denials by empty buckets rarely lead to an event, so they must not displace the others.
+	if known || crowded && level < crdt.Token {
 		return
 	}
-	id.key = strings.Clone(key) // it may be part of a request's buffer
+	id.key = strings.Clone(key) // the key may point into a request's buffer
 	erasedAt := l.Erasure(id.key).At
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,8 +100,8 @@ func (s *Sender) deniedBy(id bucketID, erasedAt crdt.Stamp) *limit.Limit {
 	return l
 }
 
-// inspectDenial compares a denied cost with what its chain has left without estimates. A top-up, a reset or a new window of any quota in the
-// chain makes a new event.
+// inspectDenial returns the quota.denied event for a denial if the denied cost exceeds the tokens that remain in its spending chain,
+// counting only confirmed usage. The event is sent again after a top-up, a reset or a new window of any quota in the chain.
 func (s *Sender) inspectDenial(id bucketID) (d due) {
 	s.denials.mu.RLock()
 	denied, sent := s.denials.waiting[id], s.denials.sent[id]

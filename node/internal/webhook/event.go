@@ -11,11 +11,13 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// event is something that a bucket's usage says has happened. It has been delivered once the bucket's marker has reached mark.
+// event is a webhook event that is derived from a bucket's usage. It counts as delivered once the bucket's marker has reached mark.
 type event struct {
-	marker  crdt.Marker
-	mark    int64 // the lowest usage that causes the event, in tokens; or grossCapacity; for MarkClosed the window's end in Unix seconds
-	percent uint8 // of a warning
+	marker crdt.Marker
+	// mark is the lowest usage, in tokens, that causes the event. For warn_below and denials it is the result of grossCapacity, and for
+	// MarkClosed it is the window's end in Unix seconds.
+	mark    int64
+	percent uint8 // the threshold of a warn_at event, in percent
 	bought  int64 // see grossCapacity
 }
 
@@ -29,7 +31,7 @@ var eventTypes = map[crdt.Marker]string{
 	crdt.MarkClosed:    "quota.closed",
 }
 
-// hasEvents reports whether the present window of a limit is a lifetime, or lasts a day or longer.
+// hasEvents reports whether a limit has usage events, which is true of quotas whose window is a lifetime or lasts at least a day.
 func hasEvents(l *limit.Limit) bool {
 	return !l.InFlight && (l.Window == crdt.Lifetime || l.Previous() != nil)
 }
@@ -68,11 +70,12 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 	return events
 }
 
-// grossCapacity is the mark of warn_below and of denials. It includes revoked top-ups, so every purchase raises it, and no revocation changes it.
-// bought is the part that top-ups make up. It reveals a purchase that is smaller than an earlier cut of the capacity.
+// grossCapacity returns the mark for warn_below and quota.denied events. gross is the capacity in tokens including revoked top-ups, so every
+// purchase raises it and no revocation changes it. bought is the part of gross that comes from top-ups. It reveals a purchase that is
+// smaller than an earlier reduction of the capacity.
 func (s *Sender) grossCapacity(l *limit.Limit, key string) (gross, bought int64) {
 	revoked := plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
-	gross = (l.Effective() + revoked).Whole() + 1 // a capacity of 0 has an event too
+	gross = (l.Effective() + revoked).Whole() + 1 // add 1, so that a capacity of 0 also exceeds an unset marker
 	return min(gross, crdt.MaxMark), min((l.ToppedUp() + revoked).Whole(), crdt.MaxMark)
 }
 
@@ -90,7 +93,7 @@ type epoch struct {
 	erasedAt crdt.Stamp
 }
 
-// id returns the webhook-id of an event. All nodes, and all later releases, must compute the same.
+// id returns the webhook-id of an event. All nodes, and all later releases, must compute the same ID for the same event.
 func (e event) id(cluster string, of bucketID, in epoch) string {
 	if e.marker == crdt.MarkClosed {
 		in = epoch{} // a window closes once, even if a node has missed a reset
@@ -128,12 +131,13 @@ type usage struct {
 	Shadow    bool      `json:"shadow,omitempty"`
 }
 
-// usageOf describes a bucket. l is the limit of its window with its customer's top-ups, and present the limit in force.
+// usageOf returns the payload data for a bucket. l is the limit of the bucket's window, including the customer's top-ups, and present is the
+// same limit in the current window.
 func usageOf(present, l *limit.Limit, key string, used crdt.Milli) usage {
 	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Then: present.Then, Shadow: l.Shadow}
 	numbers := l
 	if !l.IsPresent() {
-		numbers = present.For(key) // a past window knows no plans, so this is the capacity that the export shows
+		numbers = present.For(key) // past windows do not record plans, so use the current plan's capacity, as the export does
 	}
 	if !numbers.Unlimited {
 		u.Capacity = new((numbers.Base() + l.ToppedUp()).Tokens())

@@ -24,7 +24,7 @@ import (
 const (
 	requestTimeout = 10 * time.Second
 	maxRetryAfter  = time.Hour // so that one wrong header cannot stop delivery until the window has ended
-	maxResponse    = 64 << 10  // bytes that are read, so that the connection can be reused
+	maxResponse    = 64 << 10  // the maximum bytes of a response that are drained, so that the connection can be reused
 )
 
 // newClient returns a client that follows no redirects. transport may be nil.
@@ -81,7 +81,7 @@ type statusError struct {
 	retryAfter time.Duration
 }
 
-// rejectionOf returns the response in an error of post, or the zero value.
+// rejectionOf returns the statusError in an error from post, or the zero value if there is none.
 func rejectionOf(err error) (rejected statusError) {
 	errors.As(err, &rejected)
 	return rejected
@@ -95,7 +95,7 @@ func (e statusError) Error() string {
 	return text
 }
 
-// isOverload reports whether the response is about the receiver as a whole, instead of one event.
+// isOverload reports whether the response means that the receiver as a whole is overloaded, rather than that one event failed.
 func (e statusError) isOverload() bool {
 	switch e.status {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout:
@@ -109,7 +109,7 @@ func parseRetryAfter(text string, now time.Time) time.Duration {
 	if at, err := http.ParseTime(text); err == nil {
 		return min(max(0, at.Sub(now)), maxRetryAfter)
 	}
-	seconds, _ := strconv.ParseUint(text, 10, 32) // the largest value if it is out of range
+	seconds, _ := strconv.ParseUint(text, 10, 32) // ParseUint returns the maximum on overflow, and 0 on a syntax error
 	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 }
 

@@ -19,20 +19,20 @@ const (
 	confirmAfter = 2 * time.Second
 
 	orderedFor  = time.Second // how long a bucket's next event, or the next round, waits for a response
-	maxFailures = 16          // early retries in a row without a success end those of a round
+	maxFailures = 16          // consecutive failed early retries after which a round starts no more early retries
 )
 
-// round is one scan, and the start of its requests.
+// round is one scan for undelivered events, and the sending of those events.
 type round struct {
 	*Sender
 	to   *config.Webhook
 	pace *throttle
 
-	left    atomic.Int64 // events that are not delivered
-	retries atomic.Int64 // early ones, since one has succeeded
+	left    atomic.Int64 // the number of events that are still undelivered
+	retries atomic.Int64 // the number of failed early retries since the last successful request
 }
 
-// run returns for how long it has been sending.
+// run scans for events and sends them. It returns the time that it spent sending.
 func (r *round) run(ctx context.Context) time.Duration {
 	size := int(r.pace.maxRate * sendFor.Seconds())
 	r.noteCompleteness()
@@ -57,7 +57,8 @@ func (r *round) run(ctx context.Context) time.Duration {
 	return time.Since(began)
 }
 
-// deliverAll sends a batch, whose earlier inspections are in first, until the round's time is up. The events of one bucket start in order.
+// deliverAll sends the events of a batch until the round's time is up. first[i] is the result of inspecting batch[i] before the confirmAfter
+// delay. The requests for one bucket start in order.
 func (r *round) deliverAll(ctx context.Context, batch []candidate, first []due) {
 	starting, cancel := context.WithTimeout(ctx, sendFor)
 	defer cancel()
@@ -118,7 +119,7 @@ func (r *round) start(ctx context.Context, id bucketID, e epochEvent, release fu
 
 // deliver sends an event if it is still due, and records the result.
 func (r *round) deliver(ctx context.Context, id bucketID, e epochEvent) {
-	d := r.inspect(id) // just before the request: the customer may have been erased, or another node may have sent the event
+	d := r.inspect(id) // check again just before sending: the customer may have been erased, or another node may have sent the event
 	if d.epoch != e.epoch || !slices.Contains(d.events, e.event) {
 		r.left.Add(-1)
 		return
@@ -152,8 +153,8 @@ func (r *round) deliver(ctx context.Context, id bucketID, e epochEvent) {
 	r.markDone(id, &d)
 }
 
-// markDone raises the markers of the events that are done, and returns how many are. A warning's marker also covers lower thresholds, so it
-// waits for them.
+// markDone raises the bucket's markers for the events that are done, and returns the number of those events. A warning's marker also covers
+// all lower thresholds, so it is raised only after the warnings for those are done.
 func (s *Sender) markDone(id bucketID, d *due) (done int) {
 	lacksWarning := false
 	for i, e := range d.events {
@@ -167,7 +168,7 @@ func (s *Sender) markDone(id bucketID, d *due) (done int) {
 		case id.denied:
 			s.denials.markSent(id, epochEvent{d.epoch, e})
 		case isWarning && lacksWarning:
-		case d.window.Erasure(id.key).At == d.epoch.erasedAt: // otherwise the bucket is a new customer's
+		case d.window.Erasure(id.key).At == d.epoch.erasedAt: // otherwise the customer was erased meanwhile, and the bucket has new usage
 			s.cfg.Limiter.Mark(d.window, id.key, d.epoch.resetAt, e.marker, d.markAfter(i))
 			if e.bought > 0 {
 				s.cfg.Limiter.Mark(d.window, id.key, d.epoch.resetAt, crdt.MarkBought, e.bought)

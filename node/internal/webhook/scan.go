@@ -12,11 +12,11 @@ import (
 // bucketID names a bucket across config edits and window changes.
 type bucketID struct {
 	limit, key string
-	window     uint32 // its first generation
-	denied     bool   // it stands for the denials of the bucket, which have an event of their own
+	window     uint32 // the first generation of the bucket's window
+	denied     bool   // the ID refers to the bucket's denials, which are tracked separately from its other events
 }
 
-// candidate is a bucket that has undelivered events, unless its usage is only estimated.
+// candidate is a bucket that appears to have undelivered events. inspect may find none, if the usage is only estimated by open reservations.
 type candidate struct {
 	bucketID
 	events int
@@ -24,12 +24,12 @@ type candidate struct {
 
 // scanResult is what one walk over all buckets has found.
 type scanResult struct {
-	batch  []candidate // of this node, the most urgent first
-	events int         // of this node, including those for which the batch had no room
-	any    bool        // some node has a candidate
+	batch  []candidate // the candidates that this node is responsible for, the most urgent first
+	events int         // the number of this node's events, including those that did not fit into batch
+	any    bool        // at least one bucket is a candidate, whichever node is responsible for it
 }
 
-// scan finds up to size candidates of this node.
+// scan walks all quota buckets and denials, and returns up to size candidates that this node is responsible for.
 func (s *Sender) scan(size int) (found scanResult) {
 	queues, tracked := queues{}, map[bucketID]bool{}
 	offer := func(id bucketID, in epoch, events []event) {
@@ -100,7 +100,8 @@ func (q queues) batch(size int) (batch []candidate) {
 	return batch[:min(size, len(batch))]
 }
 
-// windows returns the series of the present windows that have events, and of the previous windows that may be closed now.
+// windows returns two sets of series IDs: the current windows of limits that send events, and the previous windows for which quota.closed
+// may be sent now.
 func (s *Sender) windows() (present, closed map[uint32]bool) {
 	present, closed = map[uint32]bool{}, map[uint32]bool{}
 	for _, l := range s.cfg.Limiter.InForce().All {
@@ -115,15 +116,15 @@ func (s *Sender) windows() (present, closed map[uint32]bool) {
 	return present, closed
 }
 
-// How long quota.closed waits for usage that this node has not heard of.
+// These constants define how long quota.closed is delayed, so that usage from other nodes can still arrive.
 const (
-	closeAfter   = time.Minute      // after a window's end, which is as far as clocks may differ
-	exchangeTime = 30 * time.Second // after a member has returned
-	majorityWait = time.Hour        // for unreachable members and stores
-	minorityWait = 6 * time.Hour    // longer, because receivers keep the first event, and the majority knows more
+	closeAfter   = time.Minute      // wait after a window's end; this is the largest expected clock skew
+	exchangeTime = 30 * time.Second // wait after an unreachable member has returned
+	majorityWait = time.Hour        // wait for unreachable members and stores, if this node is in the majority
+	minorityWait = 6 * time.Hour    // longer in a minority, because receivers keep the first event, and the majority's is more complete
 )
 
-// noteCompleteness records whether this node has everything that the cluster knows.
+// noteCompleteness sets completeAt to the current time if this node has reached all members for long enough to have all their usage.
 func (s *Sender) noteCompleteness() {
 	now := s.cfg.Limiter.Now()
 	if s.activeSince.IsZero() {
@@ -149,7 +150,8 @@ func (s *Sender) mayClose(end time.Time) bool {
 	return waited >= minorityWait
 }
 
-// sample is a uniform random sample of bounded size. Candidates that stay, as with an open reservation, therefore cannot crowd out the rest.
+// sample is a uniform random sample of bounded size (reservoir sampling). Candidates that reappear in every scan, as those with an open
+// reservation do, therefore cannot crowd out the others.
 type sample struct {
 	kept    []candidate
 	offered int
@@ -169,7 +171,7 @@ func (s *sample) shuffled() []candidate {
 	return s.kept
 }
 
-// due is the undelivered events of a bucket at one moment.
+// due holds the undelivered events of a bucket at one moment.
 type due struct {
 	window    *limit.Limit
 	epoch     epoch
@@ -178,7 +180,7 @@ type due struct {
 	remaining int64 // tokens; for a denial, those of the whole chain
 }
 
-// inspect reads a bucket's events from its usage without estimates.
+// inspect returns a bucket's undelivered events. It counts only confirmed usage, and not the estimates of open reservations.
 func (s *Sender) inspect(id bucketID) (d due) {
 	if id.denied {
 		return s.inspectDenial(id)
@@ -202,7 +204,8 @@ func (s *Sender) inspect(id bucketID) (d due) {
 	d.epoch.resetAt = b.EpochAt()
 	used, final := s.cfg.Reservations.Confirmed(d.window, id.key)
 	switch _, hasCoordinator := s.cfg.Limiter.Coordinates(); {
-	case l.IsPresent() && l.Strict && l.WarnBelow > 0 && !hasCoordinator: // this node may have missed a purchase, and would sell another
+	// Without a coordinator, this node may have missed a top-up, and a warn_below event could trigger a second purchase.
+	case l.IsPresent() && l.Strict && l.WarnBelow > 0 && !hasCoordinator:
 	case l.IsPresent():
 		d.events = s.appendThresholds(nil, l, id.key, &b, min(used, b.Used())) // a reset may have come between the two reads
 	case final:
@@ -226,8 +229,9 @@ func (d *due) describe(e event) usage {
 	return u
 }
 
-// markAfter returns the marker's value once event i is delivered. The last warn_at event of a lifetime quota covers all usage so far. Otherwise
-// each purchase would move a threshold into that usage, and cause the next warning.
+// markAfter returns the value of the marker after event i has been delivered. For the last warn_at event of a lifetime quota, the marker
+// covers all usage so far. Otherwise each purchase would raise the threshold to a value that the existing usage already exceeds, and cause
+// another warning.
 func (d *due) markAfter(i int) int64 {
 	e := d.events[i]
 	if isLast := i+1 == len(d.events) || d.events[i+1].percent == 0; isLast && e.percent > 0 && d.window.Window == crdt.Lifetime {

@@ -33,7 +33,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// pause is the time between rounds, less the time that a round has spent sending.
+// pause is the interval between rounds. The time that a round spends sending is subtracted from it.
 const pause = 5 * time.Second
 
 // Config is what a Sender needs from its node.
@@ -59,13 +59,13 @@ type Sender struct {
 	attempts attempts
 	denials  denials
 	inFlight sync.WaitGroup
-	lastErr  atomic.Pointer[error] // since the last report
+	lastErr  atomic.Pointer[error] // the last delivery error since the last call of report
 
 	// Run's goroutine owns the rest.
 	senders     []string // see findSenders
 	activeSince time.Time
 	completeAt  time.Time // see noteCompleteness
-	loggedAt    time.Time // of the last failure in the log; zero: delivery works
+	loggedAt    time.Time // when a failure was last logged; zero while delivery works
 }
 
 // New returns a Sender without a receiver.
@@ -96,7 +96,8 @@ func (s *Sender) Metrics() []prometheus.Collector {
 // Configure sets the receiver, which the caller must not change afterwards. nil turns webhooks off.
 func (s *Sender) Configure(receiver *config.Webhook) { s.receiver.Store(receiver) }
 
-// isActive is false while the node is starting, as it may lack markers, plans and reservations.
+// isActive reports whether this node sends webhooks. It is false without a receiver, and while the node is starting and may lack markers,
+// plans and reservations.
 func (s *Sender) isActive() bool {
 	return s.receiver.Load() != nil && s.cfg.Limiter.CaughtUp() && s.cfg.Limiter.KnowsTime()
 }

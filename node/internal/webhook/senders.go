@@ -11,14 +11,15 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// The webhook section is not replicated, so a member may lack it, or run a release without webhooks. Keys are divided only among the reachable
-// members that confirm that they send. Nodes that disagree about those send an event twice.
+// The webhook section of the config is not replicated, so a member may lack it, or may run a release without webhooks. Keys are therefore
+// divided only among the reachable members that confirm that they send webhooks. If nodes disagree about that set of members, an event may
+// be sent twice.
 
 const askTimeout = 2 * time.Second
 
 var errNotSending = errors.New("this node sends no webhooks")
 
-// Answer handles the call of Config.Ask.
+// Answer handles a peer's Config.Ask call. It returns an error unless this node sends webhooks.
 func (s *Sender) Answer([]byte) ([]byte, error) {
 	if !s.isActive() {
 		return nil, errNotSending

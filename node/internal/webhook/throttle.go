@@ -10,25 +10,26 @@ import (
 const (
 	maxInFlight = 16
 
-	// hangsAfter is how long requests may fill all slots. Then they stop counting, unless the receiver is known to need that long.
+	// hangsAfter is how long a new request waits for a free slot. After that, the requests in flight are considered hung and no longer count
+	// toward maxInFlight, unless the receiver has recently needed that long for a successful response.
 	hangsAfter = 2 * time.Second
 	slowFor    = time.Minute // how long a slow response is remembered
 
-	minRate      = 1               // requests per second to an overloaded receiver
-	doublesEvery = 5 * time.Second // a reduced rate
+	minRate      = 1               // the lowest rate for an overloaded receiver, in requests per second
+	doublesEvery = 5 * time.Second // the time in which a reduced rate doubles again
 )
 
 // throttle decides when the next request to one receiver may start.
 type throttle struct {
 	maxRate float64
 
-	turn  chan struct{} // its holder owns the next two fields
+	turn  chan struct{} // a lock that guards slots and last
 	slots chan struct{}
 	last  time.Time // when the last request was scheduled
 
 	mu          sync.Mutex // guards the rest
 	pausedUntil time.Time
-	reducedAt   time.Time // or the end of the pause after that
+	reducedAt   time.Time // when the rate was last reduced, or the end of the Retry-After pause that followed
 	reducedTo   float64
 	slowAt      time.Time
 }
@@ -52,7 +53,7 @@ func (t *throttle) acquire(ctx context.Context) (release func()) {
 			continue
 		}
 		t.last = next
-		if now.Sub(next) > 2*time.Millisecond { // a shorter delay is the timer's, and must not lower a high rate
+		if now.Sub(next) > 2*time.Millisecond { // a shorter delay is timer jitter, which must not lower a high rate
 			t.last = now
 		}
 		return release
@@ -97,7 +98,7 @@ func (t *throttle) rate(now time.Time) float64 {
 	return min(t.maxRate, t.reducedTo*math.Exp2(float64(now.Sub(t.reducedAt))/float64(doublesEvery)))
 }
 
-// observe adapts to the result of a request. Requests that were in flight together halve the rate only once.
+// observe adapts the throttle to the result of a request. An overload response halves the rate, but only once for requests that were in flight together.
 func (t *throttle) observe(started time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

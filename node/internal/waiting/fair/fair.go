@@ -1,7 +1,8 @@
 // Package fair orders requests by priority, and gives the tenants of one priority equal shares of the cost. It has no clock, lock or goroutine.
 //
-// It uses self-clocked fair queueing. Each tenant has a counter, and the next turn is that of the smallest counter plus next cost. That sum
-// becomes the tenant's counter, and the starting counter of new tenants. An operation takes logarithmic time in the number of tenants.
+// It uses self-clocked fair queueing. Each tenant has a counter. The next turn goes to the tenant with the smallest sum of its counter and
+// the cost of its first item. That sum becomes the tenant's counter, and the starting counter of new tenants. An operation takes logarithmic
+// time in the number of tenants.
 package fair
 
 import (
@@ -13,7 +14,7 @@ import (
 
 const (
 	Priorities   = 3
-	MaxPerTenant = 1000 // items of one priority
+	MaxPerTenant = 1000 // the maximum number of one tenant's items with the same priority
 )
 
 // Item is a request. Its fields must not change while it is in a queue.
@@ -22,9 +23,9 @@ type Item[T any] struct {
 	Tenant   string
 	Priority int   // 0 goes first
 	Cost     int64 // at least 1
-	Arrival  int64 // on any clock; it orders a tenant's items
+	Arrival  int64 // the arrival time on any clock; it orders the items of one tenant
 
-	turn uint64 // when Pop first returned it; 0: never
+	turn uint64 // the sequence number of the Pop that first returned the item; 0 if none has
 }
 
 // Queue holds items. The zero value is empty.
@@ -35,7 +36,7 @@ type Queue[T any] struct {
 
 // level holds the items of one priority.
 type level[T any] struct {
-	returned []*Item[T] // by turn
+	returned []*Item[T] // items that were popped and pushed again, ordered by turn
 	byName   map[string]*tenant[T]
 	heap     tenants[T]
 	counter  int64 // counters may wrap around, so only their differences are used
@@ -49,7 +50,7 @@ type tenant[T any] struct {
 
 func (t *tenant[T]) finish() int64 { return t.counter + t.items[0].Cost }
 
-// Push adds an item, or returns false if its tenant has too many. An item that Pop has returned gets its turn back.
+// Push adds an item, or returns false if its tenant has too many. An item that was popped earlier regains its original position at the front.
 func (q *Queue[T]) Push(it *Item[T]) bool {
 	l := &q.levels[it.Priority]
 	switch t := l.byName[it.Tenant]; {
@@ -83,7 +84,7 @@ func (q *Queue[T]) First() *Item[T] {
 	return nil
 }
 
-// Lead returns how much cost the queue's rivals may be served before its first item. The queue must not be empty.
+// Lead returns how far the first item is from its turn: the total cost that competing queues may be served before it. The queue must not be empty.
 func (q *Queue[T]) Lead() int64 {
 	it := q.First()
 	if it.turn != 0 {
@@ -107,10 +108,11 @@ func (q *Queue[T]) Compare(rival *Queue[T]) int {
 	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(q.Lead(), rival.Lead()), cmp.Compare(a.Arrival, b.Arrival))
 }
 
-// Advance records that a rival has served an item with this priority and lead. So the tenants of all rivals get equal shares.
+// Advance records that a competing queue has served an item with the given priority and lead. This gives the tenants of all competing queues
+// equal shares.
 func (q *Queue[T]) Advance(priority int, lead int64) {
 	if it := q.First(); it != nil && it.Priority == priority {
-		q.levels[priority].counter += min(lead, q.Lead()) // a queue that cannot use its turn saves up no more
+		q.levels[priority].counter += min(lead, q.Lead()) // capped, so that a queue that cannot use its turn does not accumulate credit
 	}
 }
 
