@@ -24,7 +24,7 @@ type family struct {
 	labels           []string // sorted
 }
 
-// metricSections orders the page. A family belongs to the first section that has a prefix of its name.
+// metricSections lists the sections of the metrics reference in order. A family belongs to the first section that lists a prefix of its name.
 var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_ denials_", ""},
 	{"Reservations", "reservations_ idempotency_", ""},

@@ -13,16 +13,16 @@ import (
 const (
 	rolloutPods   = 6
 	rolloutBegins = 150
-	rolloutEnds   = 720 // of the test
+	rolloutEnds   = 720 // when the simulation ends
 	podStartup    = 20  // from the start of a process until it has joined and is ready
 )
 
 // rollout replaces pods one at a time. Each new pod has a new address.
 type rollout struct {
-	renames bool // as in a Deployment
-	every   int  // between two replacements
+	renames bool // each new pod gets a new name, as in a Deployment
+	every   int  // seconds between two replacements
 	gap     int  // from the stop of a pod to the start of its successor; negative if they overlap
-	scrape  int  // interval
+	scrape  int  // scrape interval in seconds
 	cutAt   int  // when the first pod's zone is cut off from the others; 0: never
 }
 

@@ -92,14 +92,14 @@ func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDe
 	}
 }
 
-// verdict is what both must agree on.
+// verdict sends a request, and returns the parts of the response on which the node and the service must agree.
 func verdict(t *testing.T, server rls.RateLimitServiceClient, q *rls.RateLimitRequest) string {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	a, err := server.ShouldRateLimit(ctx, q)
 	check(t, err)
 	s := a.Statuses[0]
-	if limit := s.CurrentLimit.GetRequestsPerUnit(); limit > 1_000_000 { // per second, it was converted to a minute
+	if limit := s.CurrentLimit.GetRequestsPerUnit(); limit > 1_000_000 { // such a limit per second was converted to a limit per minute
 		return fmt.Sprint(a.OverallCode, s.Code)
 	}
 	return fmt.Sprintf("%v %v, %d of %d remain, has limit: %v", a.OverallCode, s.Code, s.LimitRemaining, s.CurrentLimit.GetRequestsPerUnit(), s.CurrentLimit != nil)

@@ -56,7 +56,7 @@ func start(t *testing.T, ready func() bool, env []string, program string, args .
 	defer log.Close()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), log, log
-	cmd.Env = append([]string{"TZ=UTC"}, env...) // nothing inherited may point it at another host
+	cmd.Env = append([]string{"TZ=UTC"}, env...) // inherit no variables, which could point the program at another host
 	check(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	for deadline := time.Now().Add(time.Minute); !ready(); time.Sleep(20 * time.Millisecond) {

@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	jitter  = 50 * time.Millisecond  // how unevenly the clocks may tick, and how far one may be ahead of real time
-	silence = 600 * time.Millisecond // slows no clock down
+	jitter  = 50 * time.Millisecond  // how unevenly refill clocks may tick, and how far one may be ahead of real time
+	silence = 600 * time.Millisecond // a node that is silent for less than this slows no refill clock down
 )
 
-// refill adds up by how much the largest reading of each side has grown since the sample before.
+// refill updates s.refilled with the refill since the previous sample, which is the growth of the largest clock reading on each side of the network,
+// summed over the sides.
 //
-// Where nobody is cut off, the readings may jump to real time: they catch up with what other sides have refilled, and that was
-// counted before. So they may if the other sides have refilled nothing, such as a newcomer without a vote. Just after a cut, all
-// sides go on as one, as nobody can know of it yet.
+// Without a partition, readings may jump forward to real time. They are then catching up with what other sides have refilled, which has been counted
+// already. The same holds if the other sides have refilled nothing, such as a new node without a vote. For the time unnoticed after a partition
+// begins, all sides count as one, because no node can have detected it yet.
 func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 	s.refilled, s.parted, s.elsewhere = before.refilled, before.parted, before.elsewhere
 	if s.fellApart(before) {
@@ -27,11 +28,11 @@ func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 		for _, side := range s.Sides {
 			now := largest(s, side, p, before)
 			grown := max(0, now-largest(before, side, p, s))
-			if grown > s.At-before.At+jitter { // it has jumped, perhaps to a reading that somebody had
+			if grown > s.At-before.At+jitter { // the clock has jumped, perhaps to a reading that a machine already had
 				grown = max(0, now-known(before, side, p))
 			}
 			if slices.ContainsFunc(side, func(m string) bool { return s.By[m].Still || before.By[m].Still }) {
-				grown = min(grown, s.At-before.At) // the others may follow a reading that is not shown
+				grown = min(grown, s.At-before.At) // the others may be following a paused clock, whose reading is not sampled
 			}
 			sum, most = sum+grown, max(most, grown)
 		}
@@ -51,7 +52,7 @@ func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 	}
 }
 
-// fellApart tells whether machines that reached each other do not any more.
+// fellApart reports whether machines that were on the same side of the network in the previous sample are now on different sides.
 func (s *Sample) fellApart(before *Sample) bool {
 	side := make(map[string]int)
 	for i, machines := range s.Sides {
@@ -73,7 +74,7 @@ func (s *Sample) fellApart(before *Sample) bool {
 	return false
 }
 
-// largest is the largest reading of a side's machines, of those whose clocks ran at both times.
+// largest returns the largest reading of policy p's clock in s among a side's machines. It considers only clocks that run in both s and other.
 func largest(s *Sample, side []string, p int, other *Sample) (reading time.Duration) {
 	for _, m := range side {
 		if now, then := s.By[m], other.By[m]; now.Up && then.Up && !now.Still && !then.Still {
@@ -83,7 +84,8 @@ func largest(s *Sample, side []string, p int, other *Sample) (reading time.Durat
 	return reading
 }
 
-// known is the largest reading that a side's machines had, also of those that still start: the others may go on from it.
+// known returns the largest reading of policy p's clock among a side's machines. It includes machines that are still starting, because the others may
+// continue from their reading.
 func known(s *Sample, side []string, p int) (reading time.Duration) {
 	for _, m := range side {
 		reading = max(reading, s.By[m].Clock[p])
@@ -91,8 +93,8 @@ func known(s *Sample, side []string, p int) (reading time.Duration) {
 	return reading
 }
 
-// authorised: over any Window, all sides of the network together refill no more than its length. And no reading is ahead of the time
-// since the cluster began.
+// authorised checks that all sides of the network together refill no more than the time that passes, in any Window. It also checks that no clock
+// reading exceeds the age of the cluster.
 func (v *Verdict) authorised(o *Observed, laws Laws) {
 	for i := 1; i < len(o.Samples); i++ {
 		o.Samples[i].refill(&o.Samples[i-1], silence+laws.Delay)
@@ -113,7 +115,7 @@ func (v *Verdict) authorised(o *Observed, laws Laws) {
 	})
 }
 
-// awake: at the end, when everybody hears everybody, the clocks run at one second a second.
+// awake checks that the refill clocks run at full speed at the end of a run, if all nodes reach each other by then.
 func (v *Verdict) awake(o *Observed, laws Laws) {
 	if !laws.Whole || len(o.Samples) == 0 {
 		return

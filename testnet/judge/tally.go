@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Sum is tokens: offered, admitted by the cluster from the limit itself and from backups, and
-// what ideal buckets would have admitted of the same takes.
+// Sum counts tokens: those that were offered, those that the cluster admitted from the limit itself and from backup buckets, and those that ideal
+// buckets would have admitted for the same takes.
 type Sum struct{ Offered, Admitted, Backup, Ideal int64 }
 
-// Ratio is admitted against ideal; 1 where neither admitted anything.
+// Ratio returns Admitted divided by Ideal, or 1 if both are zero.
 func (s Sum) Ratio() float64 {
 	if s.Ideal == 0 && s.Admitted == 0 {
 		return 1
@@ -19,13 +19,13 @@ func (s Sum) Ratio() float64 {
 	return float64(s.Admitted) / float64(s.Ideal)
 }
 
-// Tally is what came of a limit so far, all its keys together. Tokens are counted; of the ideal bucket only what rounding
-// its refill to a billionth of a token costs is missing.
+// Tally holds the running totals of a limit, over all its keys. The counts are exact, except that an ideal bucket rounds its refill to a billionth of
+// a token.
 type Tally struct {
 	Sum
-	Refused      int64   // of what one bucket a key would have admitted: no key makes up for another
-	Overdraft    float64 // how far below zero one bucket would have been at worst, in tokens, of the worst key
-	Above, Below int64   // how many more, and fewer, were admitted in the worst Window than by ideal buckets
+	Refused      int64   // tokens admitted less than by an ideal bucket, summed over the keys; a surplus of one key offsets no other
+	Overdraft    float64 // the deepest debt, in tokens, of a single bucket that had admitted the same takes as the cluster, for any key
+	Above, Below int64   // the most tokens admitted above, and below, the ideal buckets in any Window
 
 	more, fewer lowest
 }
@@ -42,13 +42,14 @@ func (t *Tally) add(at time.Duration, s Sum) {
 	}
 }
 
-// lowest is what a sum was in the last Window, as far as it was lower than ever since: the first is the lowest of all.
+// lowest tracks the minimum of a running sum over the last Window. It is a queue of the past values that are lower than all later ones, so its first
+// element is the minimum.
 type lowest []struct {
 	until time.Duration
 	sum   int64
 }
 
-// rise notes that the sum changes, and tells how far it is above its lowest in the Window.
+// rise records that the sum changes from before to now, and returns how far it then is above its minimum in the last Window.
 func (l *lowest) rise(at time.Duration, before, now int64) int64 {
 	q := *l
 	for len(q) > 0 && q[len(q)-1].sum >= before {
@@ -65,20 +66,20 @@ func (l *lowest) rise(at time.Duration, before, now int64) int64 {
 	return now - q[0].sum
 }
 
-// bucket is what is known of a key.
+// bucket holds the reference levels and the counts of one key.
 type bucket struct {
-	ideal  level // had one bucket been asked
-	real   level // had one bucket admitted what the cluster did
-	asked  int64 // tokens
+	ideal  level // the level of a single bucket that had decided all takes
+	real   level // the level of a single bucket that had admitted the same takes as the cluster
+	asked  int64 // tokens offered
 	missed int64 // tokens that the ideal bucket admitted more than the cluster
 }
 
 const (
-	mostBuckets = 20_000 // of an endless run; a full bucket that nobody asks for makes room first
+	mostBuckets = 20_000 // the most keys that an endless run tracks; full buckets are dropped to make room
 	sweepEvery  = time.Second
 )
 
-// tally adds a take from all of these buckets: the ideal ones, too, admit it together or not at all.
+// tally records a take from all of these buckets. Like the real ones, the ideal buckets admit it together or not at all.
 func (o *Observed) tally(ids []ID, t Take) {
 	ideal := true
 	for _, id := range ids {
@@ -93,7 +94,7 @@ func (o *Observed) tally(ids []ID, t Take) {
 		case t.Admitted:
 			s.Admitted = t.Cost
 		}
-		if b := o.buckets[id]; b == nil { // there was no room: an ideal bucket is held to have done the same
+		if b := o.buckets[id]; b == nil { // the key is not tracked, so assume that an ideal bucket would have decided alike
 			s.Ideal = s.Admitted
 		} else {
 			if ideal {
@@ -112,7 +113,7 @@ func (o *Observed) tally(ids []ID, t Take) {
 	}
 }
 
-// bucket finds a key's, or makes room for it; nil: there is none.
+// bucket returns the bucket of a key, and creates it if necessary. It returns nil if there is no room for another one.
 func (o *Observed) bucket(id ID, now time.Duration) *bucket {
 	if b := o.buckets[id]; b != nil {
 		return b
@@ -129,8 +130,7 @@ func (o *Observed) bucket(id ID, now time.Duration) *bucket {
 	return b
 }
 
-// sweep forgets keys whose buckets are full again, the ideal one and the cluster's: they would
-// begin as they are.
+// sweep drops the keys whose ideal and real levels are both full again, because a new bucket starts in the same state.
 func (o *Observed) sweep(now time.Duration) {
 	if now-o.swept < sweepEvery {
 		return
@@ -143,7 +143,7 @@ func (o *Observed) sweep(now time.Duration) {
 	})
 }
 
-// Busiest is the buckets of a limit that most was asked of, at most so many; "" is all limits.
+// Busiest returns up to most buckets of a limit, in descending order of the tokens offered to them. An empty limit selects all limits.
 func (o *Observed) Busiest(limit string, most int) []ID {
 	ids := slices.Collect(maps.Keys(o.buckets))
 	ids = slices.DeleteFunc(ids, func(id ID) bool { return limit != "" && id.Limit != limit })
@@ -151,7 +151,7 @@ func (o *Observed) Busiest(limit string, most int) []ID {
 	return ids[:min(most, len(ids))]
 }
 
-// Left is what one bucket would hold now, had it admitted what the cluster did, in tokens; below 0 it is overdrawn.
+// Left returns the tokens that a single bucket would hold now if it had admitted the same takes as the cluster. A negative result is a debt.
 func (o *Observed) Left(id ID, now time.Duration) float64 {
 	b := o.buckets[id]
 	b.real.advance(now)

@@ -10,23 +10,23 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// endless is a history that keeps running figures.
+// endless returns an Observed that keeps running totals instead of the whole history.
 func endless() *Observed {
 	o := New([]crdt.Definition{limit("l")})
 	o.Endless()
 	return o
 }
 
-// The ideal buckets of a limit and of a quota admit a take together, or not at all. The quota is back with the minute.
+// The ideal buckets of a rate limit and of a quota admit a take together, or not at all. The quota resets at the start of each minute.
 func TestRunningFiguresOfAQuota(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // where it is midnight
+	synctest.Test(t, func(t *testing.T) { // virtual time starts at midnight
 		quota := limit("q")
 		quota.Capacity, quota.Rate, quota.Window = 3*crdt.Token, crdt.Rate{}, crdt.Minute
 		o := New([]crdt.Definition{limit("l"), quota})
 		o.Endless()
 		for _, minute := range []struct {
 			at    time.Duration
-			ideal int64 // in all
+			ideal int64 // the total so far
 		}{{30 * second, 3}, {59 * second, 3}, {60 * second, 6}} {
 			for range 4 {
 				o.Note(Take{At: minute.at, Cost: 1, Admitted: true}, ID{"l", "k"}, ID{"q", "k"})
@@ -41,7 +41,7 @@ func TestRunningFiguresOfAQuota(t *testing.T) {
 	})
 }
 
-// The busiest keys come first. What is left in one bucket is as of now.
+// Busiest lists the busiest keys first, and Left includes the refill up to the given time.
 func TestTheBusiestKeys(t *testing.T) {
 	o := endless()
 	note(o, "idle", 5*second, 2, 2)
@@ -54,11 +54,11 @@ func TestTheBusiestKeys(t *testing.T) {
 	}
 }
 
-// A flood of keys, samples and events does not grow for ever. Keys that found no room are judged again once others are full.
+// Memory stays bounded under a flood of keys, samples and events. Keys that found no room are tracked again once other buckets are full.
 func TestRunningFiguresAreBounded(t *testing.T) {
 	o := endless()
 	for i := range 100_000 {
-		at := time.Duration(i) * 50 * time.Microsecond // five seconds
+		at := time.Duration(i) * 50 * time.Microsecond // five seconds in total
 		o.Note(Take{At: at, Cost: 2, Admitted: true}, ID{"l", fmt.Sprint(i)})
 		o.Signs(fmt.Sprint(i), Life{Number: i})
 		o.Crash(Life{Number: i}, at)

@@ -12,10 +12,10 @@ import (
 // keysShown is how many buckets of a limit the page shows.
 const keysShown = 3
 
-// rest is how many times as long as a look at the buckets took there is none: in a flood there are many.
+// rest is the pause after reading the buckets, as a multiple of the time that the reading took. It bounds the cost when a flood creates many.
 const rest = 10
 
-// lookAtBuckets asks every node for every bucket that the testnet remembers.
+// lookAtBuckets reads every bucket that the testnet tracks from every node, unless it is still pausing after the last reading.
 func (h *hub) lookAtBuckets(s *sight) {
 	if s.at < h.lookAgain {
 		return
@@ -29,7 +29,7 @@ func (h *hub) lookAtBuckets(s *sight) {
 func (h *hub) busiest(s *sight) (list []bucketState) {
 	for _, d := range s.limits {
 		ids := h.w.Observed.Busiest(d.Name, keysShown)
-		slices.SortFunc(ids, func(a, b judge.ID) int { return cmp.Compare(a.Key, b.Key) }) // in their places as they heat up
+		slices.SortFunc(ids, func(a, b judge.ID) int { return cmp.Compare(a.Key, b.Key) }) // so that rows do not move when the load changes
 		for _, id := range ids {
 			b := bucketState{Limit: d.Name, Key: id.Key, Ideal: round(h.w.Observed.Left(id, s.at), 10)}
 			for _, n := range s.nodes {

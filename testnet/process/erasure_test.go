@@ -73,7 +73,7 @@ func (b *billing) snapshotAll() {
 	}
 }
 
-// The name is in snapshots of earlier runs, in those of nodes that own its segments no more, and in the journals.
+// Before the erasure, the name is in the snapshots of earlier runs, in those of nodes that no longer own its segments, and in the journals.
 func TestErasedNameLeavesAllStores(t *testing.T) {
 	t.Parallel()
 	const name = "forget-this-customer"
@@ -87,7 +87,7 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 		"KV and Redis": {nodes: 3, kv: true, redis: true},
 	} {
 		if o.kv && !seeds.Long() {
-			continue // it waits minutes, until KV shows new values everywhere
+			continue // this case waits for minutes, until KV shows new values everywhere
 		}
 		t.Run(title, func(t *testing.T) {
 			t.Parallel()

@@ -16,7 +16,7 @@ plans: {pro: {tokens: 5000}, max: {tokens: 90000}}
 gossip: {lease: 1s, keys: [` + process.GossipKey + `]}
 `
 
-// change is what an operator does to a customer.
+// change updates the plan or the block of the customer acme. what is the query of the request.
 func change(t *testing.T, n *process.Node, what string) {
 	t.Helper()
 	if status, body, err := n.Do("PUT", "/-/plans/org=acme?"+what, n.Token()); err != nil || status != http.StatusOK {
@@ -24,7 +24,7 @@ func change(t *testing.T, n *process.Node, what string) {
 	}
 }
 
-// holds waits until a node gives acme so much, of which so much is used.
+// holds waits until a node reports this capacity and usage for acme.
 func holds(n *process.Node, capacity, used float64) {
 	n.Eventually(time.Second, "follows the change", func() bool {
 		var b struct{ Capacity, Used float64 }
@@ -32,8 +32,8 @@ func holds(n *process.Node, capacity, used float64) {
 	})
 }
 
-// A customer gets another plan, which holds on all nodes within a second, and what he has used goes on. A node that is cut off
-// follows when it is back. Of two plans on two sides, the later one holds, and a log names the other one. A block from either side stays.
+// A change of plan applies on all nodes within a second, and preserves the customer's usage. A node that is cut off follows when it returns. If both
+// sides of a partition set a plan, the later one wins, and the other one is logged. A block from either side stays.
 func TestACustomerChangesPlans(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
@@ -55,7 +55,7 @@ func TestACustomerChangesPlans(t *testing.T) {
 	network.Cut(1, 2)
 	time.Sleep(2 * time.Second)
 	change(t, nodes[2], "plan=pro&blocked=unpaid")
-	time.Sleep(time.Second) // busy nodes may differ by some 50 ms on what time it is
+	time.Sleep(time.Second) // the clocks of busy nodes may differ by about 50 ms
 	change(t, nodes[0], "plan=max")
 	holds(nodes[1], 90000, 101)
 	if status := nodes[2].Post("/v1/take/tokens/acme"); status != http.StatusForbidden {

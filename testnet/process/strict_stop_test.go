@@ -66,7 +66,7 @@ func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) strin
 func TestAStopAnswersWaitingStrictRequests(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		paused int // the coordinator first
+		paused int // how many nodes are paused, starting with the coordinator
 		want   string
 	}{
 		{"another node takes over", 1, "allowed"},

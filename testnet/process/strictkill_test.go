@@ -52,7 +52,7 @@ func TestStrictTakesSurviveKillsOfAllNodes(t *testing.T) {
 	}
 }
 
-// redeemUntilKilled returns the offers that were allowed. It kills the nodes so long after the first one.
+// redeemUntilKilled redeems new offers, and kills all nodes when the time after has passed since the first one. It returns the allowed offers.
 func redeemUntilKilled(nodes []*process.Node, keys *atomic.Int64, after time.Duration) (allowed []string) {
 	var mu sync.Mutex
 	var clients, kills sync.WaitGroup

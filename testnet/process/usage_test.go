@@ -12,14 +12,13 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// gateway reserves for calls of a language model at one node, and settles them there. It goes to the next node when that one does not
-// answer.
+// gateway reserves tokens for calls of a language model on one node, and settles them there. If that node does not respond, it tries the next.
 type gateway struct {
 	*testing.T
 	nodes []*process.Node
 
 	mu    sync.Mutex
-	calls []modelCall // that have been settled
+	calls []modelCall // the calls that have been settled
 }
 
 type modelCall struct {
@@ -27,7 +26,7 @@ type modelCall struct {
 	reserved, settled answer
 }
 
-// answer says which node answered a request, and when.
+// answer records which node responded to a request, and when.
 type answer struct {
 	by *process.Node
 	at time.Time
@@ -36,10 +35,10 @@ type answer struct {
 const (
 	callers      = 20
 	estimate     = 10          // tokens that each call reserves
-	lastExchange = time.Second // what a node answered that shortly before a crash, nobody else may have heard of: 200 ms, and a busy machine
+	lastExchange = time.Second // a crash may lose the requests of this last period: a gossip round of 200 ms, plus slack for a busy machine
 )
 
-// ask posts until a node answers with one of the statuses, and tells which one did, and when.
+// ask posts to one node after the other until a response has one of the statuses. It returns which node responded and when, and the body.
 func (g *gateway) ask(first int, path string, statuses ...int) (_ answer, body []byte) {
 	for try, end := first, time.Now().Add(soon); time.Now().Before(end); try++ {
 		n := g.nodes[try%len(g.nodes)]
@@ -55,7 +54,7 @@ func (g *gateway) ask(first int, path string, statuses ...int) (_ answer, body [
 	return answer{}, nil
 }
 
-// call uses up to 25 times its estimate.
+// call reserves the estimate, and then settles a random usage of up to 25 times as much.
 func (g *gateway) call(first int) {
 	reserved, body := g.ask(first, fmt.Sprintf("/v1/reserve/llm/acme?cost=%d&ttl=30s", estimate), 200)
 	var reservation struct{ ID string }
@@ -71,8 +70,8 @@ func (g *gateway) call(first int) {
 	g.calls = append(g.calls, modelCall{used, reserved, settled})
 }
 
-// usage returns the tokens of all calls, and of those that a node had answered just before it was killed. It is for the end of the test: a call
-// that is settled before the kill cannot know yet that it is in doubt.
+// usage returns the tokens used by all calls, and by those that the killed node answered just before it was killed. Call it at the end of the test,
+// because only the time of the kill shows which calls are in doubt.
 func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int64) {
 	unsent := func(a answer) bool { return a.by == killed && at.Sub(a.at) < lastExchange }
 	for _, c := range g.calls {
@@ -84,8 +83,8 @@ func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int
 	return used, uncertain
 }
 
-// Two gateways share a quota of three nodes. One link of a node is cut for a while, and another node is killed. In the end all nodes
-// count what was really used, to the token, but for what the killed one had not sent yet.
+// Two gateways share a quota on three nodes. One link is cut for a while, and another node is killed. In the end, all nodes must count exactly what
+// was used, except for what the killed node had not gossiped yet.
 func TestUsageIsCountedThroughACrashAndAPartition(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
@@ -130,7 +129,7 @@ gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 			n.Get("/v1/buckets/llm/acme", &b)
 			shown[i] = int64(b.Used - b.Reserved)
 		}
-		// The others may have heard of a bucket, and not of the reservation that its last tokens were for.
+		// The other nodes may have received a bucket's last takes without the reservations that they belong to, and so cannot refund them.
 		return shown[0] == shown[1] && used-uncertain <= shown[0] && shown[0] <= used+callers*estimate
 	})
 }

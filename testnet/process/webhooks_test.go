@@ -26,14 +26,14 @@ import (
 const (
 	webhookSecret = "whsec_c2lnbmluZyBrZXkgb2YgMjQgYnl0ZXMu"
 	webhookLimits = "version: 1\nlimits: [{name: quota, capacity: 100, window: lifetime, warn_at: 80%}]\n"
-	hang          = 0 // as a receiver's status
+	hang          = 0 // a value of webhookReceiver.status that makes requests hang
 )
 
 var webhookEnv = []string{"EDGE_WEBHOOK_SECRET=" + webhookSecret, "NO_PROXY=*"}
 
 // webhookReceiver verifies each request with the official library.
 type webhookReceiver struct {
-	section string // of a config file
+	section string // the webhook section for a config file
 	status  atomic.Int64
 	hanging atomic.Int64
 
@@ -111,7 +111,7 @@ func (r *webhookReceiver) count(prefix string) (keys, events int, last time.Time
 	return keys, events, r.last
 }
 
-// await waits until so many keys with a prefix have an event.
+// await waits until want keys with a prefix have an event.
 func (r *webhookReceiver) await(n *process.Node, within time.Duration, prefix string, want int) {
 	n.Eventually(within, fmt.Sprint("delivers ", want, " events for ", prefix), func() bool {
 		keys, _, _ := r.count(prefix)
@@ -214,7 +214,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 		customers, events-customers, last.Sub(recovery), calm-customers)
 }
 
-// It alternates between a node whose requests hang and one without a webhook, so that other load on the machine affects both alike.
+// The test alternates between a node whose webhook requests hang and one without a webhook, so that other load on the machine affects both alike.
 func TestTakesGoOnWhileWebhooksHang(t *testing.T) {
 	if !seeds.Long() {
 		t.Skip("it reports latencies; set OPENCLAW_LONG=1")

@@ -16,7 +16,7 @@ import (
 type balancer struct {
 	nodes []*process.Node
 
-	mu  sync.RWMutex // guards out. Requests hold it, so a node that is taken out has answered all of its own
+	mu  sync.RWMutex // guards out; requests hold it, so taking a node out waits for its requests
 	out int          // the node that gets no requests; -1: none
 }
 
@@ -40,14 +40,14 @@ func (b *balancer) ask(nearest int, request string) (status int, body []byte, er
 	return answer.StatusCode, body, nil
 }
 
-// caller is a client that remembers what the nodes have to know in the end.
+// caller is a client that records the usage and the votes that the nodes must report in the end.
 type caller struct {
 	*balancer
-	number int // of the caller, and of its nearest node
+	number int // the index of the caller, and of its nearest node
 
 	used     map[string]float64 // by key of the limit "wide"
 	votes    map[string][2]int  // up and down, by subject
-	hot      int                // takes from a key that all callers share, and that has too little for them
+	hot      int                // allowed takes from a key that all callers share, and whose limit they exceed
 	open     []reservation
 	failures []string
 }
@@ -116,7 +116,7 @@ func (c *caller) settle() {
 	}
 }
 
-// must makes a request that is within its limit.
+// must sends a request that is within its limit, and reports whether it has succeeded. If into is not nil, it receives the decoded response.
 func (c *caller) must(request string, into any) bool {
 	status, body, err := c.ask(c.number, request)
 	if err == nil && into != nil {
@@ -133,7 +133,7 @@ func (c *caller) fail(request string, status int, body []byte, err error) {
 	c.failures = append(c.failures, fmt.Sprintf("%s: %d %s %v", request, status, body, err))
 }
 
-// differences lists what a node tells and the caller remembers otherwise.
+// differences describes each value in which a node differs from the caller's records.
 func (c *caller) differences(n *process.Node) (all []string) {
 	for key, want := range c.used {
 		var bucket struct{ Used float64 }

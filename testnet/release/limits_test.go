@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// exempting returns a config whose limit exempts so many networks, from 10.0.0.0/24 on.
+// exempting returns a config whose limit exempts the given number of networks, starting with 10.0.0.0/24.
 func exempting(version, networks int) string {
 	var list []string
 	for i := range networks {

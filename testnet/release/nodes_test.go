@@ -25,9 +25,9 @@ const (
 
 var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease} // oldest first
 
-const patience = time.Minute // for what takes seconds on a quiet machine
+const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 
-var regions = []string{"eu", "us", "ap"} // of the nodes of a cluster
+var regions = []string{"eu", "us", "ap"} // the region of each node in a cluster
 
 // buildDir has the source and the binary of each release that a test has asked for.
 var buildDir string

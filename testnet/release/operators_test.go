@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// A config that a release accepts is accepted. What its settings mean is held by
+// Every config that a release accepted is still accepted. The meaning of the settings is tested by
 // node/config/config_test.go:TestTheWholeSchemaIsRead.
 func TestConfigsAreAccepted(t *testing.T) {
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
@@ -80,7 +80,7 @@ func commands(t *testing.T, binary string) (all []section) {
 	return all
 }
 
-// exits runs the commands that are the headings of the list, and says with what status they ended.
+// exits runs the command in the heading of each section, and returns its exit status.
 func exits(n *process.Node, list []section) (all []section) {
 	for _, command := range list {
 		cmd := exec.Command(n.Binary, strings.Fields(command.head)...)

@@ -35,7 +35,7 @@ func redisReplies(t *testing.T, addr, token string, commands []section) (all []s
 		for i, element := range list {
 			if text, ok := element.(string); ok && text != "" {
 				id, list[i] = text, "{id}"
-			} else if n, ok := element.(int64); ok && n > 0 && i >= len(list)-2 { // retry after, and reset after
+			} else if n, ok := element.(int64); ok && n > 0 && i >= len(list)-2 { // the last two integers are the times until a retry and until the reset
 				list[i] = "SECONDS"
 			}
 		}

@@ -18,12 +18,12 @@ var (
 	quotaUnit   = regexp.MustCompile(`;qu="[^"]*"`)
 	waitingTime = regexp.MustCompile(`;[wt]=N`)
 
-	// What callers read. The page has more, for browsers.
+	// The headers that API clients read. The web page sends further ones for browsers.
 	readHeaders = regexp.MustCompile("^(Allow|Content-Type|Retry-After|(X-)?Ratelimit.*)$")
 )
 
-// answers makes the requests that are the headings of the list, in this order, and says what came: the status, headers, and fields
-// with their types. {id} stands for the last reservation.
+// answers sends the request in the heading of each section, in order, and describes the response: its status, its headers, and its fields with their
+// types. {id} stands for the last reservation.
 func answers(t *testing.T, n *process.Node, requests []section) (all []section) {
 	var reserved struct{ ID string }
 	for _, request := range requests {
@@ -35,8 +35,9 @@ func answers(t *testing.T, n *process.Node, requests []section) (all []section) 
 		for name, values := range answer.Header {
 			if readHeaders.MatchString(name) {
 				value := digits.ReplaceAllString(quotaUnit.ReplaceAllString(values[0], ""), "N")
-				lines = append(lines, name+": "+strings.Replace(value, `";a=N;w=N;r=`, `";r=`, 1)) // which a field may have besides
-				if name == "Ratelimit" {                                                           // a release may have left out the waiting time: adding it is no break
+				lines = append(lines, name+": "+strings.Replace(value, `";a=N;w=N;r=`, `";r=`, 1)) // ignore the parameters a and w, which are additions
+				// A release may have omitted the waiting time, and adding it is compatible.
+				if name == "Ratelimit" {
 					lines = append(lines, name+": "+waitingTime.ReplaceAllString(value, ""))
 				}
 			}
@@ -55,7 +56,7 @@ func answers(t *testing.T, n *process.Node, requests []section) (all []section) 
 	return all
 }
 
-// fields lists what stands in a JSON value, by its path, with its type.
+// fields lists the path and the type of everything in a JSON value.
 func fields(path string, value any) (all []string) {
 	switch value := value.(type) {
 	case map[string]any:

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// What callers and operators see of a running node is still there. Each byte of a take's answer is held by
+// A running node still has everything that callers and operators could see in each release. The exact bytes of a take's response are tested by
 // node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r surface) {
@@ -26,12 +26,12 @@ func TestARunningNodeKeepsItsSurface(t *testing.T) {
 		o.Node, o.Join, o.Env = "edge-2", []string{first.Gossip}, []string{"OPENCLAW_REDIS=" + redisAddr}
 		n := process.Start(t, o)
 		t.Run("routes", func(t *testing.T) { r.keeps(t, "routes", answers(t, n, r.read(t, "routes"))) })
-		if r.release != firstRelease { // which has no Redis port
+		if r.release != firstRelease { // the first release has no Redis port
 			t.Run("redis", func(t *testing.T) { r.keeps(t, "redis", redisReplies(t, redisAddr, n.Token(), r.read(t, "redis"))) })
 		}
 		t.Run("metrics", func(t *testing.T) { r.keeps(t, "metrics", metrics(t, n)) })
 		t.Run("exits", func(t *testing.T) { r.keeps(t, "exits", exits(n, r.read(t, "exits"))) })
-		t.Run("files", func(t *testing.T) { r.keeps(t, "files", files(t, first, n)) }) // it stops them
+		t.Run("files", func(t *testing.T) { r.keeps(t, "files", files(t, first, n)) }) // this stops the nodes
 	})
 }
 
@@ -42,7 +42,7 @@ var (
 	anyValue = []string{"bucket", "cluster", "le", "node", "peer", "region", "status", "version"}
 )
 
-// metrics says of each metric its type, its labels, and what values they have.
+// metrics lists the type, the labels and the label values of each metric that a node exports.
 func metrics(t *testing.T, n *process.Node) (all []section) {
 	answer, err := http.Get("http://" + n.Metrics + "/metrics")
 	if err != nil {
@@ -56,7 +56,7 @@ func metrics(t *testing.T, n *process.Node) (all []section) {
 	for _, metric := range strings.Split(string(text), "# TYPE ")[1:] {
 		head, series, _ := strings.Cut(metric, "\n")
 		if !strings.HasPrefix(head, "openclaw_") {
-			continue // of Go's runtime
+			continue // a metric of the Go runtime or the process
 		}
 		var lines []string
 		for _, label := range labels.FindAllStringSubmatch(series, -1) {
@@ -71,10 +71,10 @@ func metrics(t *testing.T, n *process.Node) (all []section) {
 	return all
 }
 
-var segment = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // its number, and its writer
+var segment = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // matches the number and the writer in a segment's file name
 
-// files lists what nodes keep in their data directories while they run, and after they were stopped. What stands in the files is
-// tested by opening them: TestWhatWasStoredOpensWhole.
+// files lists the files in the nodes' data directories, both while they run and after it has stopped them. TestWhatWasStoredOpensWhole tests the
+// content of these files.
 func files(t *testing.T, nodes ...*process.Node) []section {
 	var names []string
 	look := func(dir string) {
@@ -83,7 +83,7 @@ func files(t *testing.T, nodes ...*process.Node) []section {
 				names = append(names, "journal/")
 				return fs.SkipDir
 			}
-			if err == nil && !file.IsDir() && path != "config.yaml" { // that is package process's
+			if err == nil && !file.IsDir() && path != "config.yaml" { // package process writes config.yaml, not the node
 				names = append(names, segment.ReplaceAllString(path, "%3A${1}N%3ANODE%3AWRITER"))
 			}
 			return err

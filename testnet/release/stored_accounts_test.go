@@ -23,7 +23,7 @@ type accountBucket struct {
 // networks, erasures and strict limits.
 type storedAccounts struct {
 	Accounts map[string]accountBucket // by path below /v1/buckets/
-	Blocked  map[string]bool          // likewise
+	Blocked  map[string]bool          // whether each bucket is blocked, by the same path
 }
 
 // checkThirdRelease opens a fixture at age after it was stored. All fixtures hold the same data, and two hold it in a special way:

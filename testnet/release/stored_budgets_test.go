@@ -51,7 +51,7 @@ type storedBucket struct {
 	ResetsAt                               time.Time `json:"resets_at"`
 }
 
-// near allows for the refill of the slow rate limits during a test.
+// near reports whether two buckets are equal, allowing for the refill of the slow rate limits during a test.
 func (b storedBucket) near(o storedBucket) bool {
 	return b.Capacity == o.Capacity && b.Reserved == o.Reserved && b.ResetsAt.Equal(o.ResetsAt) &&
 		max(math.Abs(b.Tokens-o.Tokens), math.Abs(b.Used-o.Used), math.Abs(b.Debt-o.Debt)) < 0.01
@@ -71,7 +71,7 @@ type storedBudgets struct {
 		OlderBackup []byte `json:"older_backup"` // taken before the customer org=erased was erased
 	}
 	Buckets   map[string]storedBucket // by path below /v1/buckets/
-	Used      map[string]float64      // likewise
+	Used      map[string]float64      // tokens used, by the same path
 	Customers map[string]storedCustomer
 	Votes     map[string][2]int // up and down, by subject
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// storedLimits are the limits of the first release's buckets. As far as possible, what is used of them does not change with time.
+// storedLimits is the config of the first release's fixtures. Its limits are chosen so that their usage changes as little as possible over time.
 const storedLimits = `version: 1
 cluster: fixture
 limits:
@@ -55,8 +55,8 @@ var stores = map[string]func(fixture, *testing.T) []*process.Node{
 	"backup":  fixture.startFromBackup,
 }
 
-// Nodes of each release took, credited, reserved, settled, voted and removed. What they stored of it opens whole, wherever it was. The
-// files of testdata/stored are as those nodes left them, except that the snapshots never expire.
+// Nodes of each release have taken, credited, reserved, settled, voted and removed. Today's nodes must restore all of it from every kind of store.
+// The files in testdata/stored are as those nodes left them, except that the snapshots never expire.
 func TestWhatWasStoredOpensWhole(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
@@ -118,7 +118,7 @@ func (f fixture) open(t *testing.T, store string) []*process.Node {
 	for _, n := range nodes {
 		n.Ready(patience)
 	}
-	time.Sleep(4 * time.Second) // two snapshots: what was restored must not vanish with them
+	time.Sleep(4 * time.Second) // wait for two snapshots, which must not lose what was restored
 	return nodes
 }
 
@@ -234,7 +234,7 @@ type rating struct {
 	Wilson   float64 `json:"wilson_lower_bound"`
 }
 
-// compare asks a node for all that was stored. It is the same in each place.
+// compare checks that a node has all the data that the first release has stored, which is the same in each kind of store.
 func compare(t *testing.T, n *process.Node, members int) {
 	var want struct {
 		Used    map[string]float64 // tokens, by LIMIT/KEY
@@ -265,7 +265,7 @@ func compare(t *testing.T, n *process.Node, members int) {
 	}
 }
 
-// stillUsed tells whether a bucket may say by now that so much of it is used.
+// stillUsed reports whether is, the current usage of a bucket, is consistent with the stored usage was, given the time that has passed.
 func stillUsed(bucket string, was, is float64) bool {
 	limit, key, _ := strings.Cut(bucket, "/")
 	now := time.Now().UTC()
@@ -274,7 +274,7 @@ func stillUsed(bucket string, was, is float64) bool {
 		return is == 0
 	case strings.HasPrefix(key, "open-") && is == 0:
 		return true // the estimate of a reservation that was never settled may have come back
-	case limit == "rate": // a token comes back in 167 days
+	case limit == "rate": // one token is refilled in 167 days
 		return is <= was+0.001 && is >= was-0.002-0.006*now.Sub(storedAt).Hours()/24
 	}
 	return is == was

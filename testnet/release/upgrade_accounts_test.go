@@ -34,7 +34,7 @@ func parseAccount(body []byte) (a account) {
 	return a
 }
 
-// biller sets up customers, with each write on another node than the one before.
+// biller sets up customers, and sends each write to a different node than the previous one.
 type biller struct {
 	*balancer
 	t    *testing.T

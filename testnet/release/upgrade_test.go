@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// upgradeConfig is a config of this version, which gives voters so many votes.
+// upgradeConfig is a format string for a config. Its arguments are the version, and the capacity of the limit votes.
 const upgradeConfig = `version: %d
 limits:
   - {name: wide, capacity: 10000, refill_rate: 1/d}
@@ -28,8 +28,8 @@ ratings: {limit: votes}
 persist: {snapshot_every: 3s}
 `
 
-// A cluster of each release is upgraded node by node, under load, and then one node goes back. No request within its limit is refused,
-// and in the end all nodes know everything that was acknowledged.
+// A cluster of each release is upgraded node by node under load, and then one node is rolled back. No request within its limit may be denied, and in
+// the end all nodes must have everything that was acknowledged.
 func TestRollingUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
@@ -148,7 +148,7 @@ func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
 	}
 }
 
-// replace restarts a node as another program, while the others get its requests.
+// replace restarts a node with another binary, while the other nodes get its requests.
 func (b *balancer) replace(t *testing.T, node int, binary string) {
 	t.Helper()
 	n, began := b.nodes[node], time.Now()
@@ -156,16 +156,16 @@ func (b *balancer) replace(t *testing.T, node int, binary string) {
 	understood(t, n)
 	n.Stop()
 	n.Binary = binary
-	n.Config = fmt.Sprintf(upgradeConfig, 2, 2000) // the first node that is replaced brings newer limits, and all have to obey them
+	n.Config = fmt.Sprintf(upgradeConfig, 2, 2000) // the first replaced node brings newer limits, which all nodes must apply
 	n.Restart()
 	n.Ready(patience)
 	b.takeOut(-1)
 	whole(b.nodes, 2)
 	t.Logf("%s was replaced within %v", n.Node, time.Since(began).Round(time.Second/10))
-	time.Sleep(4 * time.Second) // longer than the lease, after which a node that is not heard is missed
+	time.Sleep(4 * time.Second) // longer than the lease, after which a silent node counts as missing
 }
 
-// load has a caller near each node, until stop is called.
+// load runs one caller for each node until stop is called.
 func load(t *testing.T, b *balancer) (callers []*caller, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -177,7 +177,7 @@ func load(t *testing.T, b *balancer) (callers []*caller, stop func()) {
 	return callers, func() { cancel(); running.Wait() }
 }
 
-// whole waits until each node is ready, hears the others, and obeys the limits of this version.
+// whole waits until each node is ready, reaches the others, and applies the limits of this version.
 func whole(nodes []*process.Node, version int) {
 	for _, n := range nodes {
 		n.Ready(patience)
@@ -191,7 +191,7 @@ func whole(nodes []*process.Node, version int) {
 	}
 }
 
-// understood fails the test if a node dropped what others sent because it could make no sense of it.
+// understood fails the test if a node has dropped gossip frames that it could not decode or accept.
 func understood(t *testing.T, n *process.Node) {
 	t.Helper()
 	for _, reason := range []string{"garbage", "impossible", "refused", "roster", "receipt", "oversize"} {
@@ -202,7 +202,7 @@ func understood(t *testing.T, n *process.Node) {
 	}
 }
 
-// agrees fails the test if a node does not come to know what the callers remember.
+// agrees fails the test unless a node eventually matches the records of all callers.
 func agrees(t *testing.T, n *process.Node, callers []*caller) {
 	t.Helper()
 	var differences []string

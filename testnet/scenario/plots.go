@@ -2,25 +2,25 @@ package scenario
 
 import "math"
 
-// plots is what a report draws: values over the scenario's time, one an entry of At.
+// plots holds the time series that a report draws. Each has one value per element of At.
 type plots struct {
 	At        []float64        `json:"at"` // seconds
 	Limits    []curves         `json:"limits"`
 	Regions   []string         `json:"regions"`
-	Reachable map[string][]int `json:"reachable"` // by region: members that its node reaches that is worst off
-	Nodes     int              `json:"nodes"`     // in all
+	Reachable map[string][]int `json:"reachable"` // by region: the fewest members that any of its nodes reaches
+	Nodes     int              `json:"nodes"`     // the total number of nodes
 }
 
-// curves is a limit's.
+// curves holds the time series of one limit.
 type curves struct {
 	Limit      string               `json:"limit"`
-	Configured []float64            `json:"configured"` // tokens a second
-	Refill     map[string][]float64 `json:"refill"`     // by region: of the node that offers least
-	Admitted   []int64              `json:"admitted"`   // tokens since the beginning
-	Ideal      []int64              `json:"ideal"`      // one bucket a key would have
+	Configured []float64            `json:"configured"` // the configured refill rate, in tokens per second
+	Refill     map[string][]float64 `json:"refill"`     // by region: the lowest refill rate of its nodes
+	Admitted   []int64              `json:"admitted"`   // tokens admitted since the start
+	Ideal      []int64              `json:"ideal"`      // tokens that one ideal bucket per key would have admitted
 }
 
-// plots draws the load and the quiet after it.
+// plots returns the time series of a run, which cover the load and the quiet period after it.
 func (r *Result) plots() plots {
 	out := plots{Regions: regions, Reachable: make(map[string][]int), Nodes: len(nodes)}
 	for _, s := range r.Samples {

@@ -12,7 +12,7 @@ func (m *Machine) Wipe() { m.dir = "" }
 // Dir returns the data directory of a machine.
 func (m *Machine) Dir() string { return m.dir }
 
-// Linked tells whether neither direction between two machines is cut.
+// Linked reports whether neither direction between two machines is cut.
 func (c *Cluster) Linked(a, b *Machine) bool {
 	_, there := c.faults.cut[[2]*Machine{a, b}]
 	_, back := c.faults.cut[[2]*Machine{b, a}]

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// In these stories, a response about a strict quota stays true when a node returns. The audit of playLedger checks the final balances.
+// The tests in this file check that a response about a strict quota stays true when a node returns. playLedger checks the final balances.
 
 // rejoin ends a partition, and leaves time for whatever the returning node brings to spread.
 func (l *ledger) rejoin() {

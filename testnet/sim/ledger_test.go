@@ -55,14 +55,14 @@ func isOrdinary(limit string) bool { return limit == "plain" || limit == "free" 
 // ledger is a cluster whose callers use the HTTP API, and record what they have really used.
 type ledger struct {
 	*strictCluster
-	running  atomic.Int64 // calls
-	underWay atomic.Int64 // requests
+	running  atomic.Int64 // the number of calls in progress
+	underWay atomic.Int64 // the number of requests in flight
 	closed   atomic.Bool  // callers wait before their next request
 	lossy    bool         // some responses are lost
 
 	// strictCluster.mu guards what follows.
 	handlers map[*node.Node]http.Handler
-	paused   map[*node.Node]time.Duration // until when
+	paused   map[*node.Node]time.Duration // when each paused node resumes
 	calls    []*call
 	unshared []period // what a node did to ordinary quotas in this time may be lost, or arrive after its records have expired
 }
@@ -135,7 +135,7 @@ func (l *ledger) ask(n *node.Node, method, path string) reply {
 // operate sends a request with the operator's token, and returns the response's body.
 func (l *ledger) operate(m *sim.Machine, method, path string, body []byte) []byte {
 	l.note("%s on %s", path, m.Name)
-	l.handler(m.Node) // which writes the token
+	l.handler(m.Node) // creating the handler writes the token
 	token, err := os.ReadFile(filepath.Join(m.Dir(), "operator.token"))
 	must(l.t, err)
 	r := httptest.NewRequest(method, path, bytes.NewReader(body))
@@ -158,8 +158,8 @@ func (l *ledger) finish() {
 	l.sleep(2 * time.Second)
 }
 
-// audit is the oracle. Strict quotas must be right at once. For ordinary ones, gossip may need its own audit, every three minutes, to deliver
-// what was lost in a fault.
+// audit compares the usage on every node with the ledger. Strict quotas must match at once. For ordinary ones, it waits for gossip's own audit, which
+// runs every three minutes and delivers what was lost in a fault.
 func (l *ledger) audit() {
 	wrong := l.differences()
 	for end := l.Now() + 4*time.Minute; onlyOrdinary(wrong) && l.Now() < end; wrong = l.differences() {

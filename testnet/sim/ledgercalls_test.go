@@ -14,7 +14,7 @@ const (
 	callerTimeout = 4 * time.Second
 	callTTL       = 2 * time.Second
 	keyTTL        = 10 * time.Second
-	manyTries     = 100 // which outlast every fault
+	manyTries     = 100 // enough tries to outlast every fault
 )
 
 // invoiced is the customer whose quotas are reset during its calls.
@@ -32,7 +32,7 @@ type call struct {
 	used    int64 // negative for a credit or a reset
 	bought  int64 // by a top-up that was not revoked
 	isTopUp bool
-	active  period // in which it may change a bucket
+	active  period // the period in which the call may change a bucket
 	trace   []string
 }
 
@@ -63,7 +63,7 @@ func (c *call) buckets() (all []strictBucket) {
 	return all
 }
 
-// amount returns the parameter for so many tokens. single is its name outside a group.
+// amount returns the query parameter for a number of tokens. single is the parameter's name for a call that does not use a group.
 func (c *call) amount(single string, tokens int64) string {
 	if ledgerGroups[c.name] != nil {
 		single = "tokens"
@@ -148,7 +148,7 @@ func (r reply) isDecided() bool {
 
 func (r reply) isApplied() bool { return r.isDecided() && !r.pending }
 
-// retry repeats a request until the response is final, or so many times.
+// retry repeats a request until isFinal accepts the response, at most tries times.
 func (c *call) retry(path string, tries int, isFinal func(reply) bool) reply {
 	for try := 1; ; try++ {
 		r := c.post(path)
@@ -170,7 +170,7 @@ func (c *call) insist(operation string) reply {
 
 func (c *call) take() { c.takeWithin(1 + c.random.IntN(4)) }
 
-// takeWithin refunds a take that does not get 200 in so many tries.
+// takeWithin makes a take, and refunds it unless it gets 200 within the given number of tries.
 func (c *call) takeWithin(tries int) {
 	if c.retry(c.path("take"), tries, reply.isDecided).status != http.StatusOK {
 		c.refund()
@@ -190,7 +190,7 @@ func (c *call) refund() reply {
 	return r
 }
 
-// takeAndRefund is a call that was allowed, and has then failed.
+// takeAndRefund makes a take and then refunds it, like an application whose work fails after it was allowed.
 func (c *call) takeAndRefund() {
 	allowed := c.insist("take").status == http.StatusOK
 	time.Sleep(time.Duration(c.random.IntN(500)) * time.Millisecond)
@@ -229,7 +229,7 @@ func (c *call) credit() {
 	c.insist("credit")
 }
 
-// reset invoices what the response says was cleared.
+// reset resets a quota, and subtracts the cleared tokens from the ledger, as an invoice would.
 func (c *call) reset() {
 	if chain := ledgerChains[c.name]; chain != nil { // its last quota is invoiced
 		defer func(name string) { c.name = name }(c.name)

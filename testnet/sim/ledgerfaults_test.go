@@ -73,13 +73,13 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 		h.blackout, h.longOutage, h.loseDisk, h.loseDiskInPartition, h.replaceMember, h.restore}
 	// A backup has all ordinary usage only before the first fault.
 	first, second := oneOf(c, append(faults, h.restoreOntoEmptyDisks)...), oneOf(c, faults...)
-	if h.seed%25 == 5 { // it costs as much as ten other histories
+	if h.seed%25 == 5 { // this fault takes as long to simulate as ten other histories
 		second = h.longAbsence
 	}
 	return []func(*sim.Machine){first, second}
 }
 
-// load starts so many calls in about so much time. If first is not nil, it gets their first requests.
+// load starts the given number of calls, spread over roughly the duration within. If first is not nil, it gets the first request of each.
 func (h *history) load(calls int, within time.Duration, first *node.Node) {
 	for range calls {
 		c, run := h.nextCall()
@@ -179,7 +179,7 @@ func (h *history) risk(d time.Duration) {
 	h.unshared = append(h.unshared, period{h.Now() - d - 2*time.Second, h.Now()}) // an expiry takes up to 2 s
 }
 
-// crashAfter kills a node that has been cut off for so long, or cuts its power.
+// crashAfter kills a node or cuts its power. cutOff is how long the node has been partitioned, during which its ordinary usage may be lost.
 func (h *history) crashAfter(m *sim.Machine, cutOff time.Duration) {
 	h.risk(cutOff)
 	oneOf(h.strictCluster, h.kill, h.cutPower)(m)

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// ledgerRoles is threeRoles with a ledger.
+// ledgerRoles is like threeRoles, but also keeps a ledger.
 func ledgerRoles(t *testing.T, story func(l *ledger, coordinator, successor, third *sim.Machine)) {
 	playLedger(t, 1, 3, func(l *ledger) {
 		all := l.roles()
@@ -17,13 +17,13 @@ func ledgerRoles(t *testing.T, story func(l *ledger, coordinator, successor, thi
 	})
 }
 
-// on sends the next request to a machine.
+// on makes the call send its next request to m.
 func (c *call) on(m *sim.Machine) *call {
 	c.next = m.Node
 	return c
 }
 
-// chargeOnce is a caller that is content with a charge that is not applied yet.
+// chargeOnce makes a charge, and does not retry it if the node has accepted it without applying it yet.
 func (c *call) chargeOnce() {
 	c.used = c.cost
 	c.retry(c.path("charge"), manyTries, reply.isDecided)

@@ -30,7 +30,7 @@ func TestStrictHistoriesAreLinearizable(t *testing.T) {
 			h.finish()
 			r.closeAccounts()
 		})
-		for customer, operations := range r.operations { // in real time, because of the timeout
+		for customer, operations := range r.operations { // outside virtual time, because the checker has a timeout
 			if result := porcupine.CheckOperationsTimeout(accountModel, operations, time.Minute); result != porcupine.Ok {
 				t.Errorf("not linearizable: %s: %s\n%s%s", customer, result, describe(operations), strings.Join(r.log, "\n"))
 			}

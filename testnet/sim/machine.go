@@ -15,32 +15,32 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Machine is where one node runs. Each of its runs is a life.
+// Machine is a simulated host that runs one node at a time. Each run of a node on it is called a life.
 type Machine struct {
 	Name, Region, Addr string
-	Node               *node.Node // nil while nobody runs or is to be asked
-	Stubborn           bool       // from its next start on it applies no file with a new name of a limit
+	Node               *node.Node // nil if no node is running, or if it is stopping
+	Stubborn           bool       // from its next start on, the node rejects any config with a new limit name
 
-	life      int // runs so far
+	life      int // the number of runs so far
 	writer    string
 	dir       string
 	transport memberlist.NodeAwareTransport
 	stop      context.CancelFunc
 	ended     chan struct{} // closed when the node's Run has returned
 	zombies   []zombie
-	fit       bool // was fit for traffic once in this life
-	old       int  // versions by which the file of its next start is behind
-	missed    bool // it has crashed, and the others wait for it
-	paused    bool // its refill was, at the last sample
+	fit       bool // Fit has returned true during this run
+	old       int  // how many versions the config of the next start is behind
+	missed    bool // the node has crashed, and the others still count it as a member
+	paused    bool // its refill was paused at the last sample
 }
 
-// zombie is a node that has crashed, cut off and winding up, with the disk that it still has.
+// zombie is a crashed node that is disconnected but still shutting down, and the data directory that it still uses.
 type zombie struct {
 	ended chan struct{}
 	dir   string
 }
 
-// useUpNames lets a node apply files with so many names of limits that it has room for no other, then its own again.
+// useUpNames makes a node apply configs with new limit names until it has no room for another name, and then applies limits again.
 func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
 	for i, full := 0, false; !full; i++ {
 		var names []crdt.Definition
@@ -54,8 +54,8 @@ func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
 	return n.Replace(limits, version)
 }
 
-// Stop tells the node of m to stop, as SIGTERM does. It is asked nothing any more;
-// Ended tells when it is gone.
+// Stop tells the node on m to stop, as SIGTERM does, and returns without waiting. The node gets no further requests. Ended reports when it has
+// exited.
 func (c *Cluster) Stop(m *Machine) {
 	if m.Node == nil {
 		return
@@ -65,9 +65,8 @@ func (c *Cluster) Stop(m *Machine) {
 	m.stop()
 }
 
-// Crash ends the node of m at once, as kill -9 does: nobody hears from it any more,
-// and the next start finds the disk as it is now. (Its goroutines wind up within some
-// seconds, on a closed transport and a directory that nobody reads.)
+// Crash ends the node on m at once, as kill -9 does: it sends nothing more, and the next start finds the disk as it is now. Its goroutines end within
+// a few seconds, and meanwhile use a closed transport and a directory that nothing else reads.
 func (c *Cluster) Crash(m *Machine) error {
 	if m.Node == nil {
 		return nil
@@ -89,7 +88,7 @@ func (c *Cluster) Crash(m *Machine) error {
 	return nil
 }
 
-// bury forgets those crashed nodes that have wound up, and their disks.
+// bury drops the crashed nodes whose goroutines have ended, and deletes their data directories.
 func (m *Machine) bury() {
 	m.zombies = slices.DeleteFunc(m.zombies, func(z zombie) bool {
 		ended := isClosed(z.ended)
@@ -109,18 +108,17 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// Buried tells whether nothing is left of crashed nodes.
+// Buried reports whether the goroutines of all crashed nodes on m have ended.
 func (m *Machine) Buried() bool {
 	m.bury()
 	return len(m.zombies) == 0
 }
 
-// Ended tells whether the machine is free for a start.
+// Ended reports whether the machine's last node has exited, so that another can start.
 func (m *Machine) Ended() bool { return m.ended == nil || isClosed(m.ended) }
 
-// Fit tells whether a load balancer would send traffic to m: it runs and has had its first
-// sync. A node that has lost its majority says that it is not fit; it is asked all the same,
-// for that is where mistakes would show.
+// Fit reports whether the simulated load balancer sends traffic to m, which it does once the node is running and has synced for the first time. A
+// node that has lost its majority reports that it is not ready, but still gets traffic, because that is where bugs would show.
 func (m *Machine) Fit() bool {
 	if m.Node == nil {
 		return false
@@ -141,8 +139,7 @@ func (c *Cluster) newDir(m *Machine) string {
 	return filepath.Join(c.cfg.Dir, fmt.Sprintf("%s-%d", m.Name, c.dirs))
 }
 
-// copyFiles copies a data directory as it is found, half-written files included. The lock
-// stays behind: it belongs to the process.
+// copyFiles copies a data directory as it is, including half-written files. It omits the lock file, which belongs to the process.
 func copyFiles(to, from string) error {
 	entries, err := os.ReadDir(from)
 	if errors.Is(err, os.ErrNotExist) {

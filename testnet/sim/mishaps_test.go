@@ -12,7 +12,7 @@ func (w *Weather) note(c *Cluster, format string, args ...any) {
 	w.Log = append(w.Log, fmt.Sprintf("%8v  ", c.Now().Round(time.Millisecond))+fmt.Sprintf(format, args...))
 }
 
-// happen lets one thing happen.
+// happen injects one random event.
 func (w *Weather) happen(c *Cluster) {
 	m := c.Machines[w.random.IntN(len(c.Machines))]
 	switch w.random.IntN(12) {
@@ -49,7 +49,7 @@ func (w *Weather) happen(c *Cluster) {
 	}
 }
 
-// sever cuts a machine, a group or a pair off the others.
+// sever cuts m, and sometimes further machines, off from the others. Sometimes it cuts only the link between two machines.
 func (w *Weather) sever(c *Cluster, m *Machine, oneWay bool) {
 	side := []*Machine{m}
 	var other []*Machine
@@ -86,7 +86,7 @@ func names(ms []*Machine) (s []string) {
 	return s
 }
 
-// mend heals some cuts and starts some of those that are down.
+// mend heals some partitions and restarts some stopped machines, at random.
 func (w *Weather) mend(c *Cluster) {
 	for n := range w.cuts + 1 {
 		if _, is := w.cut[n]; is && w.random.IntN(16) == 0 {
@@ -100,8 +100,7 @@ func (w *Weather) mend(c *Cluster) {
 	}
 }
 
-// heal ends a cut. A pair that another cut severs too is healed with it: simpler, and no law
-// is the weaker for it.
+// heal ends partition n. It also heals links that another partition has cut too, which is simpler and weakens none of the checks.
 func (w *Weather) heal(c *Cluster, n int) {
 	c.Heal(w.cut[n][0], w.cut[n][1])
 	delete(w.cut, n)
@@ -118,7 +117,7 @@ func (w *Weather) restart(c *Cluster, m *Machine) {
 	delete(w.paused, m)
 }
 
-// join adds a machine, two at most.
+// join adds a machine, unless two have been added already.
 func (w *Weather) join(c *Cluster) {
 	if len(c.Machines) >= w.Nodes+2 {
 		return
@@ -129,7 +128,7 @@ func (w *Weather) join(c *Cluster) {
 	w.restart(c, m)
 }
 
-// forget gives up on a machine that is down.
+// forget removes a machine that is down from the cluster's members. It does so at most once per run.
 func (w *Weather) forget(c *Cluster, m *Machine) {
 	up := c.Up()
 	if !w.waiting[m] || w.gone[m] || len(up) < 3 || len(w.gone) > 0 {
@@ -158,12 +157,12 @@ func (w *Weather) reload(c *Cluster, m *Machine) {
 	}
 	w.note(c, "reload via %s: %s is now %d, %v/s", m.Name, d.Name, d.Capacity/crdt.Token, d.Rate)
 	if err := c.Reload(m, limits); err != nil {
-		w.note(c, "refused: %v", err) // by one that has room for no new name
+		w.note(c, "refused: %v", err) // the node has no room for another limit name
 	}
 }
 
-// rewrite gives one node a file of any kind: a rate, a capacity or a policy differs, or a limit comes or goes. Or the
-// file is an old one, which nobody may obey. What it is comes from a source of its own: so the faults of a seed do not depend on it.
+// rewrite gives one node a random config: a rate, a capacity or a policy changes, or a limit is added or removed. The config may also be an old one,
+// which no node may apply. rewrite has its own random source, so that it does not affect the faults of a seed.
 func (w *Weather) rewrite(c *Cluster) {
 	m := c.Machines[w.files.IntN(len(c.Machines))]
 	if !m.Fit() {
@@ -171,7 +170,7 @@ func (w *Weather) rewrite(c *Cluster) {
 	}
 	limits := c.Limits()
 	busy, fair, half := &limits[0], &limits[1], &limits[2]
-	again := func(name string) bool { // whether the limit has gone
+	again := func(name string) bool { // removes a limit, and reports whether it was already absent
 		i := slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == name })
 		if i >= 0 {
 			limits = slices.Delete(limits, i, i+1)
@@ -211,11 +210,11 @@ func (w *Weather) rewrite(c *Cluster) {
 	}
 	w.note(c, "another file for %s: %s", m.Name, what)
 	if err := c.Reload(m, limits); err != nil {
-		w.note(c, "refused: %v", err) // by one that has room for no new name
+		w.note(c, "refused: %v", err) // the node has no room for another limit name
 	}
 }
 
-// rate is that of a limit at the start, times one of some factors.
+// rate returns the initial rate of a limit, multiplied by a randomly chosen factor.
 func (w *Weather) rate(limit int, factors ...float64) crdt.Rate {
 	r, _ := crdt.ParseRate(fmt.Sprintf("%g", w.Limits[limit].Rate.PerSecond()*pick(w.files, factors...)))
 	return r

@@ -24,7 +24,7 @@ const nonVoterYAML = rolloutYAML + `
 type fleet struct {
 	*strictCluster
 	noVote   map[string]bool          // by name, as of the next start
-	ahead    map[string]time.Duration // of wall clocks, likewise
+	ahead    map[string]time.Duration // the offsets of the wall clocks, by name, as of the next start
 	warnings lockedBuffer
 }
 
@@ -46,7 +46,7 @@ func (b *lockedBuffer) take() string {
 	return b.text.String()
 }
 
-// playFleet starts so many voters, and runs a story.
+// playFleet starts the given number of voters, and runs a test.
 func playFleet(t *testing.T, voters int, story func(f *fleet)) {
 	t.Parallel()
 	file, _, err := config.Parse("", []byte(nonVoterYAML))

@@ -22,7 +22,7 @@ const (
 	copiedWithin = 3 * time.Second // a node that follows a coordinator for so long has its data and its voters
 )
 
-// promise is the oracle of liveness. It judges by the faults that were injected, and does not ask nodes whether they count.
+// promise checks liveness. It derives what to expect from the injected faults, and not from the nodes' own view of their majority.
 type promise struct {
 	c      *strictCluster
 	voters []*sim.Machine // nil: the members are changing
@@ -31,7 +31,7 @@ type promise struct {
 	following since[*sim.Machine]
 	together  since[[2]*sim.Machine]
 	proposed  []*sim.Machine // the voters of the coordinator
-	unchanged time.Duration  // since when
+	unchanged time.Duration  // since when the voters have been unchanged
 	looked    time.Duration
 	degraded  bool
 
@@ -41,7 +41,7 @@ type promise struct {
 	broken  bool
 }
 
-// since records from when on a condition has held for each key.
+// since records, for each key, the time from which a condition has held.
 type since[K comparable] map[K]time.Time
 
 func (s since[K]) set(key K, holds bool) {

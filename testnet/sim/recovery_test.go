@@ -100,7 +100,7 @@ func (c *strictCluster) lostDiskAndReplacement() {
 	c.sleep(5 * time.Second)
 }
 
-// shiftingFaults moves partitions, and stops and starts nodes, without healing in between.
+// shiftingFaults changes partitions, and stops and starts nodes, without healing in between.
 func (c *strictCluster) shiftingFaults() {
 	for range 4 {
 		down := slices.DeleteFunc(slices.Clone(c.Machines), func(m *sim.Machine) bool { return m.Node != nil })
@@ -141,7 +141,7 @@ const largeYAML = startsYAML + `  - {name: tokens, key: user, capacity: 1000000,
   - {name: slow, key: user, capacity: 10, refill_rate: 1/h, strict: true}
 `
 
-// fill adds so many strict items through a node: a tenth each are token buckets and quotas, and the rest are reservations.
+// fill adds the given number of strict items through a node: a tenth each are token buckets and quotas, and the rest are reservations.
 func (c *strictCluster) fill(m *sim.Machine, prefix string, items int) {
 	const workers = 200
 	var all sync.WaitGroup
@@ -209,7 +209,7 @@ func TestALargeMajorityDecides(t *testing.T) {
 	})
 }
 
-// Each of them could leave if it were the only one to stop. If all did, the dead node would be the last member.
+// Each survivor could leave the cluster if it were the only one to stop. If all left, the dead node would be the last member.
 func TestTheSurvivorsOfACrashRestartTogether(t *testing.T) {
 	for _, nodes := range []int{4, 5} {
 		playStrict(t, 1, nodes, startsYAML, func(c *strictCluster) {
@@ -261,7 +261,7 @@ func TestATopUpReachesTheCoordinatorAroundABrokenLink(t *testing.T) {
 	})
 }
 
-// The majority hears of the new member through a link that works one way, and never reaches it.
+// The majority learns of the new member through a link that works in one direction only, and never reaches it.
 func TestANodeThatJoinsTheMinorityDoesNotStopTheMajority(t *testing.T) {
 	playStrictWith(t, &strictCluster{}, 1, 4, startsYAML, func(c *strictCluster) {
 		m := c.Machines

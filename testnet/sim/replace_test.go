@@ -137,7 +137,7 @@ func TestMembersAreListedAndRemovedFromGo(t *testing.T) {
 	})
 }
 
-// Two nodes start at about the same time, and look for each other before one founds the cluster. That time refills nothing later.
+// Two nodes start at about the same time, and search for each other before one founds the cluster. That time must not be refilled later.
 func TestFoundingTogetherGivesNoExtraRefill(t *testing.T) {
 	for i := range 6 {
 		tune := func(cfg *config.Config) error {

@@ -40,7 +40,7 @@ func (c *strictCluster) rolloutAfterCrash() {
 	c.rollOut(r)
 }
 
-// awaitVotes waits until every running node votes. One whose vote was taken over during a partition needs some seconds to get it back.
+// awaitVotes waits until every running node is a voter. A node whose vote was taken over during a partition needs a few seconds to get it back.
 func (c *strictCluster) awaitVotes() {
 	lacksVote := func(m api.Member) bool { return m.State == "alive" && !m.Voter }
 	for deadline := c.Now() + 30*time.Second; slices.ContainsFunc(c.roles()[0].Node.Cluster().Members, lacksVote); c.sleep(100 * time.Millisecond) {
@@ -81,7 +81,7 @@ func (c *strictCluster) rollOut(r rollout) {
 		ready -= len(starting)
 		for len(old) > 0 && (ready+len(old) > size || r.surge == 0 && ready+len(old) == size) {
 			c.note("stop %s", old[0].Name)
-			c.Stop(old[0]) // nobody waits for it to end
+			c.Stop(old[0]) // does not wait for the node to exit
 			old = old[1:]
 		}
 		for ready+len(starting) < size && ready+len(starting)+len(old) < size+r.surge {

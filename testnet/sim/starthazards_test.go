@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// In all stories, the oracle of playStrict reports what was allowed above a limit.
+// In all tests of this file, playStrict also fails the test if more was allowed than a limit permits.
 
 // wantWaiting checks that a node is ready, denies an unused offer at once, and says why.
 func (c *strictCluster) wantWaiting(m *sim.Machine, why string) {
@@ -136,7 +136,7 @@ func TestNewNodesWaitForTheirStore(t *testing.T) {
 	})
 }
 
-// The old coordinator does not know that it was replaced, and the only node that it reaches has forgotten.
+// The old coordinator does not know that it was replaced, and the only node that it reaches has lost its disk.
 func TestAWipedVoterMakesNoStrictMajority(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
 		c.isolate(coordinator)

@@ -71,7 +71,7 @@ func (b *billing) topUpMeanwhile() (end func()) {
 		for !isClosed(stop) {
 			b.sent++
 			for successes, deadline := 0, b.Now()+3*time.Minute; successes < 2 && b.Now() < deadline; time.Sleep(150 * time.Millisecond) {
-				// A node that is alone may be the one that loses its disk next.
+				// Count only writes with several copies, because a lone node may be the next to lose its disk.
 				if copies, err := nodetest.TopUp(b.anyNode(random), "prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil && copies > 1 {
 					successes++
 				}
@@ -111,7 +111,7 @@ func (b *billing) wantEachOnce() {
 	}
 }
 
-// wantRefill empties a bucket that has existed since the start, and wants it to be full a second later.
+// wantRefill empties a bucket that has existed since the start, and checks that it is full a second later.
 func (c *strictCluster) wantRefill() {
 	c.loaded = false
 	defer func() { c.loaded = true }()
@@ -174,7 +174,8 @@ func (c *strictCluster) wipeWithList() {
 	c.sleep(oneOf[time.Duration](c, 2, 14) * time.Second) // a node founds a cluster after 10 s
 }
 
-// wipeWithoutList does that to a seed, which only its peers can tell of the cluster. They know it as a member, or from their join lists.
+// wipeWithoutList starts a seed node with an empty disk and no join list, so it can learn of the cluster only from its peers. They know it as a
+// member, or from their join lists.
 func (c *strictCluster) wipeWithoutList() {
 	all := c.shuffled()
 	m, peer := all[0], all[1]
@@ -195,7 +196,7 @@ func (c *strictCluster) wipeWithoutList() {
 // foundAnother starts a separate cluster, which decides a request and goes through some terms. It cannot reach the others until they are healed.
 func (c *strictCluster) foundAnother(size, restarts int) (others []*sim.Machine) {
 	old, store := slices.Clone(c.Machines), c.store
-	c.store = nil // it would tell them of the usage
+	c.store = nil // a shared store would give the new cluster the old one's usage
 	defer func() { c.store = store }()
 	for range size {
 		m := c.AddNamed(fmt.Sprintf("%c%02d", oneOf(c, 'a', 'z'), len(c.Machines)), "r")
@@ -262,7 +263,7 @@ func (c *strictCluster) endAll(end func(*sim.Machine), together bool) []*sim.Mac
 		}
 	}
 	for _, m := range all {
-		c.stop(m) // waits for it
+		c.stop(m) // waits until the node has exited
 	}
 	c.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all

@@ -50,7 +50,7 @@ func (c *strictCluster) victim() *sim.Machine {
 	return oneOf(c, all[0], oneOf(c, all...))
 }
 
-// partition replaces the cuts in force by random ones.
+// partition replaces the current partitions with random ones.
 func (c *strictCluster) partition() {
 	c.HealAll()
 	first := c.victim()
@@ -89,7 +89,7 @@ func (c *strictCluster) partitions() {
 
 func (c *strictCluster) kill(m *sim.Machine) {
 	c.note("crash %s", m.Name)
-	synctest.Wait() // the copy of its disk is not atomic
+	synctest.Wait() // let the node become idle, because copying its disk is not atomic
 	c.mu.Lock()
 	c.killed = append(c.killed, m.Node)
 	c.mu.Unlock()

@@ -85,8 +85,8 @@ func TestTheOthersDecideBesideAHungDisk(t *testing.T) {
 	}
 }
 
-// onlyOnOneDisk allows offers during an outage, and ends one of the two voters that have them. After change, that voter starts again
-// and reaches only the one that has missed them. The offer "saved" is only in its snapshot, and "last" is the last entry of its log.
+// onlyOnOneDisk allows offers while one voter is cut off, and then calls end for one of the two voters that have them. After change, that voter
+// restarts and reaches only the voter that has missed the offers. The offer "saved" is only in its snapshot, and "last" is the last entry of its log.
 func (c *strictCluster) onlyOnOneDisk(role int, end, change func(*sim.Machine)) (lagging, unreachable *sim.Machine) {
 	all := c.roles()
 	m, unreachable, lagging := all[role], all[1-role], all[2]
@@ -215,7 +215,8 @@ func TestAVoterCountsAfterAFailedStartInAnOutage(t *testing.T) {
 	})
 }
 
-// A run from memory may confirm offers that the log on its disk lacks. That log must not then make a majority with a voter that has missed them.
+// A node that runs without its disk may confirm offers that the log on that disk lacks. That log must not later form a majority with a voter that has
+// missed them.
 func TestARunFromMemoryLosesNoDecision(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, leader, m, lagging *sim.Machine) {
 		c.isolate(lagging)

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// In all stories, the oracle of playStrict reports what was allowed above a limit.
+// In all tests of this file, playStrict also fails the test if more was allowed than a limit permits.
 
 // threeRoles runs a story on three nodes: the leader and its two followers. Either of them may win the next election.
 func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successor, third *sim.Machine)) {

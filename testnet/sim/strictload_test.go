@@ -42,17 +42,17 @@ type strictCluster struct {
 
 	joins     map[string][]string  // the join lists of machines that do not list all others, by name
 	store     *sharedStore         // nil: nodes have only their disks
-	snapshots bool                 // are taken while nodes run; at their random times, they would hide a missing journal from a story
+	snapshots bool                 // nodes take periodic snapshots, whose random timing could hide a missing journal from a test
 	slowDisks bool                 // each start gets a disk of a random speed
 	retune    func(*config.Config) // changes the config of the next start
-	outside   []*sim.Machine       // that the load balancer does not know yet
+	outside   []*sim.Machine       // machines that the load balancer does not know yet
 
 	mu      sync.Mutex   // guards what follows
-	nodes   []*node.Node // that a load balancer would use
+	nodes   []*node.Node // the nodes that a load balancer would use
 	grants  map[strictBucket][]*grant
 	slowest time.Duration
-	events  []time.Duration // the times of the log
-	killed  []*node.Node    // a real process would not have responded any more
+	events  []time.Duration // the times of the entries in log
+	killed  []*node.Node    // crashed nodes, whose later responses a real process would not have sent
 }
 
 type strictBucket struct{ limit, key string }
@@ -65,13 +65,13 @@ type grant struct {
 	kept       int64         // tokens that stay used after that
 }
 
-// playStrict starts so many nodes, runs a story, and checks everything that was allowed.
+// playStrict starts the given number of nodes, runs a test, and checks that no strict limit was exceeded.
 func playStrict(t *testing.T, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
 	t.Helper()
 	playStrictWith(t, &strictCluster{}, seed, nodes, yaml, story)
 }
 
-// playStrictWith is playStrict on a cluster of which some fields are set.
+// playStrictWith is like playStrict, but uses c, in which the caller may have set options.
 func playStrictWith(t *testing.T, c *strictCluster, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
 	t.Helper()
 	file, _, err := config.Parse("", []byte(yaml))
@@ -141,10 +141,10 @@ func (c *strictCluster) sleep(d time.Duration) {
 	}
 }
 
-// fork returns random numbers for another goroutine.
+// fork returns a new random source for another goroutine.
 func (c *strictCluster) fork() *rand.Rand { return rand.New(rand.NewPCG(c.random.Uint64(), 0)) }
 
-// request plays one client. The keys of quotas change with time, so that every fault meets some that are about to run out.
+// request makes one random request. The keys of quotas change over time, so that every fault meets some that are about to run out.
 func (c *strictCluster) request(random *rand.Rand) {
 	recent := func(every time.Duration, keys int) string { return fmt.Sprint(int(c.Now()/every) - random.IntN(keys)) }
 	switch n := c.anyNode(random); random.IntN(8) {
@@ -284,7 +284,7 @@ func (c *strictCluster) recover() {
 	c.sleep(time.Second) // a node that started without a coordinator was ready before it could copy the state
 }
 
-// decides tells whether a node allows an offer that nobody has used.
+// decides reports whether a node allows an offer that nobody has used.
 func (c *strictCluster) decides(m *sim.Machine) bool {
 	if !m.Fit() {
 		return false
@@ -313,7 +313,7 @@ func (c *strictCluster) roles() (all []*sim.Machine) {
 	return all
 }
 
-// check is the oracle.
+// check fails the test if a request has missed its deadline, or if the grants exceed a strict limit.
 func (c *strictCluster) check(limits []crdt.Definition) {
 	if c.slowest > strictDeadline {
 		c.t.Errorf("slow: a request took %v", c.slowest)

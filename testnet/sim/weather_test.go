@@ -10,29 +10,28 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// Weather is a random life of a cluster, drawn from a seed: its size and regions, its links,
-// its load, and what befalls it.
+// Weather is a random scenario that is generated from a seed: the size and regions of a cluster, its links, its load and its faults.
 type Weather struct {
 	Seed    uint64
-	Nodes   int           // at the start
-	Lasts   time.Duration // of load and faults
+	Nodes   int           // the number of nodes at the start
+	Lasts   time.Duration // the duration of the load and the faults
 	Calm    bool          // links are bad, but nobody is cut off, stopped or killed
 	Regions []string      // by machine
 	Link    memnet.Link   // between machines; within a region at a tenth of the delay
 	Limits  []crdt.Definition
 
 	random  *rand.Rand
-	files   *rand.Rand // of config files
+	files   *rand.Rand // the random source for config changes
 	reloads int
 	Log     []string              // what was done, for a failure's report
-	cut     map[int][2][]*Machine // cuts in force, by number
+	cut     map[int][2][]*Machine // the current partitions, by number
 	cuts    int
 	paused  map[*Machine]bool
 	waiting map[*Machine]bool // to be started again
 	gone    map[*Machine]bool // forgotten or left for good
 }
 
-// NewWeather draws everything that can be drawn before the start.
+// NewWeather generates the parts of a scenario that can be chosen before it starts.
 func NewWeather(seed uint64, nodes int) *Weather {
 	r := rand.New(rand.NewPCG(seed, 0x5eed))
 	w := &Weather{
@@ -79,7 +78,7 @@ func (w *Weather) limit(name string, capacity, rate float64, p crdt.Policy) crdt
 	return crdt.Definition{Name: name, Capacity: crdt.Milli(max(1, capacity)) * crdt.Token, Rate: r, Policy: p, MaxBuckets: 10_000}
 }
 
-// flows is the load: buckets at saturation, lawful ones, and many that are seldom used.
+// flows returns the load: saturated buckets, buckets that stay within their rate, and many that are seldom used.
 func (w *Weather) flows() (flows []*Flow) {
 	add := func(limit string, keys int, share float64, even bool) {
 		for _, d := range w.Limits {
@@ -99,13 +98,12 @@ func (w *Weather) flows() (flows []*Flow) {
 	return flows
 }
 
-// Play starts the cluster, lets the weather pass over it, repairs everything, waits until all
-// should be quiet, and judges.
+// Play starts the cluster, applies the load and the faults, repairs everything, waits for the nodes to converge, and returns the verdict.
 func (w *Weather) Play(c *Cluster) (*judge.Verdict, error) {
 	for _, r := range w.Regions {
 		c.Add(r)
 	}
-	c.Machines[w.Nodes-1].Stubborn = w.Seed%7 == 3 // one node cannot obey the newest limits
+	c.Machines[w.Nodes-1].Stubborn = w.Seed%7 == 3 // one node cannot apply the newest limits
 	if err := c.Found(time.Minute); err != nil {
 		return nil, err
 	}
@@ -115,13 +113,13 @@ func (w *Weather) Play(c *Cluster) (*judge.Verdict, error) {
 	mishaps, files := w.times(w.random, 1, 1, 4), w.times(w.files, 2, 3, 9)
 	w.pass(c, mishaps, files, append(w.flows(), kept))
 	w.clear(c)
-	c.Run(w.quiet()/2, []*Flow{kept}) // longer than it takes to fill
+	c.Run(w.quiet()/2, []*Flow{kept}) // longer than the bucket takes to fill
 	since := c.Now()
 	c.Run(5*time.Second, []*Flow{kept})
 	return w.settle(c, map[judge.ID]time.Duration{kept.ID: since}), nil
 }
 
-// settle judges once everybody should have everything, or sooner if they have.
+// settle returns the verdict once the nodes have converged, or when the time allowed for that has passed.
 func (w *Weather) settle(c *Cluster, kept map[judge.ID]time.Duration) *judge.Verdict {
 	healed := c.Now()
 	const step = 2 * time.Second
@@ -141,8 +139,8 @@ func (w *Weather) settle(c *Cluster, kept map[judge.ID]time.Duration) *judge.Ver
 	}
 }
 
-// quiet is how long after the load everybody should have everything: two rounds and the
-// link's delay, or after a heal one anti-entropy period.
+// quiet returns how long after the load all nodes must have converged: two gossip rounds including the link's delay, or one anti-entropy period after
+// a partition.
 func (w *Weather) quiet() time.Duration {
 	if w.Calm {
 		return 2*judge.Delay(aRound, w.Link) + time.Second
@@ -158,7 +156,7 @@ func (w *Weather) links(c *Cluster) {
 	}
 }
 
-// neighbours gives a machine its links within its region.
+// neighbours sets the links between a machine and the others in its region, with a tenth of the usual delay.
 func (w *Weather) neighbours(c *Cluster, m *Machine) {
 	near := w.Link
 	near.Delay, near.Jitter = w.Link.Delay/10, w.Link.Jitter/10
@@ -170,7 +168,7 @@ func (w *Weather) neighbours(c *Cluster, m *Machine) {
 	}
 }
 
-// times draws when something happens, in whole seconds. What it is, is drawn when it does.
+// times picks the times of events, in whole seconds. The kind of each event is chosen when it happens.
 func (w *Weather) times(random *rand.Rand, first, least, spread int) map[time.Duration]bool {
 	due := map[time.Duration]bool{}
 	for at := time.Duration(first) * time.Second; !w.Calm && at < w.Lasts-time.Second; at += time.Duration(least+random.IntN(spread)) * time.Second {
@@ -179,8 +177,7 @@ func (w *Weather) times(random *rand.Rand, first, least, spread int) map[time.Du
 	return due
 }
 
-// pass lets the weather pass over a cluster under load. What was cut heals, and machines that are down come back, some
-// time later.
+// pass runs the load, and injects faults and config changes at the given times. Partitions heal and stopped machines restart after a random delay.
 func (w *Weather) pass(c *Cluster, mishaps, files map[time.Duration]bool, flows []*Flow) {
 	const step = 500 * time.Millisecond
 	for at := time.Duration(0); at < w.Lasts; at += step {

@@ -105,7 +105,7 @@ func callFromGo(ctx context.Context, url string) error {
 	r, w := httptest.NewRequest(http.MethodPost, "/api/orders", nil), httptest.NewRecorder()
 	r.RemoteAddr, r.Header["X-User"] = "203.0.113.7:1", []string{user}
 	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true, Count: middleware.Successful})(http.NotFoundHandler()).ServeHTTP(w, r)
-	if w.Code != http.StatusNotFound { // which is refunded
+	if w.Code != http.StatusNotFound { // the middleware refunds a 404
 		return fmt.Errorf("middleware: %d %s", w.Code, w.Body)
 	}
 	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r) // the one that is replayed
@@ -178,7 +178,7 @@ func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url st
 			}
 		}
 	}
-	if err == nil && last[len(last)-1] == "" { // a scope does not report that
+	if err == nil && last[len(last)-1] == "" { // a reservation scope does not report a failed settlement
 		err = errors.New("the reservation was not settled")
 	}
 	return strings.Join(last, ""), err

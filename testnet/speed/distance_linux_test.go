@@ -81,7 +81,7 @@ func (d *distance) forward(from *os.File, delay time.Duration) {
 	go func() {
 		for p := range underWay {
 			time.Sleep(time.Until(p.due))
-			_, _ = p.to.Write(p.data) // then it is lost
+			_, _ = p.to.Write(p.data) // a packet that cannot be written is lost, as on a real network
 		}
 	}()
 	for {

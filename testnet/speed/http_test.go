@@ -133,8 +133,8 @@ func BenchmarkHTTP(b *testing.B) {
 	}
 }
 
-// compare runs the servers by turns, and reports their ratio for a request. It returns the nanoseconds per request in each round: of nginx,
-// of the nodes, and of other nodes under each further wrk script.
+// compare runs the servers alternately, and reports the ratio of their CPU time per request. It returns the nanoseconds per request in each round:
+// for nginx, for the nodes, and for a separate set of nodes under each wrk script in more.
 func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)

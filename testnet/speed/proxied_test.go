@@ -28,7 +28,7 @@ server {
 	proxy_http_version 1.1; proxy_set_header Connection "";
 	location / { limit_req zone=per-ip burst=1000000 nodelay; proxy_pass http://api; }
 }`
-	// bareSite is the least that asks a node. It turns both a denial and an outage into 500.
+	// bareSite is the smallest nginx config that checks requests with a node. It turns both a denial and an outage into 500.
 	bareSite = `
 upstream openclaw { server 127.0.0.1:8080; keepalive 32; }
 upstream api { server 127.0.0.1:3000; keepalive 32; }

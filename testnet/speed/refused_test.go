@@ -19,7 +19,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// BenchmarkRefusedTakes asks for keys that have nothing left, as an abuser does. Some are asked for far more often than others.
+// BenchmarkRefusedTakes measures takes from empty buckets, as an abusive client causes them. Some keys are used far more often than others.
 func BenchmarkRefusedTakes(b *testing.B) {
 	for _, keys := range []int{1, 10_000, 1_000_000} {
 		names := make([]string, keys)
@@ -65,7 +65,7 @@ func takesOfGoLimiter(b *testing.B, keys int) (take func(key string) bool) {
 	}
 }
 
-// refuse is how long takes on some cores need, in seconds.
+// refuse runs denied takes on the given number of goroutines, and returns the elapsed time in seconds.
 func refuse(b *testing.B, cores int, order []string, take func(key string) bool) float64 {
 	const each = 30_000
 	began := time.Now()
@@ -85,7 +85,7 @@ func refuse(b *testing.B, cores int, order []string, take func(key string) bool)
 	return time.Since(began).Seconds()
 }
 
-// byTurns measures both so many times, and reports the median of the ratios.
+// byTurns runs both measurements in each round, in alternating order, and reports the median of their ratios.
 func byTurns(b *testing.B, rounds int, ours, theirs func() float64) {
 	b.Helper()
 	var ratios []float64

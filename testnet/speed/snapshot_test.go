@@ -18,7 +18,7 @@ import (
 
 const million = 1_000_000
 
-// BenchmarkDuringSnapshot compares how long a take waits while a million buckets are saved, and just after that.
+// BenchmarkDuringSnapshot compares the latency of takes while a million buckets are saved with their latency just afterwards.
 func BenchmarkDuringSnapshot(b *testing.B) {
 	n := process.Start(b, process.Options{Config: `{limits: [{name: hourly, capacity: 1000, refill_rate: 100/h, max_buckets: 2000000}], persist: {snapshot_every: 1h}}`})
 	each(b, n, 4, func(c *caller, from int) {
@@ -50,7 +50,7 @@ func BenchmarkDuringSnapshot(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// waits is how long takes of eight callers had to wait, in order.
+// waits runs takes from eight callers until done returns true, and returns their sorted latencies.
 func waits(b *testing.B, n *process.Node, done func() bool) []float64 {
 	var mu sync.Mutex
 	var all []float64
@@ -77,7 +77,7 @@ type caller struct {
 	in   *bufio.Reader
 }
 
-// each lets so many callers work at once, each with a connection of its own.
+// each runs work concurrently for the given number of callers, each with its own connection.
 func each(b *testing.B, n *process.Node, callers int, work func(c *caller, number int)) {
 	var g sync.WaitGroup
 	for i := range callers {

@@ -92,7 +92,7 @@ func allows(ctx context.Context, client *goredis.Client, command ...any) error {
 	return err
 }
 
-// reserveMany adds so many items. Each key gets two buckets and eight reservations.
+// reserveMany adds the given number of strict items. Each key gets two buckets and eight reservations.
 func reserveMany(b *testing.B, n *process.Node, prefix string, items int) {
 	client := redisOf(n)
 	defer client.Close()

@@ -1,4 +1,4 @@
-// Package stores checks what all stores have in common.
+// Package stores tests the behavior that all implementations of persist.Store have in common.
 package stores
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// Put stores values.
+// Put stores values, and fails the test on an error.
 func Put(t testing.TB, s persist.Store, values ...persist.Value) {
 	t.Helper()
 	if err := s.Put(t.Context(), values); err != nil {
@@ -50,7 +50,7 @@ func Bytes(n int, seed uint64) []byte {
 	return b
 }
 
-// Laws checks a store that compares versions.
+// Laws tests the contract of persist.Store on a store that compares versions.
 func Laws(t *testing.T, s persist.Store) {
 	t.Run("round trip", func(t *testing.T) {
 		binary := Bytes(70_000, 7)
@@ -123,7 +123,7 @@ func Laws(t *testing.T, s persist.Store) {
 		if got := Holds(t, s, "cas:"); len(got) != 0 {
 			t.Errorf("left: %v", got)
 		}
-		Put(t, s, persist.Value{Key: "cas:a", Version: 1, Data: []byte("again")}) // what is gone has no version
+		Put(t, s, persist.Value{Key: "cas:a", Version: 1, Data: []byte("again")}) // a deleted key accepts any version
 		if got := Holds(t, s, "cas:"); got["cas:a"].Version != 1 {
 			t.Errorf("not written again: %v", got)
 		}

@@ -44,7 +44,7 @@ func golden(t testing.TB, name string) []byte {
 	return b
 }
 
-// Message encodes values in msgpack. []int{n} is the head of an array of n, uint32(n) that of n bytes.
+// Message encodes values as msgpack. []int{n} encodes only the header of an array of n elements, and uint32(n) only that of n bytes.
 func Message(values ...any) []byte {
 	var b bytes.Buffer
 	e := msgpack.NewEncoder(&b)
@@ -79,7 +79,7 @@ func Frugal(t *testing.T, name string, read func()) {
 	}
 }
 
-// Seeds gives a fuzz target the golden files, and what they become without their last byte.
+// Seeds adds golden files to the corpus of a fuzz target, both whole and without their last byte.
 func Seeds(f *testing.F, names ...string) {
 	for _, name := range names {
 		b := golden(f, name)
@@ -88,7 +88,7 @@ func Seeds(f *testing.F, names ...string) {
 	}
 }
 
-// Semilattice checks that the order in which values are joined makes no difference, nor how often. join returns a new value.
+// Semilattice checks that join is commutative, associative and idempotent, and yields an upper bound. join must return a new value.
 func Semilattice[V any](t *rapid.T, join func(a, b V) V, equal func(a, b V) bool, a, b, c V) {
 	ab := join(a, b)
 	for law, holds := range map[string]bool{

@@ -27,8 +27,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// A quota of 1,000, and calls of 300 that are known afterwards: four pass. The node has the config of the file's comment,
-// and is asked what Envoy would ask it.
+// The test makes calls of 300 tokens against a quota of 1,000. Their cost is known only afterwards, so four are allowed. The node uses the config
+// from the comments in envoy-ai.yaml, and receives the descriptors that Envoy would send.
 func TestEnvoyChargesTokensAfterTheAnswer(t *testing.T) {
 	text := deployed(t, "envoy-ai.yaml")
 	before, after := aiDescriptors(t, text)
@@ -73,7 +73,7 @@ func TestEnvoyChargesTokensAfterTheAnswer(t *testing.T) {
 	}
 }
 
-// aiDescriptors checks the file as Envoy does, and is what it asks for: before a call, and after the answer.
+// aiDescriptors validates an Envoy config, and returns the rate limits that Envoy applies before a call and after its response.
 func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit) {
 	t.Helper()
 	manager := aiManager(t, text)
@@ -85,7 +85,7 @@ func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit)
 		t.Errorf("before: %v, after: %v", before, after)
 	}
 
-	// What the second descriptor tells is what the filters have written.
+	// The second descriptor must read its cost from the metadata that these filters write.
 	var fixed metadatav3.Config
 	var answer jsonv3.JsonToMetadata
 	var stream ssev3.SseToMetadata
@@ -122,7 +122,7 @@ func aiManager(t *testing.T, text string) *managerv3.HttpConnectionManager {
 	return manager
 }
 
-// routeOf returns the first route that matches a request. It knows the kinds of matchers that envoy-ai.yaml has.
+// routeOf returns the first route that matches a request. It supports only the kinds of matchers that envoy-ai.yaml uses.
 func routeOf(t *testing.T, manager *managerv3.HttpConnectionManager, method, path string, background bool) *routev3.Route {
 	t.Helper()
 	matches := func(pattern, text string) bool { return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(text) }

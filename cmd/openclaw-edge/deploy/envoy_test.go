@@ -1,7 +1,7 @@
 //go:build !race
 
-// Envoy's messages are sixty packages: once is enough for them to be compiled, without the race
-// detector, which has nothing to find here.
+// This file is excluded from race builds. Envoy's protobuf messages span sixty packages, which are slow to compile a second time, and the race
+// detector has nothing to find here.
 
 package deploy_test
 
@@ -34,8 +34,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// uncomment is the commented block that begins with the line first, without what stands before
-// it on each line.
+// uncomment returns the commented-out block of text that begins with the line first, with the comment prefix removed from each line.
 func uncomment(t *testing.T, text, first string) (block string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -56,8 +55,8 @@ func uncomment(t *testing.T, text, first string) (block string) {
 	return block
 }
 
-// envoyConfig reads an Envoy configuration as Envoy does: YAML, to JSON, to its own messages, with
-// no unknown field, and every constraint that they declare.
+// envoyConfig parses an Envoy configuration as Envoy does: it converts the YAML to JSON and then to Envoy's protobuf messages, rejects unknown
+// fields, and checks every constraint that the messages declare.
 func envoyConfig(t *testing.T, text string) *bootstrapv3.Bootstrap {
 	t.Helper()
 	var config bootstrapv3.Bootstrap
@@ -74,8 +73,8 @@ func envoyConfig(t *testing.T, text string) *bootstrapv3.Bootstrap {
 	return &config
 }
 
-// There is no Envoy to be had for a test; its messages are. Nothing counts by what a client writes, unless
-// the lines for users who have logged in are switched on.
+// Envoy itself is not available to tests, so this test validates envoy.yaml against Envoy's protobuf messages. No limit may be keyed by a value that
+// the client controls, unless the lines for authenticated users are enabled.
 func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 	text := deployed(t, "envoy.yaml")
 	for by, text := range map[string]string{"address": text, "browser": strings.ReplaceAll(text, "#cors ", ""), "user": strings.ReplaceAll(text, "#user ", "")} {
@@ -87,7 +86,7 @@ func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 	}
 }
 
-// The file leaves it to the node to recognize a route, so all spellings share the route's bucket.
+// envoy.yaml leaves route matching to the node, so all spellings of a path share the route's bucket.
 func TestEnvoyLimitsEverySpellingOfTheLogin(t *testing.T) {
 	text := deployed(t, "envoy.yaml")
 	n := process.Start(t, process.Options{Config: strings.Replace(edgeConfig(t, text), "5/15m", "1/d", 1)})
@@ -208,7 +207,7 @@ func TestEnvoyWaitsForStrictLimitsAndFailsClosed(t *testing.T) {
 	}
 }
 
-// envoyAsks checks an Envoy configuration, and is what it asks the node for.
+// envoyAsks validates an Envoy configuration, and returns the descriptors that it sends to the node.
 func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 	config := envoyConfig(t, text)
 	tls := strings.ReplaceAll("\n"+uncomment(t, text, "transport_socket:"), "\n", "\n      ")
@@ -218,7 +217,7 @@ func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 		t.Error("health checks over TLS do not offer h2")
 	}
 
-	// What Envoy does not check when it reads it: everything that it names is there.
+	// Envoy's validation does not cover references, so check that everything that the config names is defined.
 	clusters := map[string]bool{}
 	for _, c := range config.StaticResources.Clusters {
 		clusters[c.Name] = true
@@ -279,7 +278,7 @@ func edgeConfig(t *testing.T, text string) string {
 	return uncomment(t, text, "limits:") + uncomment(t, text, "groups:") + uncomment(t, text, "envoy:")
 }
 
-// edgeRules is the node's section envoy, as the comment has it.
+// edgeRules returns the envoy section of the node's config in the file's header comment.
 func edgeRules(t *testing.T, text string) map[string][]config.EnvoyRule {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "edge.yaml")
@@ -293,7 +292,7 @@ func edgeRules(t *testing.T, text string) map[string][]config.EnvoyRule {
 	return c.Envoy
 }
 
-// shape is the descriptor that Envoy makes of a rate limit: "?" for what a request says.
+// shape returns the descriptor that Envoy builds for a rate limit. Values that come from the request are "?".
 func shape(limit *routev3.RateLimit) (d []config.EnvoyEntry) {
 	for _, a := range limit.Actions {
 		switch {

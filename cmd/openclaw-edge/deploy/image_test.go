@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// The Containerfile makes a small image, and a node runs in it with no rights at all.
+// The Containerfile builds a small image, and a node runs in it without any privileges.
 func TestTheImageRunsANode(t *testing.T) {
 	c := newContainers(t)
 	c.build("v1.2.3")
 
-	t.Cleanup(func() { c.podman("rm", "--force", "--ignore", "--volumes", "edge") }) // with its mounts
+	t.Cleanup(func() { c.podman("rm", "--force", "--ignore", "--volumes", "edge") }) // also removes its volumes
 	began := time.Now()
 	c.podman("run", "--detach", "--name=edge", "--network=none", "--read-only", "--cap-drop=all", "--security-opt=no-new-privileges",
-		"--ulimit=nofile=1024:1024", "--ulimit=nproc=4096:4096", // podman asks for more than some machines grant
+		"--ulimit=nofile=1024:1024", "--ulimit=nproc=4096:4096", // podman's default limits are higher than some machines allow
 		"edge")
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(c.podman("logs", "edge"))
 		}
 	})
-	// The node listens at every address, not at 127.0.0.1 alone.
+	// Call 127.0.0.2 to check that the node listens on all addresses, and not only on 127.0.0.1.
 	pid := c.podman("inspect", "--format={{.State.Pid}}", "edge")
 	took := c.run("nsenter", "--net", "--target", pid, "curl", "-sS", "--retry", "30", "--retry-connrefused", "--retry-delay", "1",
 		"-X", "POST", "http://127.0.0.2:8080/v1/take/per-user/alice")
@@ -50,7 +50,7 @@ func TestTheImageRunsANode(t *testing.T) {
 	}
 }
 
-// containers are podman and buildah with a storage of their own. The machine's stays as it is.
+// containers runs podman and buildah with a temporary storage directory, so that the machine's images and containers are not affected.
 type containers struct {
 	*testing.T
 	dir string
@@ -71,7 +71,7 @@ func newContainers(t *testing.T) *containers {
 	return &containers{t, t.TempDir()}
 }
 
-// run returns what a program prints.
+// run runs a program, and returns its trimmed standard output.
 func (c *containers) run(name string, args ...string) string {
 	c.Helper()
 	var log strings.Builder
@@ -89,7 +89,7 @@ func (c *containers) run(name string, args ...string) string {
 }
 
 func (c *containers) storage() []string {
-	return []string{"--root=" + c.dir + "/root", "--runroot=" + c.dir + "/run", "--storage-driver=vfs"} // vfs mounts nothing
+	return []string{"--root=" + c.dir + "/root", "--runroot=" + c.dir + "/run", "--storage-driver=vfs"} // the vfs driver needs no mounts
 }
 
 func (c *containers) podman(args ...string) string {
@@ -102,8 +102,8 @@ func (c *containers) buildah(args ...string) string {
 	return c.run("buildah", append([]string{args[0]}, append(c.storage(), args[1:]...)...)...)
 }
 
-// build builds the Containerfile. No registry is needed: in the place of the official image of Go there is an
-// empty one, into which this machine's programs, Go and its caches are mounted.
+// build builds the image from the Containerfile. To avoid needing a registry, it replaces the official Go image with an empty one, into which it
+// mounts this machine's programs, Go toolchain and Go caches.
 func (c *containers) build(version string) {
 	c.Helper()
 	base := c.dir + "/golang"
@@ -123,7 +123,7 @@ func (c *containers) build(version string) {
 		"--file=Containerfile", root)
 }
 
-// compressed is the size of what a registry holds.
+// compressed returns the compressed size of the image in bytes, as a registry would store it.
 func (c *containers) compressed() (size int64) {
 	c.Helper()
 	c.buildah("push", "edge", "oci:"+c.dir+"/oci")

@@ -51,9 +51,9 @@ async def auth(request, api_key):
 // liteLLMRoute is a route that the manual says is counted. MODEL and PROMPT in its path and body are replaced.
 type liteLLMRoute struct {
 	name, path, body string
-	streamPath       string // if the path selects a stream
+	streamPath       string // the path for streams, on routes where the path rather than the body selects streaming
 	models           []string
-	unlimited        bool // it is never denied
+	unlimited        bool // requests on this route are never denied
 }
 
 const (
@@ -145,7 +145,7 @@ func startLiteLLM(t *testing.T) *liteLLM {
 	return l
 }
 
-// call sends a request of an organization. more has further fields of the body, and words of the prompt.
+// call sends a request on behalf of an organization. Each element of more is an additional field of the body or an additional word of the prompt.
 func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stream bool, more ...string) reply {
 	path, body, prompt := route.path, `"model": "MODEL", `+route.body, "org="+org
 	if stream && route.streamPath != "" {
@@ -181,7 +181,7 @@ func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stre
 	return reply{resp.StatusCode, resp.Header, text}
 }
 
-// expect waits until the bucket at a path has so much settled usage, and nothing reserved.
+// expect waits until a bucket, given as LIMIT/KEY, has want tokens of settled usage and nothing reserved.
 func (l *liteLLM) expect(t *testing.T, bucket string, want int, within time.Duration) {
 	t.Helper()
 	var b api.Bucket
@@ -215,7 +215,7 @@ func (l *liteLLM) billsTheProvidersTokens(t *testing.T) {
 		}
 	})
 	l.call(t, chatRoute, "no-usage", "vllm", true, `"stream_options": {"include_usage": false}`)
-	time.Sleep(7 * time.Second) // for late reports, which must not change a right count
+	time.Sleep(7 * time.Second) // wait for late usage reports, which must not change a correct count
 	for _, org := range append(orgs, "no-usage") {
 		l.expect(t, "tokens/"+org, l.provider.used(org), time.Second)
 	}
@@ -294,7 +294,7 @@ func (l *liteLLM) servesAsManyWorkersAsSlots(t *testing.T) {
 	})
 }
 
-// fourCalls fills the slots of a model, and waits for the end of the calls.
+// fourCalls makes four concurrent calls, which fill the model's concurrency limit, and waits until they have ended.
 func (l *liteLLM) fourCalls(t *testing.T, org string, more ...string) {
 	var calls sync.WaitGroup
 	for range 4 {

@@ -18,7 +18,7 @@ limits:
 groups: {chat: [tokens, money, gpu]}
 `
 
-// The callback for LiteLLM's proxy, with a real node, and a stand-in for the proxy that calls its hooks.
+// This test runs the LiteLLM callback against a real node. A stand-in for LiteLLM's proxy calls the callback's hooks.
 func TestLiteLLMReservesAndSettles(t *testing.T) {
 	python, err := exec.LookPath("python3")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// What deploy/release.sh makes is whole, and its deb installs and goes again.
+// The packages that deploy/release.sh builds are complete, and the deb package can be installed and removed.
 func TestThePackages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it builds a release")
@@ -57,8 +57,8 @@ func TestThePackages(t *testing.T) {
 	}
 }
 
-// onTop runs the script $2 with the file $1 as /new.deb, in a mount namespace of its own. There / has a layer above it,
-// which takes all changes. At the end nothing in it may bear our name.
+// onTop is a shell script for a private mount namespace. It runs the script $2, with the file $1 available as /new.deb, on an overlay of / that
+// captures all changes. At the end, no file in the overlay may be named after this project.
 const onTop = `
 new=$PWD/new
 mkdir "$new"
@@ -86,7 +86,7 @@ dpkg --purge openclaw-edge
 test -z "$(getent passwd openclaw-edge; getent group openclaw-edge)"
 `
 
-// bash runs a script in dir, from which $OLDPWD leads back here, and returns what it says.
+// bash runs a script in dir, and returns its combined output. In the script, $OLDPWD is the directory of this package.
 func bash(t *testing.T, dir, script string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command("bash", append([]string{"-euc", "cd \"$0\"\n" + script, dir}, args...)...).CombinedOutput()

@@ -23,7 +23,8 @@ func TestProxiesBehindALoadBalancer(t *testing.T) {
 	})
 }
 
-// startBalancer returns the URL of a proxy that appends to X-Forwarded-For and passes on the other headers. Its visitors share a connection from source.
+// startBalancer returns the URL of a load balancer that appends to X-Forwarded-For and passes on the other headers. It forwards the requests of all
+// visitors to target over a shared connection from the address source.
 func startBalancer(t *testing.T, source, target string) string {
 	t.Helper()
 	to, err := url.Parse(target)
@@ -66,7 +67,7 @@ func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 		api.expect(w.T, "API", map[string]string{"Host": "shop.example"})
 	}
 
-	// Each visitor has three tokens, by whichever entrance. It forges the address of the next visitor, and that of a balancer.
+	// Each visitor has three tokens, whichever entrance it uses. It tries to forge the address of the next visitor, and that of a balancer.
 	for i := range 20 {
 		visitor, next := fmt.Sprint("127.0.8.", i+1), fmt.Sprint("127.0.8.", i+2)
 		for n := range 9 {

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// longTimeouts are replacements that keep a proxy from failing open on a slow machine.
+// longTimeouts holds pairs of old and new text that lengthen a proxy's timeouts, so that it does not fail open on a slow machine.
 var longTimeouts = []string{"250ms", "30s", "500ms", "30s"}
 
 // countsWrongPasswords checks that wrong passwords count against the address limit, with and without a second check.
@@ -51,7 +51,7 @@ func (w *proxiedAPI) deniesAlike(client, request string, a, b []string) {
 	}
 }
 
-// forwardsHeadersUnlessCheckWarns checks that a header reaches the node, or that a condition on it gets a warning that holds for this proxy.
+// forwardsHeadersUnlessCheckWarns checks that each header reaches the node, unless the config check warns that this proxy does not forward it.
 func (w *proxiedAPI) forwardsHeadersUnlessCheckWarns(node *headerRecorder) {
 	w.Helper()
 	const upgrade, key = "Upgrade: websocket\r\n", "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"

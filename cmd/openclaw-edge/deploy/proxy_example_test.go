@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// The middleware plays the same file, in testnet/internal/frameworks. The first segment of a path names the limit.
+// The tests in testnet/internal/frameworks run the same scenarios against the middleware. The first segment of a path names the limit.
 func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 	text, err := os.ReadFile("../../../node/client/testdata/example.json")
 	if err != nil {

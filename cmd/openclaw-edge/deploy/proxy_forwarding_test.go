@@ -149,7 +149,7 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 		node.expect(w.T, "node, behind a gateway", map[string]string{"X-User-ID": "alice"})
 		api.expect(w.T, "API, behind a gateway", map[string]string{"X-User-ID": "alice"})
 
-		if w.program != "traefik" { // which fails closed
+		if w.program != "traefik" { // Traefik always fails closed
 			w.with(addresses...)
 			node.Close()
 			send("PUT")
@@ -200,7 +200,7 @@ func (w *proxiedAPI) staysClosedForLargeRequests() {
 		w.call(c, "GET", "/", "")
 	}
 	sizes := []int{1000, 4000, 8000, 32_000, 100_000, 900_000}
-	for size := 14_000; w.program == "haproxy" && size < 16_400; size += 20 { // around the size of its buffers
+	for size := 14_000; w.program == "haproxy" && size < 16_400; size += 20 { // probe around the size of HAProxy's buffers
 		sizes = append(sizes, size)
 	}
 	for _, size := range sizes {

@@ -14,12 +14,12 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// proxy is how a proxy with a configuration under deploy/ is started, and told who may log in.
+// proxy describes how to start a proxy with one of the configurations in this directory, and how to give it user accounts.
 type proxy struct {
 	program, file string
 	args          func(dir, front string) []string
-	accounts      string   // of the file accounts
-	inPlace       []string // what its own file says of accounts, and what to write there
+	accounts      string   // the content of the file named accounts
+	inPlace       []string // for a proxy that has its accounts in its config: the text to replace, and the replacement
 }
 
 // The password of alice and mallory is "secret".
@@ -41,8 +41,7 @@ var proxied = []proxy{
 
 const bcrypted = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
 
-// The shipped configurations as they stand, with other addresses in them, in the real programs, in
-// front of a small API.
+// This test runs each real proxy in front of a small API, with its shipped configuration in which only the addresses are changed.
 func TestShippedConfigurationsOfProxies(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts proxies")
@@ -82,8 +81,8 @@ func (w *proxiedAPI) checksAfterLogin(limit string) []string {
 	return append([]string{"#user ", "", "#peruser ", "", "per-ip", "open", "per-user", limit}, w.inPlace...)
 }
 
-// Three requests an address, then 429, whatever it writes into X-Forwarded-For; another client has its
-// own three. Every answer says where the client stands.
+// limitsByAddress checks that each address gets three requests and then 429, whatever it sends in X-Forwarded-For, and that another client has its
+// own three. Every response must have the RateLimit headers.
 func (w *proxiedAPI) limitsByAddress() {
 	w.Helper()
 	spoofs := [][]string{nil, {"X-Forwarded-For", "203.0.113.1"}, {"X-Forwarded-For", "127.0.0.3, 127.0.0.1"},
@@ -95,7 +94,7 @@ func (w *proxiedAPI) limitsByAddress() {
 	w.stands(w.call(from("127.0.0.3"), "GET", "/orders", ""), "per-ip", 0)
 }
 
-// stands checks the answer to a client's request number i, from 0, of a limit of three.
+// stands checks the status and the RateLimit headers of the response to a client's i-th request, counted from 0, under a limit of three.
 func (w *proxiedAPI) stands(r reply, limit string, i int) {
 	w.Helper()
 	status, field := 200, fmt.Sprintf(`"%s";a=%d;`, limit, max(0, 2-i))
@@ -110,7 +109,7 @@ func (w *proxiedAPI) stands(r reply, limit string, i int) {
 	}
 }
 
-// A client that writes another name into each request has one bucket all the same.
+// limitsWhoInventsNames checks that a client that sends a different X-User-ID with each request still has only one bucket.
 func (w *proxiedAPI) limitsWhoInventsNames() {
 	w.Helper()
 	c, allowed := from("127.0.0.4"), 0
@@ -124,8 +123,8 @@ func (w *proxiedAPI) limitsWhoInventsNames() {
 	}
 }
 
-// What is asked of the API reaches it whole, and its own errors stay its own. The node's other
-// endpoints are not to be had here: what a client asks for under their names, the API answers.
+// passesEverythingOn checks that requests reach the API unchanged, and that the API's errors reach the client. The node's own endpoints must not be
+// exposed: requests for their paths go to the API.
 func (w *proxiedAPI) passesEverythingOn() {
 	w.Helper()
 	body := strings.Repeat("a body ", 10_000)
@@ -146,7 +145,8 @@ func (w *proxiedAPI) passesEverythingOn() {
 	}
 }
 
-// nginx checks again what it redirects by itself, as try_files and error_page do. Nobody pays twice, and the headers stay.
+// asksOnceWhereItRedirects checks that a request is charged once and keeps its RateLimit headers when nginx redirects it internally, as try_files and
+// error_page do. nginx repeats its access check after such a redirect.
 func (w *proxiedAPI) asksOnceWhereItRedirects() {
 	w.Helper()
 	if w.program != "nginx" {
@@ -160,8 +160,8 @@ func (w *proxiedAPI) asksOnceWhereItRedirects() {
 	w.with()
 }
 
-// Before a page of another site calls an API, browsers ask whether it may. They have no login then, and cannot wait. If the call is
-// refused, the page sees that, and when to come back.
+// letsBrowsersAskFirst checks that CORS preflight requests are neither authenticated nor limited, because browsers send them without credentials and
+// cannot retry them. If the actual request is denied, the calling page must be able to read the denial and its retry time.
 func (w *proxiedAPI) letsBrowsersAskFirst() {
 	w.Helper()
 	w.write("accounts", w.accounts)
@@ -175,9 +175,9 @@ func (w *proxiedAPI) letsBrowsersAskFirst() {
 	}
 	w.with("#cors ", "")
 	for i := range 5 {
-		r := w.call(from("127.0.0.12"), "OPTIONS", "/orders", "", "Origin", "https://app.example") // it is none
+		r := w.call(from("127.0.0.12"), "OPTIONS", "/orders", "", "Origin", "https://app.example") // not a preflight request
 		w.stands(r, "per-ip", i)
-		told := i > 2 || w.program == "traefik" // which says it of the API's answers, too
+		told := i > 2 || w.program == "traefik" // Traefik also sets the header on the API's responses
 		if site := r.header.Get("Access-Control-Allow-Origin"); (site == "https://app.example") != told {
 			w.Errorf("request %d: a page of %q sees the answer", i, site)
 		}
@@ -185,7 +185,7 @@ func (w *proxiedAPI) letsBrowsersAskFirst() {
 	w.with()
 }
 
-// Nothing in a request turns the check into another one.
+// letsNobodyChooseTheLimit checks that a client cannot change the limit or the cost of the check through its path, query or headers.
 func (w *proxiedAPI) letsNobodyChooseTheLimit() {
 	w.Helper()
 	c := from("127.0.0.5")
@@ -202,7 +202,7 @@ func (w *proxiedAPI) letsNobodyChooseTheLimit() {
 	}
 }
 
-// HAProxy 2.6 once ended when it gave Lua some 100 headers.
+// survivesManyHeaders guards against a crash of HAProxy 2.6, which exited when it passed about 100 headers to Lua.
 func (w *proxiedAPI) survivesManyHeaders() {
 	w.Helper()
 	var headers []string
@@ -220,12 +220,12 @@ func (w *proxiedAPI) survivesManyHeaders() {
 	}
 }
 
-// A mistake in the configuration is no reason to let everybody through unnoticed.
+// saysWhatIsMissing checks that a mistake in the configuration causes an error response, instead of silently allowing all requests.
 func (w *proxiedAPI) saysWhatIsMissing() {
 	w.Helper()
-	for limit, status := range map[string]int{"misspelt": 500, "per-user": 400} { // the second finds no X-User-ID
+	for limit, status := range map[string]int{"misspelt": 500, "per-user": 400} { // per-user fails because X-User-ID is missing
 		if w.program == "traefik" && status == 500 {
-			status = 404 // the node's own answer
+			status = 404 // Traefik passes on the node's response
 		}
 		w.with("per-ip", limit)
 		if r := w.call(from("127.0.0.8"), "GET", "/", ""); r.status != status || status == 400 && !strings.Contains(r.body, "missing") {
@@ -234,7 +234,8 @@ func (w *proxiedAPI) saysWhatIsMissing() {
 	}
 }
 
-// A route that names no limit fails, and not with the claim that a header is missing. Neither does a check that is invalid in itself.
+// blamesNoClientForItsOwnMistakes checks that a route without a limit and an invalid check both fail, and that neither error claims that the client
+// has omitted a header.
 func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 	w.Helper()
 	if w.program == "nginx" {
@@ -287,8 +288,8 @@ func (w *proxiedAPI) passesTheReasonOn() {
 	}
 }
 
-// With legacy_headers on the node, clients see the three older fields, too, on allowed and on refused requests. Without
-// it they see none of them, not even an empty one.
+// passesLegacyHeadersOn checks that clients get the three X-RateLimit headers, on allowed and denied requests, if the node has legacy_headers.
+// Otherwise they must get none of them, not even an empty one.
 func (w *proxiedAPI) passesLegacyHeadersOn() {
 	w.Helper()
 	legacy, _ := w.startNode(true)
@@ -307,8 +308,7 @@ func (w *proxiedAPI) passesLegacyHeadersOn() {
 	}
 }
 
-// Three requests for each user who has logged in. Whom else a client claims to be is neither counted nor
-// told to the API.
+// limitsByUser checks that each authenticated user gets three requests. A forged X-User-ID must neither be counted nor reach the API.
 func (w *proxiedAPI) limitsByUser() {
 	w.Helper()
 	for i := range 5 {
@@ -322,13 +322,13 @@ func (w *proxiedAPI) limitsByUser() {
 	w.turnsAwayWhoIsNotLoggedIn(401)
 }
 
-// A group is asked as a limit is. Clients see all of its policies, and the tightest limit.
+// limitsByGroup checks that a group can be used in place of a limit. Clients see the policies of all its limits, and the state of the tightest.
 func (w *proxiedAPI) limitsByGroup() {
 	w.Helper()
-	for i, status := range []int{200, 200, 429} { // she has had one
+	for i, status := range []int{200, 200, 429} { // alice has already made one request
 		r := w.call(from("127.0.0.9"), "GET", "/", "", "Authorization", login("alice", "secret"))
 		policy, field := r.header.Get("RateLimit-Policy"), r.header.Get("RateLimit")
-		if warned := r.header.Get("X-RateLimit-Warning"); warned != []string{"", "per-day", ""}[i] { // more than one of a hundred is used
+		if warned := r.header.Get("X-RateLimit-Warning"); warned != []string{"", "per-day", ""}[i] { // per-day warns once more than 1% is used
 			w.Errorf("request %d of a group: warning %q", i, warned)
 		}
 		if at := r.header.Get("X-RateLimit-Warned-At"); at != []string{"", "per-day=1%", ""}[i] {
@@ -340,7 +340,7 @@ func (w *proxiedAPI) limitsByGroup() {
 	}
 }
 
-// guessed is the status for a wrong password.
+// turnsAwayWhoIsNotLoggedIn checks that requests without valid credentials are rejected. guessed is the expected status for a wrong password.
 func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
 	w.Helper()
 	for i, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {
@@ -351,7 +351,8 @@ func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
 	}
 }
 
-// The choice that the files document. It opens no way around the login. Traefik has none: it refuses.
+// failsOpen checks that requests are allowed while the node is down, as the files document, and that authentication still applies. Traefik cannot
+// fail open, and returns an error.
 func (w *proxiedAPI) failsOpen() {
 	w.Helper()
 	w.stopNode()
@@ -361,7 +362,7 @@ func (w *proxiedAPI) failsOpen() {
 		}
 		return
 	}
-	fastest := patience // of five: the machine may be busy
+	fastest := patience // use the fastest of five requests, because the machine may be busy
 	for range 5 {
 		began := time.Now()
 		r := w.call(from("127.0.0.2"), "POST", "/public/x?y", "body", "Authorization", login("mallory", "secret"), "X-User-ID", "alice")
@@ -373,14 +374,14 @@ func (w *proxiedAPI) failsOpen() {
 	if fastest > 2*time.Second {
 		w.Errorf("without a node: after %v", fastest)
 	}
-	if w.program == "caddy" { // an error in its error handler keeps the first status
+	if w.program == "caddy" { // Caddy keeps the first status if its error handler fails too
 		w.turnsAwayWhoIsNotLoggedIn(502)
 	} else {
 		w.turnsAwayWhoIsNotLoggedIn(401)
 	}
 }
 
-// What the proxy guide says of a node without a config holds for the package's config, too: each limit finds its key in a request.
+// The proxy guide assumes a node without a config. It must also work with the packaged config, so each limit must find its key in a request.
 func TestThePackagedConfigFitsTheProxyGuide(t *testing.T) {
 	c, warnings, err := config.Read(filepath.Join("package", "edge.yaml"))
 	if err != nil || len(warnings) > 0 {

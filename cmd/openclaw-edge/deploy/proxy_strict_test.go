@@ -43,7 +43,7 @@ func TestProxiesWaitForStrictLimitsAndFailClosed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts proxies")
 	}
-	var all sync.WaitGroup // not t.Parallel, because they only wait
+	var all sync.WaitGroup // t.Parallel would limit the subtests to the number of CPUs, although they mostly wait
 	defer all.Wait()
 	for _, p := range proxied {
 		binary, err := exec.LookPath(p.program)
@@ -60,7 +60,7 @@ func (w *proxiedAPI) failsClosed() {
 	defer slow.Close()
 	w.with(w.node, slow.Listener.Addr().String())
 	statuses, down := map[string]int{"/allowed": 200, "/denied": 429, "/hangs": 503}, 503
-	if w.program == "traefik" { // it waits 30 s for a node that hangs
+	if w.program == "traefik" { // Traefik waits 30 s for a node that hangs
 		delete(statuses, "/hangs")
 		down = 500
 	} else if r := w.call(from("127.0.0.2"), "GET", "/hangs", ""); r.status != 200 {

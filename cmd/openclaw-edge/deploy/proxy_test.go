@@ -24,7 +24,7 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
-// nginxMain is what a distribution's own file around the shipped one would be.
+// nginxMain stands in for a distribution's nginx.conf, which includes the shipped file.
 const nginxMain = `daemon off; worker_processes 1; pid nginx.pid; error_log stderr info;
 events { worker_connections 256; }
 http { access_log off;
@@ -36,13 +36,13 @@ type proxiedAPI struct {
 	*proxy
 	binary, dir, url string
 	api              *httptest.Server
-	node             string // its address
+	node             string // the address of the first node
 	operatorToken    string // of the node that was started last
 	lastNode         string // the address of that node
 	stopNode         func()
 	stop             func()
-	config, shipped  string // its name, and what it says
-	inner            string // where HAProxy or nginx listens for itself
+	config, shipped  string // the name of the proxy's config file, and its content as shipped, with the test's addresses
+	inner            string // the address of the internal listener that HAProxy or nginx sends requests to itself on
 	limits           string // the config of the next node to start
 	log              program.Output
 }
@@ -64,7 +64,7 @@ func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
 	w.api = httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		rw.Header().Set("X-Seen-User", strings.Join(r.Header.Values("X-User-ID"), ", "))
-		if p.program == "traefik" { // it tells the API what it does not tell clients
+		if p.program == "traefik" { // Traefik sends the RateLimit headers to the API instead of the client, so echo them
 			for name, values := range r.Header {
 				if strings.Contains(name, "Ratelimit") {
 					rw.Header()[name] = values
@@ -90,7 +90,7 @@ func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
 
 	if p.program == "nginx" {
 		if os.Getuid() == 0 {
-			w.write("main.conf", "user root; "+nginxMain) // else its workers may not write here
+			w.write("main.conf", "user root; "+nginxMain) // otherwise the workers cannot write to the test's directory
 		} else {
 			w.write("main.conf", nginxMain)
 		}
@@ -100,7 +100,7 @@ func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
 	w.node, w.stopNode = w.startNode(false)
 	w.replace("127.0.0.1:8080", w.node)
 	w.replace("127.0.0.1:3000", w.api.Listener.Addr().String())
-	if p.program != "traefik" { // which is told when it starts
+	if p.program != "traefik" { // Traefik gets its listen address as an argument
 		w.replace("127.0.0.1:8000", front)
 	}
 	w.inner = process.FreeAddr(t)
@@ -113,7 +113,7 @@ func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
 	return w
 }
 
-// read is the configuration as it stands.
+// read returns the current content of the proxy's config file.
 func (w *proxiedAPI) read() string {
 	w.Helper()
 	text, err := os.ReadFile(filepath.Join(w.dir, w.config))
@@ -130,7 +130,7 @@ func (w *proxiedAPI) write(name, text string) {
 	}
 }
 
-// replace changes the configuration, which must hold what is replaced.
+// replace replaces old with now in the proxy's config file. It fails the test if the file does not contain old.
 func (w *proxiedAPI) replace(old, now string) {
 	w.Helper()
 	text := w.read()
@@ -140,7 +140,7 @@ func (w *proxiedAPI) replace(old, now string) {
 	w.write(w.config, strings.ReplaceAll(text, old, now))
 }
 
-// with restarts the proxy with the shipped configuration, and these texts in the place of others.
+// with restarts the proxy with the shipped configuration, after applying the replacements in oldnew, which are pairs of old and new text.
 func (w *proxiedAPI) with(oldnew ...string) {
 	w.stop()
 	w.write(w.config, strings.NewReplacer(oldnew...).Replace(w.shipped))
@@ -182,7 +182,7 @@ func block(t *testing.T, address, operatorToken, customer string) {
 	}
 }
 
-// start runs the proxy until stop, and returns when it answers.
+// start starts the proxy, and returns once it accepts requests. The proxy runs until w.stop is called.
 func (w *proxiedAPI) start() {
 	cmd := exec.Command(w.binary, w.args(w.dir, strings.TrimPrefix(w.url, "http://"))...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = w.dir, &w.log, &w.log
@@ -206,7 +206,7 @@ func (w *proxiedAPI) start() {
 			w.Fatalf("%s does not start", w.program)
 		default:
 		}
-		if w.program == "traefik" { // it listens before it has read its file
+		if w.program == "traefik" { // Traefik listens before it has loaded its config file
 			resp, err := http.Get(w.url)
 			if err != nil {
 				return false
@@ -223,13 +223,13 @@ func (w *proxiedAPI) start() {
 	})
 }
 
-// from is a client with an address of its own, of which 127.0.0.0/8 has many.
+// from returns a client that connects from ip, which must be in 127.0.0.0/8.
 func from(ip string) *http.Client {
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}, Timeout: patience}
 	return &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}, Timeout: patience}
 }
 
-// login is what a browser sends when it was asked for name and password.
+// login returns the Authorization header value for HTTP Basic authentication.
 func login(name, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password))
 }

@@ -75,7 +75,7 @@ func TestShippedFilesBreakNoTraffic(t *testing.T) {
 			if p.file != basic.file {
 				w.compare("two checks", want, slices.Concat([]string{"per-ip", "many"}, w.checksAfterLogin("open"))...)
 			}
-			if p.program != "traefik" { // which fails closed
+			if p.program != "traefik" { // Traefik always fails closed
 				w.stopNode()
 				w.compare("no node", want)
 			}
@@ -212,7 +212,7 @@ func (w *traffic) restart(config string, http2 bool) {
 	w.start()
 }
 
-// exchange returns the status of a response, and what use makes of its body.
+// exchange sends a request, and returns the status of the response together with the text that use returns for its body.
 func (w *traffic) exchange(via http.RoundTripper, line string, body io.Reader, use func(io.Reader) (string, error), headers ...string) string {
 	ctx, cancel := context.WithTimeout(w.Context(), patience)
 	defer cancel()
@@ -242,7 +242,7 @@ func readAll(body io.Reader) (string, error) {
 	return string(text), err
 }
 
-// readEvents needs the first event before the API sends the second.
+// readEvents reads a stream of events. The API sends the second event only after the first has been read, so a proxy that buffers fails.
 func (w *traffic) readEvents(body io.Reader) (string, error) {
 	in := bufio.NewReader(body)
 	first, err := in.ReadString('\n')

@@ -25,7 +25,7 @@ func deployed(t *testing.T, name string) string {
 	return string(b)
 }
 
-// What shares the machine with a node outlives a flood of keys.
+// The systemd unit limits the node's memory, so that other services on the machine survive a flood of keys.
 func TestTheUnitLeavesMemoryToTheAPI(t *testing.T) {
 	text := deployed(t, "openclaw-edge.service")
 	if !regexp.MustCompile(`(?m)^MemoryMax=[1-9]\d*[%MG]$`).MatchString(text) {
@@ -36,8 +36,8 @@ func TestTheUnitLeavesMemoryToTheAPI(t *testing.T) {
 	}
 }
 
-// Alerts on old snapshots and on restarts need to know when a node has started. It reads that in /proc, of which the unit may hide
-// parts: here it is mounted as systemd would.
+// The alerts on old snapshots and on restarts need the start time of the node. The node reads it from /proc, parts of which the systemd unit may
+// hide, so this test mounts /proc as systemd would.
 func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	if testing.Short() || os.Getuid() != 0 {
 		t.Skip("it mounts /proc anew, which takes root, and starts a node")
@@ -86,7 +86,7 @@ func TestTheUnitIsOneForSystemd(t *testing.T) {
 	if command == nil {
 		t.Fatal("it starts nothing")
 	}
-	self, err := os.Executable() // verify wants the command to be there
+	self, err := os.Executable() // systemd-analyze verify requires that the unit's command exists
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestTheUnitIsOneForSystemd(t *testing.T) {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
 	out, err := exec.CommandContext(t.Context(), analyze, "security", "--offline=true", "--threshold=20", unit).CombinedOutput()
-	if err != nil { // an exposure over 2.0 of 10
+	if err != nil { // the exposure score is above 2.0 out of 10
 		t.Errorf("security: %v\n%s", err, out)
 	}
 }

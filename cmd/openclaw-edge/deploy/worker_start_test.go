@@ -23,7 +23,7 @@ import (
 
 const installWorker = "run npm ci --ignore-scripts in cmd/openclaw-edge/deploy/worker"
 
-const apiToken = "of-the-workers-test" // in workerd.capnp, too
+const apiToken = "of-the-workers-test" // workerd.capnp has the same value
 
 const limitsOfTheWorker = `
 version: 1
@@ -43,14 +43,14 @@ limits:
   - {name: empty, capacity: 1, refill_rate: 1/d, max_buckets: 1} # nearly all keys share a bucket
 `
 
-// worker is the runtime with two Workers, what they limit, and which nodes they ask.
+// worker is Cloudflare's runtime with two Workers, the API that they protect, and the nodes that they call.
 type worker struct {
 	nodes   []*process.Node
 	api     *httptest.Server
-	pages   atomic.Int64  // of HTML, that the API has answered in the place of a node
+	pages   atomic.Int64  // how many HTML pages the API has served to requests that were meant for a node
 	left    chan struct{} // closed when the client of /endless has gone
 	stories string        // the address of testdata/worker/worker.js
-	shipped string        // that of deploy/worker/example.js
+	shipped string        // the address of deploy/worker/example.js
 }
 
 func startWorker(t testing.TB) *worker {
@@ -111,7 +111,7 @@ func startWorker(t testing.TB) *worker {
 	return w
 }
 
-// workersOfTheDocument are the whole Worker that a reader copies, and the lines for a stream, without and with amounts.
+// workersOfTheDocument returns the three code blocks of workers.md: the complete Worker, and the snippets for a stream without and with amounts.
 func workersOfTheDocument(t testing.TB) (example, stream, budget string) {
 	text, err := os.ReadFile("../docs/integrations/workers.md")
 	if err != nil {
@@ -144,7 +144,8 @@ func (w *worker) startNodes(t testing.TB) {
 	}
 }
 
-// answer is the API behind the Workers. It knows streams. When it is taken for a node, it is a page, or refuses for good.
+// answer implements the API behind the Workers, including streamed responses. When a test uses it in place of a node, it responds with an HTML page,
+// or with a permanent denial for the limit once.
 func (w *worker) answer(rw http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasPrefix(r.URL.Path, "/v1/take/once/"):
@@ -173,7 +174,8 @@ func (w *worker) answer(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// config is that of a limiter, with other values for some names. Its time-out is long, as the machine may be busy.
+// config returns the options of a Worker's limiter. other holds pairs of a name and a value that override the defaults. The timeout is long, because
+// the machine may be busy.
 func (w *worker) config(limit string, other ...any) map[string]any {
 	c := map[string]any{
 		"nodes": []string{"http://" + w.nodes[0].HTTP, "http://" + w.nodes[1].HTTP}, "limit": limit, "token": apiToken,
@@ -185,7 +187,7 @@ func (w *worker) config(limit string, other ...any) map[string]any {
 	return c
 }
 
-// do asks testdata/worker/worker.js for something.
+// do posts a command to testdata/worker/worker.js, and returns the response.
 func (w *worker) do(t testing.TB, body map[string]any) *http.Response {
 	t.Helper()
 	text, err := json.Marshal(body)
@@ -219,20 +221,20 @@ func (w *worker) take(t testing.TB, config map[string]any, key string, cost int)
 	return w.post(t, map[string]any{"config": config, "take": map[string]any{"key": key, "cost": cost}})
 }
 
-// stream is a stream of the API, through the document's lines.
+// stream requests a streamed response from the API, through the snippet in workers.md.
 func (w *worker) stream(t testing.TB, key, path string) *http.Response {
 	t.Helper()
 	return w.do(t, map[string]any{"config": w.config("per-user"), "key": key, "api": w.api.URL + path})
 }
 
-// through is a request to the API, through the example.
+// through sends a request to the API through the shipped example Worker.
 func (w *worker) through(t testing.TB, key string) reply {
 	t.Helper()
 	req, err := http.NewRequest("GET", "http://"+w.shipped+"/orders?a=b%2Fc", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Host = w.api.Listener.Addr().String() // as Cloudflare's routes do it: the Worker stands at the API's address
+	req.Host = w.api.Listener.Addr().String() // as with a Cloudflare route, the Worker is called under the API's host name
 	if key != "" {
 		req.Header.Set("X-API-Key", key)
 	}
@@ -243,7 +245,7 @@ func (w *worker) through(t testing.TB, key string) reply {
 	return read(t, resp)
 }
 
-// bucket is what a node knows of a secret's bucket, in tokens.
+// bucket returns the tokens taken from and credited to the bucket of a hashed key, as one node reports them.
 func (w *worker) bucket(node int, limit, secret string) (taken, credited float64) {
 	return w.bucketOf(node, limit, string(api.AppendHash(nil, secret)))
 }
@@ -259,7 +261,7 @@ func (w *worker) bucketOf(node int, limit, key string) (taken, credited float64)
 	return taken, credited
 }
 
-// calls is how many takes a node has answered.
+// calls returns how many takes a node has answered.
 func (w *worker) calls(node int) (n float64) {
 	for _, status := range []string{"200", "429"} {
 		n += w.nodes[node].Metric(`openclaw_http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="` + status + `"}`)

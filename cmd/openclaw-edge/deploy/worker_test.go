@@ -20,7 +20,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// The module for Cloudflare Workers, in Cloudflare's own runtime, with two real nodes. They are killed last.
+// TestWorker runs the module for Cloudflare Workers in Cloudflare's own runtime, with two real nodes. The last subtests kill the nodes.
 func TestWorker(t *testing.T) {
 	w := startWorker(t)
 	for _, story := range []struct {
@@ -49,7 +49,7 @@ func TestWorker(t *testing.T) {
 	}
 }
 
-// Three requests for each key. The nodes know the key by its hash, and the API sees the request as it was.
+// example checks that each API key gets three requests, that the nodes see only its hash, and that the API receives the request unchanged.
 func (w *worker) example(t *testing.T) {
 	for i, want := range []int{200, 200, 200, 429} {
 		r := w.through(t, "s3cret")
@@ -68,7 +68,7 @@ func (w *worker) example(t *testing.T) {
 	}
 }
 
-// Two for each user, and three for the organisation. A name that is too long for a URL is a user, too.
+// group checks a group that allows two requests per user and three per organization. A user name that is too long for a URL must work too.
 func (w *worker) group(t *testing.T) {
 	long := strings.Repeat("%", 50_000)
 	for i, c := range []struct {
@@ -84,7 +84,8 @@ func (w *worker) group(t *testing.T) {
 	}
 }
 
-// A thousand refused requests make one call, if they come within 10 s. A client that asked for too much may still have less.
+// remembers checks that denials are cached: 1,000 denied requests within 10 s cause one call to the node. A client that was denied a high cost can
+// still be allowed a lower one.
 func (w *worker) remembers(t *testing.T) {
 	config := w.config("per-user")
 	w.take(t, config, "abuser", 1000).is(t, 200, "node")
@@ -110,7 +111,7 @@ func (w *worker) remembers(t *testing.T) {
 	w.take(t, config, "hasty", 1).is(t, 200, "node")
 }
 
-// The fields of legacy_headers arrive. A refusal from memory says how long the bucket takes from now on.
+// countsDown checks that the legacy_headers fields are passed on, and that X-RateLimit-Reset counts down in a cached denial.
 func (w *worker) countsDown(t *testing.T) {
 	reset := func(status int, source string) int {
 		r := w.take(t, w.config("per-api-key"), "old-fashioned", 3)
@@ -131,7 +132,7 @@ func (w *worker) countsDown(t *testing.T) {
 	}
 }
 
-// Nobody is told to try again, by the node's answer or from memory.
+// refusedForGood checks that a permanent denial does not tell the client to retry, whether it comes from the node or from the cache.
 func (w *worker) refusedForGood(t *testing.T) {
 	config := w.config("once", "nodes", []string{w.api.URL})
 	for _, source := range []string{"node", "memory"} {
@@ -143,7 +144,8 @@ func (w *worker) refusedForGood(t *testing.T) {
 	}
 }
 
-// Of 20,000 refused keys, the last 10,000 are remembered. (A few are allowed: the node has some buckets before keys share one.)
+// forgets checks that the denial cache keeps the last 10,000 of 20,000 denied keys. A few keys are allowed, because the node creates some buckets
+// before keys share the overflow bucket.
 func (w *worker) forgets(t *testing.T) {
 	config := w.config("empty")
 	w.take(t, config, "first", 1).is(t, 200, "node")
@@ -161,8 +163,8 @@ func (w *worker) forgets(t *testing.T) {
 	takes(8_000, "node")
 }
 
-// Nobody gets around a limit, or an error out of the Worker, by sending one. Each comes to the bucket that proxies
-// and Go servers take from.
+// strangeKeys checks that unusual keys neither bypass a limit nor cause an error in the Worker. Each must map to the same bucket as it does for
+// proxies and Go servers.
 func (w *worker) strangeKeys(t *testing.T) {
 	for _, e := range nodetest.Examples(t, filepath.Join(root, "node/api/testdata/keys.json")) {
 		if len(e.Values) == 1 {
@@ -174,7 +176,7 @@ func (w *worker) strangeKeys(t *testing.T) {
 	}
 }
 
-// Else everybody would pass, unnoticed.
+// wrongToken checks that a wrong API token is an error even with onFailure "open". Otherwise all requests would silently be allowed.
 func (w *worker) wrongToken(t *testing.T) {
 	config := w.config("per-user", "token", "guessed", "onFailure", "open")
 	if r := w.take(t, config, "alice", 1); r.status != 500 || !strings.Contains(r.body, "OPENCLAW_API_TOKEN") {
@@ -182,7 +184,8 @@ func (w *worker) wrongToken(t *testing.T) {
 	}
 }
 
-// Neither is an exception, which a Worker may catch to fail open, and neither is left to the fallback. The client does not learn why it is blocked.
+// deniesProblems checks that a blocked customer and a cost above the capacity are denials. They must not throw an exception, which a Worker may catch
+// to fail open, or be passed to the fallback. The client does not learn why it is blocked.
 func (w *worker) deniesProblems(t *testing.T) {
 	denies := func(config map[string]any, options map[string]any) {
 		t.Helper()
@@ -209,7 +212,7 @@ func (w *worker) deniesProblems(t *testing.T) {
 	}
 }
 
-// denialProblems are denials by their reason alone, and by their detail alone, as older nodes send them.
+// denialProblems are error responses that count as denials. Some have a reason, and others only a detail, as older nodes send them.
 var denialProblems = []struct {
 	status int
 	fields string
@@ -239,7 +242,7 @@ func (w *worker) streamEnds(t *testing.T) {
 	w.settled(t, "reader", 5, 5)
 }
 
-// The API hears of it, too, and can stop.
+// streamIsLeft checks that the reservation is settled when a client abandons a stream, and that the API sees the disconnect and can stop.
 func (w *worker) streamIsLeft(t *testing.T) {
 	resp := w.stream(t, "leaver", "/endless")
 	if _, err := io.ReadFull(resp.Body, make([]byte, 20)); err != nil {
@@ -254,7 +257,7 @@ func (w *worker) streamIsLeft(t *testing.T) {
 	}
 }
 
-// A stream of 20 bytes has 5 tokens, whose price is rounded up.
+// amounts checks reservations with named amounts. A stream of 20 bytes counts as 5 tokens, whose price is rounded up.
 func (w *worker) amounts(t *testing.T) {
 	config := w.config("llm")
 	estimate := map[string]any{
@@ -276,7 +279,7 @@ func (w *worker) amounts(t *testing.T) {
 	}
 }
 
-// uses: the node knows soon how much of each limit an organisation, or its model, has used.
+// uses waits until the node reports the wanted usage of each limit for an organization or its model.
 func (w *worker) uses(t *testing.T, org string, want map[string]float64) {
 	t.Helper()
 	model := map[string]string{"direct": "m1", "metered": "m2"}[org]
@@ -298,7 +301,7 @@ func (w *worker) uses(t *testing.T, org string, want map[string]float64) {
 	}
 }
 
-// A client that was refused for the money may still have a cheaper call with as many tokens.
+// remembersAmounts checks that a cached denial for the money limit does not deny a cheaper call with the same number of tokens.
 func (w *worker) remembersAmounts(t *testing.T) {
 	for _, c := range []struct {
 		tokens, money, status int
@@ -309,7 +312,7 @@ func (w *worker) remembersAmounts(t *testing.T) {
 	}
 }
 
-// A page in the node's place is no decision. It is asked once in two seconds, not by every request.
+// html checks that an HTML page in place of a node's response counts as a failure, and that its address is then tried only every two seconds.
 func (w *worker) html(t *testing.T) {
 	config := w.config("per-user", "nodes", []string{w.api.URL, "http://" + w.nodes[1].HTTP})
 	began := time.Now()
@@ -321,15 +324,15 @@ func (w *worker) html(t *testing.T) {
 	}
 	time.Sleep(2 * time.Second)
 	before := w.pages.Load()
-	w.post(t, map[string]any{"config": config, "takes": map[string]int{"count": 100}}) // at once
+	w.post(t, map[string]any{"config": config, "takes": map[string]int{"count": 100}}) // 100 concurrent takes
 	if n := w.pages.Load() - before; n != 1 {
 		t.Errorf("the page was asked for %d times by 100 requests at once, want 1", n)
 	}
 }
 
-// The first request waits, and the others do not. The node is used again when it is back.
+// hangs checks that only the first request waits for a node that hangs, and that the node is used again once it has recovered.
 func (w *worker) hangs(t *testing.T) {
-	const timeout, share = 8 * time.Second, 4 * time.Second // of each of two nodes
+	const timeout, share = 8 * time.Second, 4 * time.Second // each of the two nodes gets half of the timeout
 	config := w.config("unlimited", "timeout", timeout.Milliseconds())
 	w.nodes[0].Pause()
 	defer w.nodes[0].Resume()
@@ -360,7 +363,8 @@ func (w *worker) killed(t *testing.T) {
 	}
 }
 
-// Cloudflare's limiter decides, which allows three here. Without one it is as the caller chose.
+// allKilled checks that the fallback, Cloudflare's own limiter with a limit of three, decides while all nodes are down. Without a fallback, onFailure
+// decides.
 func (w *worker) allKilled(t *testing.T) {
 	w.nodes[1].Kill()
 	for _, want := range []int{200, 200, 200, 429} {
@@ -377,7 +381,8 @@ func (r reply) is(t *testing.T, status int, source string) {
 	}
 }
 
-// settled: the node that was not asked knows soon how many of the 800 tokens were used.
+// settled waits until the second node, which the Worker did not call, has the settlement of an 800-token reservation. The usage must be between least
+// and most.
 func (w *worker) settled(t *testing.T, key string, least, most float64) {
 	t.Helper()
 	var taken, credited float64
@@ -389,7 +394,7 @@ func (w *worker) settled(t *testing.T, key string, least, most float64) {
 	}
 }
 
-// What readers copy is what is shipped. It stays small, and its types are right.
+// The example in the manual equals the shipped file. The module stays small, and its type declarations are correct.
 func TestWorkerIsAsShipped(t *testing.T) {
 	if example, _, _ := workersOfTheDocument(t); example != deployed(t, "worker/example.js") {
 		t.Error("the document has another worker/example.js")

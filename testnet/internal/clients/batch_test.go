@@ -62,13 +62,13 @@ func (b *batch) call(line, want object) object {
 	return got
 }
 
-// start begins scopes that can wait for ten minutes.
+// start makes the driver begin reservation scopes in the background, each of which can wait for ten minutes.
 func (b *batch) start(line object) {
 	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 600_000, 600_000
 	b.call(line, nil)
 }
 
-// awaitEnded returns the labels of the jobs that were served, once so many have ended. None may have failed.
+// awaitEnded waits until the given number of jobs have ended, and returns the labels of those that were served. None may have failed.
 func (b *batch) awaitEnded(jobs int) (served []string) {
 	b.t.Helper()
 	var got object

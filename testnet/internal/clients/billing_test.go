@@ -26,7 +26,7 @@ limits:
   - {name: trial, capacity: 2000, window: lifetime, strict: true}
 `
 
-// ledger is what the applications have used.
+// ledger records what the applications have used.
 type ledger struct {
 	calls, served atomic.Int64
 

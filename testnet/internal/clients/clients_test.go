@@ -21,7 +21,7 @@ import (
 
 const (
 	token    = "the-api-token-of-the-tests"
-	patience = time.Minute     // for anything that should happen at once
+	patience = time.Minute     // the timeout for anything that should happen at once
 	skipFor  = 2 * time.Second // how long a client skips a node that has failed
 	workers  = 3               // processes per driver, because scenarios mostly sleep
 

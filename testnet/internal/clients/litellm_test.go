@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The callback for LiteLLM has a client of its own, because it must work as one copied file. It plays all scenarios that only reserve.
+// The callback for LiteLLM has its own client, because it must work as a single copied file. This test runs it through all scenarios that only make
+// reservations.
 func TestLiteLLMCallback(t *testing.T) {
 	requireProgram(t, "python3")
 	scenarios := slices.DeleteFunc(readScenarios(t), func(s scenario) bool {

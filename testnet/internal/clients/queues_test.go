@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// Each client, set to fail open, has waiters on the owner, which must fail over, and on another node, which must rejoin.
+// Each client, set to fail open, has waiters on the node that owns the queue, which must fail over to another node. It also has waiters on another
+// node, which must join the queue of the new owner.
 func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 	const waiters, deadline, grace = 6, 12 * time.Second, 5 * time.Second
 	nodes, key := startCluster(t, config), newKey()

@@ -27,7 +27,7 @@ import (
 
 // app is a running application.
 type app struct {
-	addrs map[string]string // by way: direct, tcp or unix
+	addrs map[string]string // addresses by how the application is reached: direct, or through nginx by tcp or unix
 	log   program.Output
 }
 

@@ -68,7 +68,7 @@ func TestMain(m *testing.M) {
 
 type scenario struct {
 	Name         string
-	Only, Except []string // flavors
+	Only, Except []string // the application flavors to include or to skip
 	Via          string   // "": direct
 	Log          string   // the application must log this once
 	Steps        []step
@@ -83,7 +83,7 @@ type step struct {
 	Parallel bool // the requests are sent at once, and the statuses sorted
 	Settle   bool // after each response, wait for its refund
 
-	// Of the last response.
+	// The remaining fields describe the last response.
 	Body    string              // a regular expression
 	Fields  map[string]string   // regular expressions for header fields
 	Members map[string][]string // the sorted names in header fields
@@ -143,7 +143,7 @@ func startNode(t *testing.T) *process.Node {
 	return n
 }
 
-// checkClients wants each client to have a bucket of 2, whatever it claims to be.
+// checkClients checks that each client has its own bucket of 2 tokens, whatever it sends in X-Forwarded-For.
 func checkClients(t *testing.T, addr, path string) {
 	for range 2 {
 		v, forged := newVisitor(addr), newVisitor(addr)
@@ -157,7 +157,7 @@ func checkClients(t *testing.T, addr, path string) {
 	}
 }
 
-// play plays a scenario. remote says that the application uses the node n.
+// play runs a scenario. remote is true if the application calls the node n instead of embedding one.
 func play(t *testing.T, a *app, s scenario, remote bool, n *process.Node) {
 	v := newVisitor(a.addrs[cmp.Or(s.Via, "direct")])
 	for i, step := range s.Steps {
@@ -222,7 +222,7 @@ func membersOf(h http.Header, field string) (names []string) {
 type visitor struct {
 	ip     net.IP
 	number string
-	addr   string // that it sends to
+	addr   string // the address that it sends requests to
 }
 
 var visitors atomic.Int32
@@ -238,7 +238,7 @@ func (v *visitor) expand(value string) string {
 	return strings.NewReplacer("$K", key, "$N", v.number, "$T", signJWT(key, jwtSecret), "$F", signJWT(key, "another "+jwtSecret)).Replace(value)
 }
 
-// signJWT returns another token at each call, as a refresh does.
+// signJWT returns a JWT for a subject. Each call returns a different token, as a token refresh would.
 func signJWT(subject, secret string) string {
 	encode := base64.RawURLEncoding.EncodeToString
 	claims := fmt.Appendf(nil, `{"sub":%q,"exp":%d,"jti":%q}`, subject, time.Now().Add(time.Hour).Unix(), rand.Text())
@@ -254,7 +254,7 @@ type response struct {
 	body   string
 }
 
-// get repeats a request while nginx is starting.
+// get sends a GET request from the visitor's address, and retries it while nginx is starting.
 func (v *visitor) get(t *testing.T, path string, headers map[string]string) (r response) {
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: v.ip}}
 	browser := &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}}

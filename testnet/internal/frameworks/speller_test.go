@@ -65,7 +65,7 @@ func (g *speller) next() (s spelling) {
 	return s
 }
 
-// remember records a spelling that was served. Changes to a long query would say nothing about paths, so it drops the query.
+// remember records a spelling that was served. It drops the query, because changes to a long query would reveal nothing about paths.
 func (g *speller) remember(route string, s spelling) {
 	target, _, _ := strings.Cut(s.target, "?")
 	if len(target) < 60 && !slices.Contains(g.served[route], target) {

@@ -83,7 +83,7 @@ func TestErasureAfterAConfigChange(t *testing.T) {
 	harness.Story(t, 3, strings.Replace(fixture.DailyPlans, "day}", "day, on_partition: open}", 1), func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
-		time.Sleep(time.Minute) // the clock of open runs ahead
+		time.Sleep(time.Minute) // the refill clock of the policy open runs ahead meanwhile
 		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(20 * time.Second)
 		a.OK("POST /v1/topup/quota/ann?tokens=500", "POST /v1/take/quota/ann?cost=300")

@@ -62,7 +62,7 @@ func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
 	})
 }
 
-// recordPieces plays random operations on two nodes, which are cut off from each other in the end, and saves their states now and then.
+// recordPieces runs random operations on two nodes, which are partitioned toward the end, and returns samples of their replicated state.
 func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*harness.Operator) (pieces []piece) {
 	for step := range 120 {
 		o, org, n := nodes[r.IntN(2)], fmt.Sprint("o", r.IntN(4)), 1+r.IntN([]int{20, 80_000_000}[r.IntN(2)])
@@ -136,7 +136,7 @@ func stateAfter(t *testing.T, r *rand.Rand, source *node.Node, pieces []piece) s
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if r.IntN(10) == 0 { // a scrape, and gossip that passes on what has come so far
+		if r.IntN(10) == 0 { // sometimes simulate a metrics scrape and a gossip round, which read the partial state
 			n.Limiter.Stats()
 			ids, _ := n.Buckets().Scan(0, nil, 1000)
 			n.Buckets().Pack(nil, ids, 1<<20)

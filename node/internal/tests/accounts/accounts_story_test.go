@@ -157,7 +157,7 @@ func TestAQuotaKeepsItsPreviousWindow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 1, fixture.DailyPlans, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		untilMidnight := func(less time.Duration) { // a node that runs would take long to get there
+		untilMidnight := func(less time.Duration) { // stops the node meanwhile, because simulating a running one until midnight is slow
 			a.Stop()
 			time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(24*time.Hour - less)))
 			a.Start()
@@ -376,7 +376,7 @@ func TestAPlanChangeAndACrashRepeatNoRefund(t *testing.T) {
 	})
 }
 
-// A stored reservation tells only the second in which it was made, and the limit counted two things in that second.
+// A stored reservation records only the second in which it was made. Here the limit is edited to count another amount within that second.
 func TestASettlementNamesTheAmountOfAnyVersionOfItsLimit(t *testing.T) {
 	const requests = "limits: [{name: calls, key: org, capacity: 50, window: hour}]"
 	harness.Story(t, 1, requests, func(_ *memnet.Network, nodes []*harness.Operator) {

@@ -29,7 +29,7 @@ const (
 	trial = `{"capacity":100,` + until + `}`
 )
 
-// sleepUntil sleeps until so many seconds after the start of virtual time.
+// sleepUntil sleeps until the given number of seconds after the start of virtual time.
 func sleepUntil(seconds int) {
 	time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 0, seconds, 0, time.UTC)))
 }
@@ -273,7 +273,7 @@ func TestALimitThatIsRemovedJustAfterAnOverrideComesBackWithoutDebt(t *testing.T
 	})
 }
 
-// Usage from the first second after the expiry may count as that of the override. All nodes must come to the same result.
+// Usage in the first second after the expiry may or may not be attributed to the override, but all nodes must agree.
 func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {

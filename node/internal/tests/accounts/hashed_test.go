@@ -46,7 +46,7 @@ func TestAnExplicitHashNamesACustomerWithoutUsage(t *testing.T) {
 	})
 }
 
-// Whoever has seen an export must not be able to spend with its hashes.
+// Someone who has seen the hashed keys in an export must not be able to spend the customers' tokens with them.
 func TestAnExplicitHashUsesNoTokensOfItsCustomer(t *testing.T) {
 	hashedStory(t, func(a *harness.Operator) {
 		explicit := "sha256:" + hashOf("ann")
@@ -135,9 +135,9 @@ func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 				}
 			}
 		}
-		a.OK(reset, "POST /v1/take/quota?x-key="+value, topUp, plan) // it is an API key
+		a.OK(reset, "POST /v1/take/quota?x-key="+value, topUp, plan) // now the value is an API key
 		a.WantUsage("x-key="+value, 1, 500)
-		a.OK("POST /v1/take/quota?x-key=ann") // and the hash of another
+		a.OK("POST /v1/take/quota?x-key=ann") // now it is also the hash of another API key
 		rejected(topUp, plan, "DELETE /-/plans/x-key="+value, "POST /-/erase/x-key="+value)
 		a.OK(reset)
 		a.WantUsage("x-key=ann", 1, 0)
@@ -218,7 +218,7 @@ func TestWhatResemblesAHashIsReportedAsASecret(t *testing.T) {
 		hashedStory(t, func(a *harness.Operator) {
 			topUp := "POST /v1/topup/quota?tokens=50&x-key=" + value
 			a.Want("GET /-/plans/x-key="+value, said)
-			if value != hashOf("ann") { // in a path, that is the hash
+			if value != hashOf("ann") { // in a path, this value is read as a hash
 				a.Want("GET /v1/buckets/quota/"+value, said)
 			}
 			a.Want(topUp, said, "welcome")

@@ -19,7 +19,8 @@ const (
 	otherQuota  = "limits: [{name: other, key: org, capacity: 100, window: lifetime}]"
 )
 
-// withStrictClockAhead plays a story on four of five nodes, after a minute without a majority. The quorum clock cannot catch up without the fifth.
+// withStrictClockAhead runs a test on four of five nodes, after a minute without a majority. The quorum clock cannot catch up with the strict clock
+// without the fifth node.
 func withStrictClockAhead(t *testing.T, yaml string, play func(isolateLast func(bool), nodes []*harness.Operator)) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 5, yaml, func(net *memnet.Network, nodes []*harness.Operator) {

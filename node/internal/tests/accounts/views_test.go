@@ -65,7 +65,7 @@ func TestUsageSaysWhyRequestsAreDenied(t *testing.T) {
 	})
 }
 
-// A minority may spend nothing of a window that begins in a partition. What it withholds is neither usage nor debt.
+// A minority may not spend any tokens of a window that begins during a partition. The withheld tokens must not be shown as usage or debt.
 func TestViewsTellAPartitionFromUsage(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: minute}]", func(net *memnet.Network, nodes []*harness.Operator) {

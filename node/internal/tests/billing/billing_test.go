@@ -38,7 +38,7 @@ func withCluster(t *testing.T, yaml string, play func(c *cluster)) {
 		net.Default(memnet.Link{Delay: 40 * time.Millisecond})
 		time.Sleep(5 * time.Second)
 		for _, o := range nodes {
-			o.OK("GET /healthz") // creates its server
+			o.OK("GET /healthz") // creates the operator's server, which is not safe to do concurrently
 		}
 		i := max(0, slices.IndexFunc(nodes, func(o *harness.Operator) bool { return harness.PartsOf(o.Node).Strict().Coordinates() }))
 		play(&cluster{net, nodes, nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]})

@@ -20,7 +20,7 @@ limits:
 plans: {pro: {quota: {capacity: 2000}}}
 `
 
-// evicting runs a story on nodes that remove a member after 10 s of silence.
+// evicting runs a test on nodes that remove a member after 10 s of silence.
 func evicting(t *testing.T, count int, story func(*memnet.Network, []*harness.Operator)) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		machines := harness.StartCluster(t, net, count, func(c *config.Config) {
@@ -45,7 +45,7 @@ func split(net *memnet.Network, cut bool, side, others []*harness.Operator) {
 	}
 }
 
-// sell writes each kind of customer data under the name of the node.
+// sell writes each kind of customer data, for a customer that is named after the node.
 func sell(o *harness.Operator) {
 	org := o.Config.Node
 	o.OK("PUT /-/plans/org="+org+"?plan=pro", "POST /v1/take/quota/"+org+"?cost=300", "POST /v1/topup/quota/"+org+"?tokens=500", "PUT /-/plans/org=bad-"+org+"?blocked=abuse")

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A program that fills in a config.Config by hand gets the usual times.
+// A program that fills in a config.Config by hand gets the default for each interval that it leaves at zero.
 func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(c *config.Config) {
@@ -25,7 +25,7 @@ func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 	})
 }
 
-// Nodes that come and go are everyday life. The log has a line when one is missing, and when it is back.
+// Nodes that join and leave are routine. The log only has a line when a member goes missing, and when it returns.
 func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, count := range []int{2, 3} {
@@ -58,7 +58,7 @@ func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 	}
 }
 
-// Quotas have no refill rate that would show it.
+// Quotas have no refill rate whose metric would reveal the lost majority, so the ready metric has to.
 func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 1000, window: month}]", func(net *memnet.Network, nodes []*harness.Operator) {
 		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
@@ -97,7 +97,7 @@ func TestACrashRightAfterARejoinKeepsTheVotes(t *testing.T) {
 					t.Errorf("%d rejoined: %s has no majority, and the refill speeds %v", rejoining, o.Config.Node, refill.Speeds)
 				}
 			}
-			ms[0].Launch() // the story stops all nodes
+			ms[0].Launch() // harness.Story expects all nodes to be running when it stops them
 		})
 	}
 }

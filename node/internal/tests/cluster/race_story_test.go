@@ -23,12 +23,13 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// untilQuiet lets debts refill, and the sweep compact every bucket with many dead slots. Nodes differ while a compaction is being gossiped.
+// untilQuiet is long enough for debts to refill, and for the sweep to compact every bucket with many dead slots. Nodes differ while a compaction is
+// being gossiped.
 const untilQuiet = time.Minute
 
-// Everything at once on three nodes: takes, batches, credits, looks, scrapes, floods that evict, failover, pauses, reloads
-// that change, remove and bring back limits, and a fourth node that is asked while it starts. The race detector is one
-// judge. The other is that all hold the same once it is quiet.
+// This test runs everything concurrently on three nodes: takes, batches, credits, reads, scrapes, floods that evict buckets, failover, pauses, and
+// reloads that change, remove and restore limits. A fourth node gets requests while it starts. The race detector must find nothing, and all nodes
+// must have the same state once the load has ended.
 func TestEverythingAtOnce(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -52,13 +53,13 @@ func TestEverythingAtOnce(t *testing.T) {
 			busy(3*time.Millisecond, func(*rand.Rand) { m.Stats(); m.Cluster(); m.Limits() })
 			busy(100*time.Millisecond, func(r *rand.Rand) { m.SetFailover(r.IntN(2) == 0); m.SetRefillPaused(r.IntN(4) == 0) })
 			busy(time.Duration(40+i*7)*time.Millisecond, func(r *rand.Rand) {
-				var late *api.Refusal // another node's file has come meanwhile
+				var late *api.Refusal // a refusal means that a newer config has arrived from another node
 				if err := m.Replace(someLimits(t, r), version.Add(1)); err != nil && !errors.As(err, &late) {
 					t.Error(err)
 				}
 			})
 		}
-		fourth := harness.NewMachine(t, net, 3, t.TempDir()) // the second time it finds a past on its disk
+		fourth := harness.NewMachine(t, net, 3, t.TempDir()) // its second start finds data on its disk
 		fourth.Config.Join, fourth.Config.Limits = []string{ms[0].Addr}, someLimits(t, nil)
 		busy(0, func(r *rand.Rand) {
 			fourth.Launch()
@@ -80,7 +81,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		}
 		time.Sleep(untilQuiet)
 		for i := range 30 {
-			for _, m := range ms { // the node that takes last tells what it has
+			for _, m := range ms { // the node that takes last gossips its state of the bucket
 				m.MustTake("hot", fmt.Sprint("key-", i), 1)
 			}
 		}
@@ -106,7 +107,7 @@ func slotsOf(m *harness.Machine, key string) []limiter.SlotInfo {
 	return b.Slots
 }
 
-// someLimits is one of many files; without r, the one that all begin and end with.
+// someLimits returns a random set of limits. If r is nil, it returns the set that all nodes begin and end with.
 func someLimits(t *testing.T, r *rand.Rand) []crdt.Definition {
 	hot, cold := fixture.Definition(t, "hot", 500, "100"), fixture.Definition(t, "cold", 50, "1000")
 	cold.MaxBuckets, cold.Policy = 300, crdt.Share
@@ -123,7 +124,7 @@ func someLimits(t *testing.T, r *rand.Rand) []crdt.Definition {
 	return []crdt.Definition{hot, cold}
 }
 
-// spend is one request of any kind.
+// spend makes one request of a random kind.
 func spend(t *testing.T, n *node.Node, r *rand.Rand) {
 	limit, key := "hot", fmt.Sprint("key-", r.IntN(30))
 	if r.IntN(2) == 0 {

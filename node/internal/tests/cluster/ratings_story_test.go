@@ -17,9 +17,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Three nodes behind a cut, votes on both sides, every request sent twice: with the heal all count each vote once,
-// a vote changed or withdrawn on the other side included. What an operator removes meanwhile stays removed. Then
-// all start again from what they stored, one of them without its disk.
+// Three nodes are partitioned, both sides receive votes, and every request is sent twice. After the partition heals, all nodes count each vote once,
+// including those that were changed or withdrawn on the other side. Subjects that an operator removes meanwhile stay removed. Then all nodes restart
+// from their stores, one of them without its disk.
 func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -35,7 +35,8 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 				t.Fatalf("%+v: %+v, %v", b, out, err)
 			}
 		}
-		// vote is that of 120 raters, and of 120 who have a key only, or of one of three thirds of them. That is several pages.
+		// vote sends the votes of 120 named raters, and of 120 who only have an idempotency key, which fill several pages. Each is sent twice. If
+		// third is 0, 1 or 2, only that third of them vote.
 		vote := func(subject string, value, third int, to ...*harness.Machine) {
 			t.Helper()
 			for i := range 120 {
@@ -57,7 +58,7 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 		vote("latte", 0, 1, ms[2])
 		vote("tea", 1, -1, ms...) // a retry reaches the other side
 		vote("spam-1", -1, -1, ms[2])
-		for i := range 30 { // these count as often as they are sent
+		for i := range 30 { // votes without a rater or key count each time that they are sent
 			rate(ms[i%3], rating.Ballot{Subject: "latte", Vote: 1})
 		}
 		if removed, err := ms[0].RemoveRatings("spam-", true); removed != 2 || err != nil {
@@ -91,7 +92,7 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 		harness.StopAll(ms...)
 		ms[1].Config.DataDir = nodetest.Disk(t)
 		harness.StartAll(ms...)
-		vote("tea", 1, -1, ms...) // again
+		vote("tea", 1, -1, ms...) // repeated votes must not count again
 		check("after a restart of all")
 		harness.StopAll(ms...)
 	})

@@ -18,7 +18,7 @@ func TestARenamedNodeWithoutAGossipPortSucceedsItself(t *testing.T) {
 		cfg := fixture.WithFile(t, harness.NewMachine(t, net, 0, nodetest.Disk(t)).Config, harness.AccountsFile(1, evictingYAML))
 		for i, name := range []string{"a", "b", "c", "a"} {
 			cfg.Node, cfg.Gossip = name, ""
-			cfg.WallAhead += 40 * 24 * time.Hour // no absence is too long for the only copy
+			cfg.WallAhead += 40 * 24 * time.Hour // the only node keeps its data, however long it was down
 			n, err := node.New(cfg)
 			if err != nil {
 				t.Fatal(err)

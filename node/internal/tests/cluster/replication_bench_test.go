@@ -12,9 +12,9 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// BenchmarkReplication offers 20,000 takes a second to three nodes on loopback, each on another key than the 99,999 before
-// it. An operation is a second of that. lag-ms is the age of the oldest change that a peer lacks, in the median, and
-// B/change what one change costs to one peer, everything included.
+// BenchmarkReplication sends 20,000 takes per second to three nodes on loopback, cycling through 100,000 keys. One operation is one second of that
+// load. lag-ms is the median age of the oldest change that a peer lacks, and B/change is the number of bytes that one change costs per peer,
+// including all overhead.
 //
 //	go test -run - -bench Replication -benchtime 15x ./node/internal/tests/cluster
 func BenchmarkReplication(b *testing.B) {

@@ -13,8 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Whose bucket it is is no label: a node that holds 30,000 buckets exports the very series of one that holds ten,
-// and so does its peer.
+// Bucket keys are never metric labels: a node with 30,000 buckets exports the same series as one with ten, and so does its peer.
 func TestBucketsAddNoSeries(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -32,7 +31,7 @@ func TestBucketsAddNoSeries(t *testing.T) {
 					t.Fatal(w.Code, w.Body)
 				}
 			}
-			time.Sleep(10 * time.Second) // gossip
+			time.Sleep(10 * time.Second) // wait for gossip
 			for i, s := range servers {
 				if live := s.Node.Stats().Limits[0].Live; live != to {
 					t.Errorf("%s holds %d buckets, not %d", ms[i].Config.Node, live, to)

@@ -13,8 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// The daemon ticks as often as the quickest bucket needs, from a reload on too, and no idle
-// node more often.
+// The refill clock ticks as often as the fastest bucket needs, also after a reload, and no more often than that on an idle node.
 func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 	quick := func(d crdt.Definition) crdt.Definition {
 		d.Backup = &crdt.Backup{Capacity: crdt.Token, Rate: fixture.MustRate(t, "20")}
@@ -48,7 +47,7 @@ func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 	})
 }
 
-// tickSeen is how often R moves, in a second of looking.
+// tickSeen returns the interval at which the quorum refill clock advances, measured over one second.
 func tickSeen(n *node.Node) time.Duration {
 	moves, last := 0, harness.PartsOf(n).Refill().Reading(crdt.Quorum)
 	for range 10_000 {

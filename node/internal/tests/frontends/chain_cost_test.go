@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// chainAndGroup returns takes from a chain and from a group of as many quotas, for a customer who may have a plan.
+// chainAndGroup returns two functions that take from a chain and from a group with the same number of quotas. hasPlan gives the customer a plan.
 func chainAndGroup(t testing.TB, quotas int, hasPlan bool) (chain, group func()) {
 	yaml, members := "limits:\n", []string{}
 	for i := range quotas {

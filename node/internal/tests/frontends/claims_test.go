@@ -46,7 +46,7 @@ type signedIn struct {
 	log program.Output
 }
 
-// startWithClaims applies replacements to claimsYAML.
+// startWithClaims starts an issuer, and a node whose config is claimsYAML with the replacements in oldnew.
 func startWithClaims(t *testing.T, oldnew ...string) *signedIn {
 	s, keys := &signedIn{key: issuer.NewKey(t, "first")}, new(issuer.Server)
 	keys.Publish(issuer.KeySet(s.key))
@@ -65,7 +65,7 @@ func (s *signedIn) bearer(claims issuer.Claims) string {
 	return "|Authorization: Bearer " + s.key.Sign(s.t, claims)
 }
 
-// ways is everyWay and Envoy.
+// ways returns the front ends of everyWay, and Envoy.
 func (s *signedIn) ways(t *testing.T) map[string]func(*http.Request) int {
 	ways := s.everyWay(t)
 	ways["Envoy"] = func(r *http.Request) int {

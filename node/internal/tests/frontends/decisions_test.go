@@ -23,7 +23,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// Combinations of settings that TestEveryFrontEndDecidesAlike cannot express.
+// This file tests combinations of settings that TestEveryFrontEndDecidesAlike cannot express.
 
 const orgKey = "keys: {org: {header: X-Org}}\n"
 
@@ -53,7 +53,7 @@ func TestADenialInABatchAffectsOnlyItsTake(t *testing.T) {
 	}
 }
 
-// An address is hashed in the bucket's key if the path beside it is long. Policy still has to see it.
+// An address is hashed in the bucket's key if the path beside it is long. Exemptions and blocks must still match the address.
 func TestPolicySeesThePartsOfALongKey(t *testing.T) {
 	f := startFrontEnds(t, `
 keys: {page: {path: 2}}
@@ -82,7 +82,7 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 	wantNoSecret(t, f.Config.DataDir)
 }
 
-// The previous release stored such keys as they came.
+// The previous release stored such keys without hashing them.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
 	n, _, stop := nodetest.Start(t, c, node.New)

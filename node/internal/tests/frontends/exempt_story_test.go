@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// An exempt address passes, whichever program asks for it and in whatever way, and nothing is counted. Others are limited as always.
+// An exempt address is allowed by every front end, and its requests are not counted. Other addresses are limited as usual.
 func TestAnExemptAddressTakesNothing(t *testing.T) {
 	c := fixture.FileConfig(t, `
 version: 1
@@ -25,7 +25,7 @@ groups: {both: [per-ip, per-user]}
 	for i, c := range []struct {
 		method, path string
 		status       int
-		says         string // a pattern
+		says         string // a regular expression that the response must match
 	}{
 		{"POST", "/v1/take/per-ip/10.1.2.3", 200, `"remaining":1,`},
 		{"POST", "/v1/take/per-ip/10.1.2.3:5000", 200, `"remaining":1,`},

@@ -50,8 +50,8 @@ func startFrontEnds(t *testing.T, yaml string) *frontEnds {
 type sameTake struct {
 	limit, key string
 	cost       int64 // 0: not given
-	tokens     int64 // the amount of this name; 0: not given
-	capacity   int64 // with a refill rate of as much per hour; 0: not given
+	tokens     int64 // the amount named "tokens"; 0: not given
+	capacity   int64 // also sets a refill rate of one capacity per hour; 0: not given
 }
 
 // outcome is "allowed", "error", or the reason for a denial. A warning follows after a space.
@@ -93,7 +93,7 @@ func (k sameTake) size() (int64, string) {
 	return k.capacity, k.rate()
 }
 
-// statuses is the status of a denial, by reason. Those that are missing have 429.
+// statuses maps the reason for a denial to its HTTP status. Reasons that are not listed have 429.
 type statuses map[string]int
 
 var asErrors = statuses{"blocked": 403, "exceeds_capacity": 400}
@@ -160,7 +160,7 @@ func (k sameTake) command(name string) []any {
 	return args
 }
 
-// redisTake returns "never" for both denials without a wait, as the five numbers do not tell them apart.
+// redisTake sends a TAKE command. It returns "never" for both blocked and exceeds_capacity, which the five integers of the reply do not distinguish.
 func (f *frontEnds) redisTake(k sameTake) outcome {
 	reply, err := f.redis.Do(f.t.Context(), k.command("TAKE")...).Int64Slice()
 	switch {

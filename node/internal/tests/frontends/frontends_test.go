@@ -31,15 +31,15 @@ envoy:
     edge:
 `
 
-// Every front end comes to the same outcome, usage and count. The only differences are the encodings in http-api.md: frontEnds checks them, and
-// except lists those that show in the outcome.
+// Every front end produces the same outcome, usage and metrics. They differ only in the encodings that http-api.md documents. The methods of
+// frontEnds check those, and a case's except field lists the ones that change the outcome.
 func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	yaml := matrixLimits
 	for _, name := range []string{"plain", "crowded", "crowd", "address", "sized-address", "trial", "sized", "tokens", "amounts", "warns"} {
 		yaml += fmt.Sprintf("      - {match: [{key: %s}], limit: %[1]s}\n", name)
 	}
 	f := startFrontEnds(t, yaml+"      - {match: [{key: pair}], limit: pair}\n")
-	f.Take("crowded", "first", 5) // it is not evicted
+	f.Take("crowded", "first", 5) // occupies a bucket that has too much usage to be evicted
 	ways := []struct {
 		name string
 		send func(sameTake) outcome
@@ -61,10 +61,10 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	for row, c := range []struct {
 		name     string
 		take     sameTake
-		customer string // what the operator has set
-		charged  int    // before the take
+		customer string // the query that sets the customer's plan or block; "": none
+		charged  int    // tokens that are charged before the take
 		want     outcome
-		used     float64 // afterwards, of the limit; of a group, of its last limit
+		used     float64 // the limit's usage after the take; for a group, that of its last limit
 		counted  string  // the result in takes_total, for that limit
 		except   map[string]outcome
 		skip     string // front ends that cannot express the take
@@ -97,7 +97,7 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 		{name: "no amount, and nothing left", take: sameTake{limit: "amounts"}, charged: 1000, want: "error", used: 1000, skip: "Node.Take",
 			except: map[string]outcome{"check": "rate_limited", "embedded": "rate_limited", "client": "rate_limited", "envoy": "rate_limited"}},
 		{name: "warning", take: sameTake{limit: "warns", cost: 6}, want: "allowed warns=50%", used: 6, counted: "allowed"},
-		{name: "one key for two parts", take: sameTake{limit: "pair"}, want: "error", // for Envoy, the config warns
+		{name: "one key for two parts", take: sameTake{limit: "pair"}, want: "error", // for Envoy, this mistake is a warning about the config
 			except: map[string]outcome{"envoy": "allowed", "Node.Take": "allowed", "Node.Decide": "allowed", "embedded": "allowed"}},
 	} {
 		for column, way := range ways {
@@ -173,7 +173,7 @@ envoy:
 				}
 			}
 		}
-		for _, org := range []string{"acme", strings.Repeat("x", 300)} { // the long one hashes the address in the bucket's key
+		for _, org := range []string{"acme", strings.Repeat("x", 300)} { // with the long name, the address is hashed in the bucket's key
 			a := f.Call(t, "GET", "/v1/check/pair", "", "X-Org", org, "X-Forwarded-For", address)
 			r, err := f.envoy.Try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("org", org, "ip", address)}})
 			if got := f.decode(a.StatusCode, a.Header, nil); got != want || err != nil || (r.OverallCode == ratelimitv3.RateLimitResponse_OK) != (want == "allowed") {

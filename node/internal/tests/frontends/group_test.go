@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// groups is what a chat service may have. Hardly anything refills.
+// groups is a config such as a chat service might have. Its limits refill too slowly for a test to notice.
 const groups = `
 keys:
   org:  {header: X-Org}
@@ -51,7 +51,7 @@ func groupNode(t *testing.T) harness.Running {
 	return harness.StartNode(t, c)
 }
 
-// A group is asked by HTTP as a limit is. Each call is followed by what all buckets together have lost.
+// The HTTP API accepts a group wherever it accepts a limit. After each call, the test checks the usage of all buckets.
 func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 	n := groupNode(t)
 	ann := []string{"X-Org", "acme", "X-User-ID", "ann"}
@@ -59,8 +59,8 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 		method, path string
 		headers      []string
 		status       int
-		says         string // in header or body, a pattern
-		used         string // by ann, of daily, all, team
+		says         string // a regular expression for the headers and the body
+		used         string // ann's usage of the limits daily, all and team
 	}{
 		{"POST", "/v1/take/api/ann", nil, 200, `"limit":"daily","key":"ann","cost":1,"remaining":9,.*"limits":\[\{"limit":"all","key":"global",[^[]*"limit":"daily","key":"ann",[^[]*"window":"day","resets_at":"20\d\d-\d\d-\d\dT00:00:00Z"\}\]`, "1 1 0"},
 		{"POST", "/v1/take/chat?org=acme&user=ann", nil, 200, `"limit":"burst","key":"acme\|ann".*"warning":\["daily"\]`, "2 1 1"},
@@ -118,7 +118,7 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 	}
 }
 
-// Envoy's entries are keys by name, whatever their order.
+// A group finds its keys among Envoy's descriptor entries by name, whatever their order.
 func TestEnvoyAsksAGroup(t *testing.T) {
 	n := groupNode(t)
 	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
@@ -130,7 +130,7 @@ func TestEnvoyAsksAGroup(t *testing.T) {
 	}
 }
 
-// A reservation that a limit in shadow mode would refuse has taken nothing, and so gives nothing back.
+// A reservation that a limit in shadow mode would have denied takes no tokens, so its settlement refunds none.
 func TestAReservationInShadowMode(t *testing.T) {
 	n := groupNode(t)
 	n.Call(t, "POST", "/v1/take/trial/ann", "")
@@ -145,7 +145,7 @@ func TestAReservationInShadowMode(t *testing.T) {
 	}
 }
 
-// A take in a batch names several keys, too.
+// A take in a batch can pass several keys by name, like a single take.
 func TestABatchNamesKeys(t *testing.T) {
 	n := groupNode(t)
 	for batch, says := range map[string]string{
@@ -161,11 +161,11 @@ func TestABatchNamesKeys(t *testing.T) {
 	}
 }
 
-// A batch holds memory for each limit that it asks, and locks all at once if it is atomic. So a group counts as its limits.
+// A batch needs memory for each limit in it, and an atomic batch locks all of them at once. So each limit of a group counts toward the batch size.
 func TestABatchOfGroupsIsBounded(t *testing.T) {
 	n := groupNode(t)
 	for _, atomic := range []bool{false, true} {
-		for takes, status := range map[int]int{300: 429, 400: 400} { // of three limits each
+		for takes, status := range map[int]int{300: 429, 400: 400} { // each take covers three limits
 			list := strings.Repeat(`,{"limit":"api","key":"ann"}`, takes)
 			a := n.Call(t, "POST", "/v1/take", fmt.Sprintf(`{"atomic":%v,"takes":[%s]}`, atomic, list[1:]))
 			if a.StatusCode != status {

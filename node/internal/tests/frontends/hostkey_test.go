@@ -52,7 +52,7 @@ envoy: {domains: {edge: [{match: [{key: host}], limit: tenant}]}}
 			if post("/v1/take/pair/"+url.PathEscape(host+"|GET")) != valid || post("/v1/take/pair?method=GET&site="+url.QueryEscape(host)) != valid {
 				t.Errorf("a composite key with %q: want allowed to be %t", host, valid)
 			}
-			envoy(host) // which cannot reject a request, so that invalid hosts share a bucket
+			envoy(host) // the Envoy front end cannot reject an invalid host, so such hosts share a bucket
 		}
 		want, wantPair := len(hosts), 0
 		if valid {

@@ -22,7 +22,7 @@ envoy: {domains: {edge: [{match: [{key: remote_address}], limit: site}]}}
 		"11.0.0.1": "all", "2001:db8::2": "all", "198.51.100.255": "all listed",
 		"10.0.0.1, 203.0.113.7":     "all",        // the client has written the first entry
 		"203.0.113.7, 10.0.0.1":     "all",        // a proxy that is not trusted
-		"203.0.113.7, 198.51.100.1": "all listed", // which cannot leave a deny list that way
+		"203.0.113.7, 198.51.100.1": "all listed", // an untrusted proxy cannot escape a deny list by adding an entry
 		"198.51.100.1, 203.0.113.7": "all",
 	} {
 		for way, send := range f.everyWay(t) {

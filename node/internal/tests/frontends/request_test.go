@@ -87,7 +87,7 @@ func TestDecideRequestRefundsOnce(t *testing.T) {
 		for _, limit := range []string{"calls", "trial"} {
 			decide(r, limit, costing(1))
 			d := decide(r, limit, costing(1))
-			decide(r, limit, costing(9)).Refund() // denied
+			decide(r, limit, costing(9)).Refund() // refunding a denied request has no effect
 			d.Refund()
 			d.Refund()
 			f.expect(fmt.Sprint(d.Allowed, f.used(limit+"/ann"), f.used("paid/ann")), "^true 1 0$")

@@ -7,13 +7,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// limitCase is one limit, and what is blocked while it is tested.
+// limitCase describes a limit to test, and the customers that are blocked meanwhile.
 type limitCase struct {
 	key    string // as in a config file; "": none
 	sized  bool
 	exempt string
 	blocks []string   // customers, as NAME=VALUE
-	values [][]string // nil: those that suit the key's sources
+	values [][]string // the inputs; nil: derive them from the key's sources
 }
 
 // namedKeys is the section keys of every config.

@@ -32,7 +32,7 @@ const (
 
 // Results other than keys and statuses.
 const (
-	accepted = "" // observe finds the bucket
+	accepted = "" // the call has succeeded, and observe determines its bucket
 	blocked  = "blocked"
 	none     = "none"
 	unsent   = "unsent"
@@ -134,12 +134,12 @@ func (f *fixture) observe(result string) string {
 	return strings.Join(changed, " and ")
 }
 
-// used is rounded, as sized limits refill a little during the test.
+// used returns the usage of a bucket. It rounds the result, because sized limits refill a little during the test.
 func (f *fixture) used(key string) int64 {
 	return int64(math.Round(f.node.LookAt(f.limit.For(key), key).Used.Tokens()))
 }
 
-// marked returns the result of a call that has read this usage.
+// marked returns the quoted key of the bucket whose mark equals used, which identifies the bucket that a call has read.
 func (f *fixture) marked(used float64) string {
 	for key, mark := range f.marks {
 		if mark != 0 && mark == int64(math.Round(used)) {

@@ -316,7 +316,7 @@ func (f *fixture) middleware(cfg middleware.Config, r *http.Request) string {
 	return resultOfResponse(w.Code, w.Header(), w.Body.Bytes())
 }
 
-// jsonString keeps invalid UTF-8, which json.Marshal would replace.
+// jsonString returns text as a JSON string. Unlike json.Marshal, it keeps invalid UTF-8.
 func jsonString(text string) string {
 	b := []byte{'"'}
 	for _, c := range []byte(text) {

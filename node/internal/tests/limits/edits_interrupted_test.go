@@ -16,7 +16,7 @@ const (
 	lowercase = "capacity: 0, key: {header: X-Org, lowercase: true}"
 )
 
-// withReloads plays a story on one node, in which Ann has bought 100 credits and spent 60.
+// withReloads runs a test on one node, on which Ann has bought 100 credits and spent 60.
 func withReloads(t *testing.T, story func(e *editor)) {
 	harness.Story(t, 1, limitA(prepaid), func(_ *memnet.Network, nodes []*harness.Operator) {
 		e := &editor{Operator: nodes[0], nodes: nodes, how: "reload", version: 1}
@@ -111,7 +111,7 @@ func TestACallOfARemovedConcurrencyLimitEndsAfterARestart(t *testing.T) {
 	})
 }
 
-// Each node notes the time at which it has applied an edit.
+// Each node records the time at which it has applied an edit, so these times can differ between peers.
 func TestPeersCountAReservationThatFollowsAnEdit(t *testing.T) {
 	harness.Story(t, 3, limitA("capacity: 5, refill_rate: 1"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))

@@ -146,7 +146,7 @@ func TestARenewalLeavesTheSharesOfAChainThatAreSetAside(t *testing.T) {
 func TestARenewalMovesToTheNextDayOfItsTimeZone(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 1000, window: day, time_zone: Atlantic/Azores"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := &editor{Operator: nodes[0]}
-		id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=1h") // at 23:00 there
+		id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=1h") // it is 23:00 in the limit's time zone
 		time.Sleep(61 * time.Minute)
 		n.idOf("POST /v1/renew/" + id + "?used=100&ttl=10m")
 		n.ExpectLevel("after midnight", "a", "ann", 600, 0)

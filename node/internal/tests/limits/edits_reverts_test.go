@@ -65,7 +65,7 @@ func TestUsageThatIsSetAsideOutlivesItsWindowWithItsTopUp(t *testing.T) {
 	})
 }
 
-// The top-up was made for one day, and lasts only because the month that continues it does.
+// The top-up was made for a daily window. It stays valid only because an edit has continued that window as a month.
 func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 1, limitA("capacity: 0, window: day"), func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -101,7 +101,7 @@ func TestRenamingAKeyLeavesNoDebtFromAPlanOrOverride(t *testing.T) {
 			e.wantLeft("ann", 0)
 			e.wantLeft("bob", 0)
 			e.wantLeft("cy", 70)
-			e.wantLeft("dan", -20) // it had this debt before
+			e.wantLeft("dan", -20) // dan had this debt before the edit
 			e.idle(0)
 		}
 	})
@@ -112,7 +112,7 @@ func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
 	for _, mistake := range []string{"capacity: 0, window: month", "capacity: 5, refill_rate: 1/d", lowercase} {
 		t.Run(mistake, func(t *testing.T) {
 			withEdits(t, prepaid, func(e *editor) {
-				e.idle(70 * day) // until then, the previous month has the generation of a lifetime
+				e.idle(70 * day) // during the first 70 days, the previous month has the same generation number as a lifetime window
 				e.OK("POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=10")
 				cleared := e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=10m")
 				e.OK("POST /v1/reset/a/Ann", "POST /v1/take/a/Ann?cost=10")

@@ -15,7 +15,7 @@ import (
 
 const day = 24 * time.Hour
 
-// editor is a cluster with the limit a, whose edits are delivered in one way. Stories begin on Saturday, 1 January 2000.
+// editor is a cluster with a limit named a, and applies edits of that limit in the way that how names. Tests begin on Saturday, 1 January 2000.
 type editor struct {
 	*harness.Operator // the last node, which learns of edits from the first
 	nodes             []*harness.Operator
@@ -34,7 +34,7 @@ func limitA(settings string) string {
 	return "limits: [{name: a, " + settings + "}]\n" + plans
 }
 
-// withEdits plays a story for each way to deliver an edit. All must give the same answers.
+// withEdits runs a test once for each way to deliver an edit. All must give the same results.
 func withEdits(t *testing.T, settings string, story func(e *editor)) {
 	for _, how := range []string{"reload", "reload, then restart", "restart", "reload in a cluster", "restart of a cluster"} {
 		if testing.Short() && how != "reload, then restart" {

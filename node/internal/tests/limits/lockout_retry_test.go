@@ -56,7 +56,7 @@ func TestEarlyRetriesStartNoSecondLockout(t *testing.T) {
 		}
 		time.Sleep(time.Until(retry))
 		nodes[0].OK(take)
-		nodes[0].Want(take, `^429 .*"locked":true`) // it has been served
+		nodes[0].Want(take, `^429 .*"locked":true`) // the lockout has ended, so this denial starts a new one
 	})
 }
 

@@ -19,7 +19,7 @@ func escalating(settings string) string {
 
 const threeSteps = "lockout: [5s, 10s, 20s]"
 
-// lockOut exhausts a key, and expects a lockout of so many seconds on each node.
+// lockOut exhausts a key, and expects each node to lock it out for the given number of seconds.
 func lockOut(key string, seconds int, nodes ...*harness.Operator) {
 	nodes[0].T.Helper()
 	for _, o := range nodes {
@@ -28,7 +28,7 @@ func lockOut(key string, seconds int, nodes ...*harness.Operator) {
 	}
 }
 
-// sitOut is lockOut, and waits until the lockout has ended and the debt of simultaneous takes is repaid.
+// sitOut calls lockOut, and then waits until the lockout has ended and the debt of simultaneous takes is repaid.
 func sitOut(key string, seconds int, nodes ...*harness.Operator) {
 	nodes[0].T.Helper()
 	lockOut(key, seconds, nodes...)
@@ -46,7 +46,7 @@ func TestLockoutsGetLongerOnAllNodesAndAcrossRestarts(t *testing.T) {
 			if strict {
 				sitOut("ann", 5, nodes[0])
 			} else {
-				sitOut("ann", 5, nodes...) // at once, which is one step
+				sitOut("ann", 5, nodes...) // simultaneous lockouts on all nodes count as one step
 			}
 			nodes[2].Want("GET /v1/buckets/login/ann", `"lockout_step":1,"next_lockout_ms":10000`)
 			nodes[2].Want("GET /v1/top", `"locked":0`)
@@ -100,7 +100,7 @@ func TestStepsSurviveEditsOfTheList(t *testing.T) {
 		}
 		sitOut("ann", 5, a)
 		edit(escalating("lockout: 7s"))
-		sitOut("ann", 7, a) // not counted
+		sitOut("ann", 7, a) // a lockout of fixed length does not count as a step
 		for _, interim := range []string{escalating("shadow: false"), strings.Replace(escalating(threeSteps), "login", "renamed", 1)} {
 			edit(interim)
 			a.Restart()

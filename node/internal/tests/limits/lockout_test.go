@@ -26,7 +26,7 @@ func TestLockoutHoldsOnAllNodesAndAcrossRestarts(t *testing.T) {
 			nodes[0].OK(take + "?cost=5")
 			time.Sleep(time.Second)
 			locked := time.Now()
-			for _, o := range nodes { // at once, which must not add up
+			for _, o := range nodes { // simultaneous lockouts must not add up
 				o.Want(take, `^429 .*"remaining":0,.*"retry_after_ms":1800000,.*"reason":"rate_limited","locked":true`)
 			}
 			time.Sleep(10 * time.Minute)
@@ -69,7 +69,7 @@ func TestResetClearsUsageAndLockoutOnce(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 3, loginLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		nodes[0].OK("POST /v1/topup/daily/ann?tokens=7")
-		for range 100 { // more than a window has generations
+		for range 100 { // more resets than a window has generations
 			nodes[0].OK("POST /v1/take/site/ann?cost=5")
 			nodes[0].Want("POST /v1/take/site/ann", `"locked":true`)
 			time.Sleep(time.Second)

@@ -42,7 +42,7 @@ type billedCluster struct {
 	t      *testing.T
 	net    *memnet.Network
 	nodes  []*harness.Operator
-	rounds float64 // calls of serve
+	rounds float64 // how often serve has been called
 }
 
 func withBilledCluster(t *testing.T, yaml string, play func(*billedCluster)) {
@@ -189,7 +189,7 @@ func TestAMistakeChangesNoDecisionOrBalance(t *testing.T) {
 
 func TestAMistakeWithoutANewVersionChangesNothing(t *testing.T) {
 	withBilledCluster(t, workingLimits, func(c *billedCluster) {
-		for i := range 6 { // the hashes decide between equal versions
+		for i := range 6 { // between configs of the same version, their hashes decide
 			c.rollOut(1, workingLimitsWith("50000", "60,000", "9000", fmt.Sprint(8000+i)), i%2 == 0)
 		}
 		c.expect(1, 50000)

@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// sleepUntilInto sleeps until the next time that is so far into a window of a length.
+// sleepUntilInto sleeps until the next moment that lies at the offset into within a window of the given length.
 func sleepUntilInto(length, into time.Duration) {
 	time.Sleep((length + into - time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))%length) % length)
 }
@@ -23,7 +23,7 @@ func TestARunningLockoutKeepsItsLength(t *testing.T) {
 		e.OK("POST /v1/take/a/ann")
 		e.Want("POST /v1/take/a/ann", "^429 ")
 		e.edit("capacity: 1, refill_rate: 7/m, lockout: 1m")
-		time.Sleep(20 * time.Second) // a sweep
+		time.Sleep(20 * time.Second) // wait for a sweep
 		if b, _ := e.Look("a", "ann"); b.LockedFor < 7*day-time.Minute {
 			e.T.Errorf("locked for %v", b.LockedFor)
 		}
@@ -49,7 +49,7 @@ func TestAnEvictionKeepsTheRecordOfAReset(t *testing.T) {
 func TestALockedKeyNoticesTheEndOfItsOverride(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 10, refill_rate: 1/m, lockout: 10s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
-		for i := range 4 { // a sweep could reach one of them in time
+		for i := range 4 { // use several customers, because a sweep could happen to reach one in time
 			n.Do(fmt.Sprint("PUT /-/plans/org=", i), `{"overrides":{"a":{"capacity":1000,"for":"5s"}}}`)
 			n.OK(fmt.Sprintf("POST /v1/take/a/%d?cost=1000", i))
 			n.Want(fmt.Sprint("POST /v1/take/a/", i), "^429 ")

@@ -75,7 +75,7 @@ func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
 				t.Run(fmt.Sprint(count, "/", how, "/", seed), func(t *testing.T) {
 					harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 						random := rand.New(rand.NewPCG(seed, 1))
-						time.Sleep(time.Duration(seed) * 4321 * time.Millisecond) // the phase of the refill clock
+						time.Sleep(time.Duration(seed) * 4321 * time.Millisecond) // vary the phase of the refill clock
 						u, machines := newWindowUsage(t, net, count)
 						defer time.Sleep(time.Minute) // a node that has just started may still be waiting for a ping
 						defer harness.StopAll(machines...)

@@ -29,7 +29,7 @@ func drain(o *harness.Operator, limit, key string) (allowed int) {
 func TestShortWindowsAreExactOnOneNode(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, length := range []time.Duration{time.Second, 10 * time.Second} {
-		for phase := time.Duration(0); phase < length; phase += length * 3 / 13 { // of the refill clock, which starts with the node
+		for phase := time.Duration(0); phase < length; phase += length * 3 / 13 { // vary the phase of the refill clock, which starts with the node
 			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 				time.Sleep(phase)
 				nodes, lives := harness.Operators(t, net, 1, fmt.Sprintf("limits: [{name: a, key: org, capacity: 20, window: %v}]", length))

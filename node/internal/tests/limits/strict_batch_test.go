@@ -40,7 +40,7 @@ func batchStory(t *testing.T, play func(net *memnet.Network, coordinator, a, b *
 	harness.Story(t, 3, batchLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		net.Default(memnet.Link{Delay: roundTrip / 2})
 		for _, o := range nodes {
-			o.OK("GET /healthz") // makes its server
+			o.OK("GET /healthz") // creates the operator's server, which is not safe to do concurrently
 		}
 		time.Sleep(time.Second)
 		coordinator, others := byRole(t, nodes)
@@ -81,7 +81,7 @@ func outcomes(results []string) string {
 	return string(letters)
 }
 
-// oneCall allows for opening a connection in each direction.
+// oneCall is the longest that one call to the coordinator may take. It allows for opening a connection in each direction.
 const oneCall = 5 * roundTrip
 
 // The single takes go to the coordinator, so that no result depends on when gossip arrives.
@@ -194,7 +194,7 @@ func TestABatchDoesNotExceedALimitWhenTheCoordinatorCrashes(t *testing.T) {
 			first, took := sendBatch(a, takes...)
 			<-killed
 			second, _ := sendBatch(b, takes...)
-			coordinator.Start() // the story stops all nodes
+			coordinator.Start() // harness.Story expects all nodes to be running when it stops them
 			if got := outcomes(first) + outcomes(second); strings.Count(got, "a") > 6 || took > 3*time.Second {
 				t.Errorf("crash after %v: %s after %v", after, got, took)
 			}

@@ -33,7 +33,7 @@ func strictStory(t *testing.T, count int, play func(net *memnet.Network, nodes [
 		net.Default(memnet.Link{Delay: 40 * time.Millisecond})
 		time.Sleep(3 * time.Second)
 		for _, o := range nodes {
-			o.OK("GET /healthz") // makes its server
+			o.OK("GET /healthz") // creates the operator's server, which is not safe to do concurrently
 		}
 		play(net, nodes)
 	})
@@ -98,7 +98,7 @@ func TestStrictLimitsBehaveAsOnOneNode(t *testing.T) {
 		a.Want("POST /v1/take/login/ann", "^429 ")
 
 		id := regexp.MustCompile(`"id":"([^"]+)"`)
-		for range 6 { // more than the pool has
+		for range 6 { // more reservations than the concurrency limit has slots
 			reserved := id.FindStringSubmatch(a.Want("POST /v1/reserve/llm/bob?tokens=900", "^200 "))[1]
 			renewed := id.FindStringSubmatch(a.Want("POST /v1/renew/"+reserved+"?tokens=4&ttl=1m", "^200 "))[1]
 			b.Want("POST /v1/settle/"+renewed+"?tokens=6", `^200 .*"applied":true`)
@@ -163,7 +163,7 @@ func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
 	)
 	harness.Story(t, 3, strictLimits+rules, func(net *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		a.OK("GET /healthz") // makes its server
+		a.OK("GET /healthz") // creates the operator's server
 		a.Server().Envoy.Replace(a.Machine.Config.Envoy)
 		post := func(descriptors ...string) string {
 			return `POST /json {"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + "]}"
@@ -171,7 +171,7 @@ func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
 		harness.Partition(net, true, a.Machine, nodes[1].Machine, nodes[2].Machine)
 		time.Sleep(5 * time.Second)
 		a.Want(post(credit), "^503 .*may or may not")
-		// An error would admit the take where Envoy fails open.
+		// The response must be a denial, because an Envoy that fails open would allow the take after an error.
 		if got := a.Want(post(credit, take, charge), "^429 .*undecided"); strings.Contains(got, "rate_limited") {
 			t.Errorf("wrong reason: %s", got)
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// billing returns all that a backup has to keep of the customer acme.
+// billing returns the API's responses for all the data that a backup has to preserve.
 func billing(o *harness.Operator) string {
 	o.T.Helper()
 	return o.Do("GET /v1/usage?org=acme", "") + o.Do("GET /v1/usage?org=acme&window=previous", "") + o.Do("GET /-/plans/org=late", "") + o.Do("GET /v1/ratings/latte", "")

@@ -21,7 +21,7 @@ import (
 // countingStore is one node's connection to a shared store.
 type countingStore struct {
 	fixture.SharedStore
-	written atomic.Int64 // values
+	written atomic.Int64 // the number of values written
 }
 
 func (s *countingStore) Put(ctx context.Context, values []persist.Value) error {
@@ -51,8 +51,8 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 	const customers = 20
 	for name, c := range map[string]struct {
 		configure func(peer *config.Config)
-		before    func(peer, sidecar storeUser) // the requests
-		peerStops time.Duration                 // after the sidecar begins to stop; 0: after it has stopped
+		before    func(peer, sidecar storeUser) // runs before the sidecar gets its requests
+		peerStops time.Duration                 // when the peer stops, counted from the start of the sidecar's stop; 0: after the sidecar has stopped
 		skips     bool
 	}{
 		"a voter stays": {skips: true},

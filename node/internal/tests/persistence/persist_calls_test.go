@@ -14,9 +14,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-const kvAllows = 1200 // calls in five minutes
+const kvAllows = 1200 // the calls that Cloudflare KV allows in five minutes
 
-// callers are nodes that take all the time, snapshot more often than they can pay, and share a KV.
+// callers starts count nodes that share a KV server. They try to save snapshots more often than their budget of KV calls allows.
 func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, server *kv.Server) {
 	server = kv.New(kv.Config{Quota: kvAllows})
 	for i := range count {
@@ -35,14 +35,14 @@ func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, serve
 	return ms, server
 }
 
-// Four nodes want more of KV than they may, and restart in every way, with their disks or
-// without: no five minutes see more calls than Cloudflare allows.
+// Four nodes want to call KV more often than their budget allows, and restart in various patterns, with or without their disks. No five-minute period
+// may have more calls than Cloudflare allows.
 func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, story := range []struct {
 		name  string
 		every time.Duration
-		which func(n int) []int // restart at the n-th time
+		which func(n int) []int // returns the nodes to restart in round n
 	}{
 		{"one in a crash loop", 3 * time.Second, func(int) []int { return []int{2} }},
 		{"one after the other", 9 * time.Second, func(n int) []int { return []int{n % 4} }},
@@ -56,7 +56,7 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, wiped=%v", story.name, wiped), func(t *testing.T) {
 				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 					ms, server := callers(t, net, 4)
-					time.Sleep(2 * time.Minute) // to have a burst each
+					time.Sleep(2 * time.Minute) // let each node save up a burst of calls
 					began, restarts := time.Now(), 0
 					next := began
 					for n := 0; time.Since(began) < 6*time.Minute; time.Sleep(500 * time.Millisecond) {
@@ -94,8 +94,8 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 	}
 }
 
-// Many nodes lose their disks and start again at once. Each has its part of the budget, of thirty
-// three calls until its restore is over; together they read all, and tell each other.
+// Many nodes lose their disks and restart at once. Each may use only its share of the budget of KV calls during its restore. Together they read
+// everything, and exchange it by gossip.
 func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -128,7 +128,7 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 		if took := time.Since(began); took > restoreLimit+5*time.Second {
 			t.Errorf("ready after %v", took)
 		}
-		time.Sleep(5 * time.Second) // gossip
+		time.Sleep(5 * time.Second) // wait for gossip
 		lost := 0
 		for _, m := range ms {
 			for k := range keys {
@@ -149,7 +149,7 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 	})
 }
 
-// A node hears the newest run of a member that it reaches, and no other writer.
+// Hears is true for the latest run of another member, even during a partition, and false for all other writers.
 func TestWhoIsHeard(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
@@ -175,8 +175,8 @@ func TestWhoIsHeard(t *testing.T) {
 	})
 }
 
-// A side that is cut off goes on reading the store for two minutes after its start, in which the
-// other side keeps what it has spent: none of that time is spent again.
+// A node that is cut off keeps reading the shared store for two minutes after its start. The store also holds the refill time that the other side has
+// used, which the node must not add to its own share.
 func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

@@ -19,8 +19,8 @@ import (
 
 const lifetimeKeys = 200
 
-// What was used of a lifetime quota counts after any time without a node, wherever it was stored. Keys of the first release end after 30 days:
-// a node that has read them stores them for good.
+// The usage of a lifetime quota survives any period without a running node, in every store. The first release wrote KV keys that expire after 30
+// days, so a node that reads such keys writes them again without an expiry.
 func TestALifetimeQuotaCountsAfterAYearWithoutNodes(t *testing.T) {
 	seeds.SkipSlow(t)
 	t.Run("on the disk", func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestALifetimeQuotaCountsAfterAYearWithoutNodes(t *testing.T) {
 			useLifetime(m.Machine)
 			endLater(t, server)
 			m.Config.DataDir = nodetest.Disk(t)
-			m.Start() // upgraded
+			m.Start() // this start stands for the upgrade
 			time.Sleep(10 * time.Minute)
 			m.Stop()
 			time.Sleep(366 * 24 * time.Hour)
@@ -74,7 +74,7 @@ func countLifetime(m *harness.Machine) {
 	m.Stop()
 }
 
-// endLater gives all that is stored an end in 30 days.
+// endLater sets every key in KV to expire in 30 days, as the first release did.
 func endLater(t *testing.T, server *kv.Server) {
 	t.Helper()
 	var pairs []map[string]any

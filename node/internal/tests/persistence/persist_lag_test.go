@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	kvShows = 60 * time.Second // how old a state the KV of these tests shows, of absent keys too
-	// reads is when, after a start, KV has shown what was there before and has been read again.
+	kvShows = 60 * time.Second // how long KV serves stale data in these tests, also for keys that were absent
+	// reads is how long after a start it takes until KV shows all earlier writes, and the node has read it again.
 	reads = kvShows + 15*time.Second + 10*time.Second
 )
 
-// lagging is a machine whose snapshots go to a KV that lags, and to a disk if it has one.
+// lagging is a machine that saves its snapshots in an eventually consistent KV, and on its disk if it has one.
 type lagging struct {
 	*harness.Machine
 	kv   *kv.Server
@@ -34,7 +34,7 @@ type lagging struct {
 	up   bool
 }
 
-// link is a node's way to KV, which ends with it.
+// link is one node's connection to KV. It is cut when the node crashes.
 type link struct {
 	to  http.RoundTripper
 	cut atomic.Bool
@@ -55,7 +55,7 @@ func newLagging(t *testing.T, net *memnet.Network, i int, server *kv.Server) *la
 	return m
 }
 
-// begin starts the node; it need not be ready yet.
+// begin starts the node, without waiting until it is ready.
 func (m *lagging) begin() {
 	m.T.Helper()
 	m.link = &link{to: m.kv.RoundTripper()}
@@ -64,7 +64,7 @@ func (m *lagging) begin() {
 	m.Launch()
 }
 
-// crash ends the node without a last word, and maybe its disk with it.
+// crash ends the node without a final snapshot in KV. If wiped is true, its disk is lost too.
 func (m *lagging) crash(wiped bool) {
 	m.T.Helper()
 	m.link.cut.Store(true)
@@ -74,7 +74,7 @@ func (m *lagging) crash(wiped bool) {
 		if err == nil {
 			break
 		}
-		if try == 9 { // a file was just being replaced
+		if try == 9 { // retry, because the copy fails while a file is being replaced
 			m.T.Fatal(err)
 		}
 		left = nodetest.Disk(m.T)
@@ -83,7 +83,7 @@ func (m *lagging) crash(wiped bool) {
 	m.Config.DataDir, m.up = left, false
 }
 
-// taken is what a key's slots say.
+// taken returns the net tokens taken from a key's bucket, summed over its slots.
 func (m *lagging) taken(key string) (sum int64) {
 	m.T.Helper()
 	b, err := m.Look("hourly", key)
@@ -96,9 +96,8 @@ func (m *lagging) taken(key string) (sum int64) {
 	return sum
 }
 
-// A node is killed right after a snapshot, so that KV shows its next run what was there a minute
-// before, and nothing at first. With its disk it knows everything when it is ready; without, as
-// soon as KV shows it. What is taken meanwhile counts as well.
+// A node is killed right after a snapshot, so its next run sees KV as it was a minute earlier, which at first is empty. With its disk, the node has
+// all usage as soon as it is ready. Without it, the node has it once KV has caught up. Takes in the meantime count as well.
 func TestARestartWithinTheLagOfKV(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, wiped := range []bool{false, true} {
@@ -130,14 +129,14 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 					if got := m.taken("alice"); got != total {
 						t.Errorf("%d taken, %d were stored", got, total)
 					}
-					time.Sleep(20 * time.Minute) // reconciles delete what the dead have left
+					time.Sleep(20 * time.Minute) // reconciliation deletes the values of earlier runs
 					m.crash(true)
 					m.begin()
 					m.AwaitReady()
 					if got := m.taken("alice"); got != total {
 						t.Errorf("%d taken after the reconciles, %d were stored", got, total)
 					}
-					if keys := len(server.Dump()); keys > 2*3 { // limits and a segment, of this run and the one before
+					if keys := len(server.Dump()); keys > 2*3 { // the limits and one segment, of this run and of the previous one
 						t.Errorf("%d keys in KV", keys)
 					}
 					m.Stop()
@@ -147,9 +146,8 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 	}
 }
 
-// Nodes that share a lagging KV take, store, crash and come back, in any order and at any time,
-// with their disks or without. What all of them had stored at one time is there ever after, as
-// soon as KV has had the time to show it.
+// Nodes that share an eventually consistent KV take tokens, save snapshots, crash and restart at random, with or without their disks. Whatever all of
+// them had saved at some point must never be lost, although KV may need time to show it.
 func TestWhatALaggingKVHoldsIsNeverLost(t *testing.T) {
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { lagStory(t, net, seed) })
@@ -207,7 +205,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 			storeAll(ms, keys, floor)
 		case do < 9 && m.up:
 			m.crash(rng.IntN(2) == 0)
-		case do < 10: // all at once
+		case do < 10: // crash all nodes at once
 			wiped := rng.IntN(2) == 0
 			for _, m := range ms {
 				if m.up {
@@ -236,10 +234,10 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 	}
 }
 
-// storeAll asks all nodes that run for a snapshot, when nothing is under way. If everything is
-// stored, what they hold is the floor.
+// storeAll waits for gossip, and makes all running nodes save a snapshot. If that succeeds, it raises floor to their usage of each key, which must
+// never be lost from then on.
 func storeAll(ms []*lagging, keys []string, floor map[string]int64) {
-	time.Sleep(2 * time.Second) // gossip
+	time.Sleep(2 * time.Second) // wait for gossip
 	var up []*lagging
 	for _, m := range ms {
 		if !m.up {
@@ -251,7 +249,7 @@ func storeAll(ms []*lagging, keys []string, floor map[string]int64) {
 		up = append(up, m)
 	}
 	for _, m := range up {
-		if m.Stats().AliveMembers < len(up) { // then each owns what it takes for its own
+		if m.Stats().AliveMembers < len(up) { // nodes that do not see each other disagree about who saves a segment
 			return
 		}
 		for _, key := range keys {

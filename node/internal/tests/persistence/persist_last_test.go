@@ -19,7 +19,7 @@ import (
 
 const lastIdle = 2 * time.Minute // how long a stopping node waits for a snapshot that makes no progress
 
-// heavyStore takes its time for each Put, whatever the caller's context says, as a disk does.
+// heavyStore delays each Put, and ignores the caller's context meanwhile, as a slow disk does.
 type heavyStore struct {
 	persist.Store
 	each time.Duration
@@ -30,7 +30,7 @@ func (s *heavyStore) Put(_ context.Context, values []persist.Value) error {
 	return s.Store.Put(context.Background(), values)
 }
 
-// It tells systemd, too, which else kills it after TimeoutStopSec.
+// The node must also ask systemd for more time, or systemd would kill it after TimeoutStopSec.
 func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
 	socket, extended := fixture.NotifySocket(t), make(chan int)
 	go func() {
@@ -65,13 +65,13 @@ func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
 		m.Stop()
 	})
 	daemon.SdNotify(false, "END=1")
-	if times := <-extended; times < 10 { // every three seconds of the 50
+	if times := <-extended; times < 10 { // the stop takes 50 s, and the node asks every three seconds
 		t.Errorf("systemd was asked for more time %d times", times)
 	}
 }
 
 func TestADiskThatHangsDoesNotHoldUpAStopForEver(t *testing.T) {
-	for _, before := range []time.Duration{0, 20 * time.Second} { // a round hangs already
+	for _, before := range []time.Duration{0, 20 * time.Second} { // with 20 s, a snapshot already hangs when the stop begins
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
 			m.Config.Stores = &config.Stores{Primary: &heavyStore{fixture.NewSharedStore(t), 5 * time.Minute}}

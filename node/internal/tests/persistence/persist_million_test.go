@@ -17,8 +17,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A full round of many buckets, a round of some segments, and the restore, by file and by KV. It is a million with
-// OPENCLAW_LONG=1, and -v tells what that takes.
+// This test covers a full snapshot of many buckets, a snapshot of a few changed segments, and the restore, with files and with KV. With
+// OPENCLAW_LONG=1 it uses a million buckets, and -v prints the timings.
 func TestAMillionBuckets(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, backend := range []string{config.BackendLocal, config.BackendCloudflare} {
@@ -31,7 +31,7 @@ func TestAMillionBuckets(t *testing.T) {
 			defer server.Close()
 			c := fixture.Config(t)
 			c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
-			c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // rounds are asked for
+			c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // the test requests each snapshot itself
 			inKV(&c, server.RoundTripper())
 			n, _, stop := nodetest.Start(t, c, node.New)
 			for i := range keys {
@@ -56,7 +56,7 @@ func TestAMillionBuckets(t *testing.T) {
 			if values, calls := round("full round"); values < limiter.Segments || calls > 20 {
 				t.Errorf("%d values in %d calls, for %d segments", values, calls, limiter.Segments)
 			}
-			nodetest.Eventually(t, "nothing has changed", func() bool { // a change that gossip has not sent yet counts again when it is
+			nodetest.Eventually(t, "nothing has changed", func() bool { // gossip marks a bucket as changed again when it sends it
 				values, calls := round("nothing changed")
 				return values == 0 && calls == 0
 			})
@@ -67,7 +67,7 @@ func TestAMillionBuckets(t *testing.T) {
 					touched++
 				}
 			}
-			each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // values of a segment
+			each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // the most values per segment
 			if values, _ := round("ten segments changed"); values < 10 || values > 10*each {
 				t.Errorf("%d values were written for ten segments", values)
 			}
@@ -79,14 +79,14 @@ func TestAMillionBuckets(t *testing.T) {
 			stop()
 
 			if backend == config.BackendCloudflare {
-				c.DataDir = nodetest.Disk(t) // nothing on the disk
+				c.DataDir = nodetest.Disk(t) // restore from KV alone
 			}
 			began := time.Now()
 			n, _, _ = nodetest.Start(t, c, node.New)
 			t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
 			for i, key := range keys {
 				b, _ := n.Look("hourly", key)
-				if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // a token in 36 s
+				if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // allow for refill, at one token per 36 s
 					t.Fatalf("%s restored at %v, was at %v", key, b.Level, levels[i])
 				}
 			}
@@ -94,8 +94,8 @@ func TestAMillionBuckets(t *testing.T) {
 	}
 }
 
-// A node that holds many buckets is stopped before its first snapshot, and started: all of them are there. There are 100,000, or five million with
-// OPENCLAW_LONG=1, which takes 2 GB of memory, and -v tells how long it takes.
+// A node with many buckets stops before its first periodic snapshot, and must have all of them after a restart. There are 100,000, or five million
+// with OPENCLAW_LONG=1, which needs 2 GB of memory. -v prints the timings.
 func TestAStopKeepsAllBuckets(t *testing.T) {
 	fixture.SkipIfShort(t)
 	count := 100_000
@@ -129,7 +129,7 @@ func TestAStopKeepsAllBuckets(t *testing.T) {
 	}
 }
 
-// inKV has a node store its snapshots in a stand-in for Cloudflare's KV, if it stores them there.
+// inKV makes a node call a stand-in for Cloudflare KV through way. It does not select the backend.
 func inKV(c *config.Config, way http.RoundTripper) {
 	p := &c.Persist
 	p.AccountID, p.NamespaceID, p.Token, p.BaseURL = "account", "namespace", "token", "http://kv"+kv.BasePath

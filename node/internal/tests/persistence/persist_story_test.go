@@ -16,7 +16,7 @@ import (
 
 const restoreLimit = 30 * time.Second // how long a starting node waits for its stores
 
-// A restart takes nothing away and gives nothing but the time that passed.
+// A clean restart loses no usage, and refills only for the time that has passed.
 func TestACleanRestartKeepsLevelsSlotsAndTime(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
@@ -39,9 +39,9 @@ func TestACleanRestartKeepsLevelsSlotsAndTime(t *testing.T) {
 		if b, _ := m.Look("hourly", "alice"); len(b.Slots) != 2 {
 			t.Errorf("a new start writes into a slot of its own: %+v", b.Slots)
 		}
-		for range 3 { // and again: nothing is paid twice
+		for range 3 { // further restarts must not refill the same time twice
 			m.Stop()
-			time.Sleep(36 * time.Second) // a token
+			time.Sleep(36 * time.Second) // refills one token
 			m.Start()
 		}
 		m.ExpectLevel("after four restarts", "hourly", "alice", 403, 0.5)
@@ -49,7 +49,7 @@ func TestACleanRestartKeepsLevelsSlotsAndTime(t *testing.T) {
 	})
 }
 
-// kill -9 loses what was taken since the last round, and no more.
+// kill -9 loses only the takes since the last snapshot.
 func TestACrashLosesAtMostOneInterval(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
@@ -66,8 +66,8 @@ func TestACrashLosesAtMostOneInterval(t *testing.T) {
 	})
 }
 
-// A file that was changed while the node was down holds at once, also if its version says that it is older: alone, a
-// node is what its file says. What was used is still used; the time that passed is paid at the new rate.
+// A config file that was changed while a lone node was down applies at once, even if its version is older. Usage is preserved, and the downtime is
+// refilled at the new rate.
 func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	seeds.SkipSlow(t)
 	for name, version := range map[string]uint64{"newer": 2, "the same version": 1, "older": 0} {
@@ -77,12 +77,12 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 				m.Start()
 				m.MustTake("hourly", "alice", 600)
 				m.MustTake("slow", "bob", 90)
-				harness.Kill(m) // before any round …
+				harness.Kill(m) // before any snapshot
 				m.Start()
 				m.MustTake("hourly", "alice", 600)
 				m.MustTake("slow", "bob", 90)
 				time.Sleep(m.Config.Persist.SnapshotEvery * 5 / 4)
-				harness.Kill(m) // … and after one
+				harness.Kill(m) // after a snapshot
 				m.Config.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 2000, "200/h"), fixture.Definition(t, "slow", 100, "1/h"), fixture.Definition(t, "new", 5, "1")}
 				m.Config.LimitsVersion = version
 				time.Sleep(time.Hour)
@@ -101,8 +101,8 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	}
 }
 
-// While a store hangs the node says so and is not ready, but takes are answered; then it goes
-// on without, and what the store says later still counts.
+// While a store hangs, the node is not ready and reports why, but answers takes. It then continues without the store, and still merges the store's
+// data when that arrives.
 func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		shared := fixture.NewSharedStore(t)
@@ -138,8 +138,8 @@ func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 	})
 }
 
-// However nodes of a cluster stop and start, the refill clock is never ahead of the wall, and
-// not behind either if all of them were down.
+// However the nodes of a cluster stop and start, the refill clock is never ahead of the wall clock. It does not fall behind either, even if all nodes
+// were down.
 func TestRestartsNeverRunAheadOfTheWall(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -160,7 +160,7 @@ func TestRestartsNeverRunAheadOfTheWall(t *testing.T) {
 			}
 			began, last = time.Now(), harness.PartsOf(ms[0].Node).Refill().Readings()
 		}
-		harness.Kill(ms[2]) // one falls, two go on
+		harness.Kill(ms[2]) // one node crashes, and two keep running
 		time.Sleep(9 * time.Minute)
 		ms[2].Start()
 		time.Sleep(time.Minute)

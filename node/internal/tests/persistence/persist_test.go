@@ -25,7 +25,7 @@ import (
 
 const asideDir = "aside" // under the data directory
 
-// An operator's snapshot stores what was taken before it was asked for, or says why not.
+// A snapshot that an operator requests contains all earlier takes, or returns an error that says why it does not.
 func TestASnapshotOnRequest(t *testing.T) {
 	c := fixture.Config(t)
 	c.Persist.SnapshotEvery = time.Hour
@@ -50,8 +50,7 @@ func TestASnapshotOnRequest(t *testing.T) {
 	store.Err.Store(nil)
 }
 
-// Nothing that a user sees holds a secret: not the log of a node whose stores refuse it, not
-// its errors, not its pages.
+// Secrets appear nowhere that a user can see: not in the log of a node whose stores reject it, in its errors, or in its HTTP responses.
 func TestSecretsStayInside(t *testing.T) {
 	seeds.SkipSlow(t)
 	const token, password = "t0ken-that-nobody-may-see", "hunter2-and-more"
@@ -90,8 +89,7 @@ func TestSecretsStayInside(t *testing.T) {
 	}
 }
 
-// A damaged segment, one of a newer format and one of another cluster: kept, counted, named
-// in the log; all else is restored.
+// A damaged segment, a segment in a newer format and a segment of another cluster are each kept, counted and logged. Everything else is restored.
 func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		store := fixture.NewSharedStore(t)
@@ -153,7 +151,7 @@ func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 	})
 }
 
-// Without a data directory and without stores a node runs as it did, and says so once.
+// A node without a data directory or stores works, but keeps nothing across restarts, and logs that once.
 func TestANodeWithoutStoresKeepsNothing(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := harness.NewMachine(t, net, 0, "")

@@ -27,7 +27,7 @@ func TestWaitersKeepTheirOrderAndPauseWhenTheOwnerGoes(t *testing.T) {
 			}
 			end(owner.Machine)
 			calls[0].want("^200").after(5.9, 6.3)
-			owner.Start() // and takes the queue back
+			owner.Start() // it takes the queue back
 			c.wantOrder(calls...)
 			c.wantUsed("strict-quota", 60)
 		})

@@ -22,7 +22,7 @@ const (
 	workloadTime                 = 60 * time.Second
 )
 
-// workload is workers that keep several models of one account busy, and a person who sends large requests with a high priority.
+// workload simulates workers that keep several models of one account busy, and a person who sends large requests with a high priority.
 type workload struct {
 	*cluster
 	nodes   [3]atomic.Pointer[node.Node]
@@ -73,7 +73,7 @@ func (w *workload) job(on int, model string, cost int64, queue api.Queue) {
 	w.slowest[queue.Priority] = max(w.slowest[queue.Priority], time.Since(began))
 }
 
-// fault lasts for up to ten seconds, and leaves a majority.
+// fault injects a random fault that lasts for up to ten seconds and leaves a majority intact.
 func (w *workload) fault(r *rand.Rand) {
 	i, length := r.IntN(3), time.Duration(1000+r.IntN(9000))*time.Millisecond
 	one, a, b := w.cluster.nodes[i], w.cluster.nodes[(i+1)%3], w.cluster.nodes[(i+2)%3]
@@ -95,7 +95,7 @@ func (w *workload) fault(r *rand.Rand) {
 	w.net.HealAll()
 }
 
-// run returns the number of models.
+// run runs the workload, and returns the number of models that it has used.
 func (w *workload) run(r *rand.Rand, faults bool) (models int) {
 	ctx, stop := context.WithCancel(context.Background())
 	w.stop, w.buckets[""] = ctx, &meter{rate: accountRate}

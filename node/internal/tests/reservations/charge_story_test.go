@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// quotaNodes share a quota, and a limit that refills.
+// quotaNodes starts a cluster with the quota llm and the rate limit rate.
 func quotaNodes(t *testing.T, net *memnet.Network, count int, window crdt.Window) []*harness.Machine {
 	ms := harness.StartCluster(t, net, count, func(c *config.Config) {
 		c.Limits = []crdt.Definition{
@@ -22,7 +22,7 @@ func quotaNodes(t *testing.T, net *memnet.Network, count int, window crdt.Window
 			{Name: "rate", Capacity: 100 * crdt.Token, Rate: fixture.MustRate(t, "10"), MaxBuckets: 1000},
 		}
 	})
-	time.Sleep(10 * time.Second) // the nodes agree on the time
+	time.Sleep(10 * time.Second) // wait until the nodes agree on the time
 	return ms
 }
 
@@ -35,8 +35,8 @@ func usedTokens(m *harness.Machine, limit string) float64 {
 	return b.Used.Tokens()
 }
 
-// Two gateways reserve for calls that use up to 25 times their estimate. One node is cut off for a while, and another one crashes. In
-// the end all nodes count what was really used, to the token.
+// Two gateways reserve tokens for calls that use up to 25 times their estimate. One node is cut off for a while, and another crashes. In the end, all
+// nodes must count exactly what was used.
 func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -78,7 +78,7 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 			}
 			open = kept
 			if i == 300 {
-				harness.Kill(ms[2]) // which served nobody
+				harness.Kill(ms[2]) // this node has served no requests
 			}
 			time.Sleep(70 * time.Millisecond)
 		}
@@ -92,7 +92,7 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 	})
 }
 
-// A key that uses five times what it reserves still gets its rate: what it owes is paid first.
+// A key that uses five times what it reserves is still held to its rate, because its debt is repaid first.
 func TestSettlementsAboveTheEstimateKeepToTheRate(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -119,7 +119,7 @@ func TestSettlementsAboveTheEstimateKeepToTheRate(t *testing.T) {
 	})
 }
 
-// What a reservation gives back belongs to the quota that it was taken from. What exceeds the estimate counts now.
+// A refund goes to the window that the estimate was taken from. Usage above the estimate counts in the current window.
 func TestALateSettlementGivesNoNewQuota(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := quotaNodes(t, net, 1, crdt.Minute)[0]
@@ -139,7 +139,7 @@ func TestALateSettlementGivesNoNewQuota(t *testing.T) {
 	})
 }
 
-// One clock is minutes ahead. What its node hears of the others' reservations has not ended for it.
+// One node's wall clock is minutes ahead. It must not treat the reservations of other nodes as expired.
 func TestDeadlinesGoByTheCommonClock(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ahead := []time.Duration{0, 0, 7 * time.Minute}

@@ -32,7 +32,7 @@ func TestARenewalCanBeRepeatedAsLongAsItLasts(t *testing.T) {
 			renew := "POST /v1/renew/" + newID(o, "POST /v1/reserve/"+name+"org=ann&tokens=500&ttl=2s") + "?tokens=100&ttl=6m"
 			first[renew] = newID(o, renew)
 		}
-		for _, wait := range []time.Duration{5 * time.Second, 310 * time.Second} { // then the old ID is forgotten
+		for _, wait := range []time.Duration{5 * time.Second, 310 * time.Second} { // after 310 s, the old ID is forgotten
 			time.Sleep(wait)
 			for renew, id := range first {
 				o.Want(renew, id)
@@ -44,7 +44,7 @@ func TestARenewalCanBeRepeatedAsLongAsItLasts(t *testing.T) {
 
 func TestADuplicateRenewalHoldsNothing(t *testing.T) {
 	seeds.SkipSlow(t)
-	for _, apart := range []time.Duration{0, 6 * time.Second} { // the same ID, or another deadline
+	for _, apart := range []time.Duration{0, 6 * time.Second} { // simultaneous requests get the same ID, and later ones another deadline
 		for settled := range 2 {
 			harness.Story(t, 2, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 				a, b := nodes[0], nodes[1]
@@ -67,7 +67,7 @@ func TestADuplicateRenewalHoldsNothing(t *testing.T) {
 	}
 }
 
-// Both sides refund the estimates, so the usage is below zero while they meet.
+// Both sides of a partition refund the estimates, so the usage is briefly below zero when the partition heals.
 func TestAQuotaIsExactDespiteTrafficDuringACorrection(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
@@ -137,7 +137,7 @@ func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost i
 func TestDuplicateKeyedRequestsCountOnceDespiteTraffic(t *testing.T) {
 	seeds.SkipSlow(t)
 	for kind, want := range map[limiter.OpKind]float64{limiter.OpCredit: 0, limiter.OpReset: 0, limiter.OpCharge: 10_000, limiter.OpTake: 10_000} {
-		for _, apart := range []time.Duration{0, time.Second} { // the same ID, or another
+		for _, apart := range []time.Duration{0, time.Second} { // simultaneous requests get the same ID, and later ones another
 			harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 				a, b, c := nodes[0], nodes[1], nodes[2]
 				a.OK("POST /v1/take/quota/ann?cost=5000")

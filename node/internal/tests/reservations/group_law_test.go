@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// gatewayNodes have a group that counts tokens, money and calls at once.
+// gatewayNodes starts a cluster with the group chat, which limits tokens, money and concurrent calls.
 func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) []*harness.Machine {
 	ms := harness.StartCluster(t, net, count, func(c *config.Config) {
 		chat := []string{"chat"}
@@ -25,11 +25,11 @@ func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) 
 			{Name: "tokens", Capacity: 1_000_000_000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Settings: crdt.Settings{Amount: "tokens"}, Groups: chat},
 		}
 	})
-	time.Sleep(10 * time.Second) // the nodes agree on the time
+	time.Sleep(10 * time.Second) // wait until the nodes agree on the time
 	return ms
 }
 
-// beginCall reserves for a call; "": a limit refuses.
+// beginCall reserves tokens for a call, and returns the reservation's ID, or "" if a limit denies it.
 func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
 	m.T.Helper()
 	asks, err := m.Ask("chat", tokens, func(*limiter.Limit) (string, error) { return "acme", nil }) //nolint:staticcheck // as released programs reserve a group
@@ -43,7 +43,7 @@ func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
 	return out.ID
 }
 
-// of is what a call has used of each limit: money is twice the tokens.
+// of returns a function that gives a call's usage of each limit. The amount of money is twice the number of tokens.
 func of(tokens int64) func(l *limiter.Limit) (int64, error) {
 	return func(l *limiter.Limit) (int64, error) {
 		switch l.Amount {
@@ -56,18 +56,18 @@ func of(tokens int64) func(l *limiter.Limit) (int64, error) {
 	}
 }
 
-// stream is a call as its gateway sees it.
+// stream is the state of a call, as its gateway sees it.
 type stream struct {
 	id      string
-	used    int64 // since the last renewal that was answered
-	counted int64 // under this id, by the largest figure that a node has taken
+	used    int64 // tokens used since the last renewal that got a response
+	counted int64 // the largest usage that a node has accepted for this ID
 	renewAt time.Time
 	endsAt  time.Time
-	renews  bool // the last call was a renewal without an answer: it is sent again
+	renews  bool // the last renewal got no response, and must be sent again
 }
 
-// Calls at random nodes, which renew their reservations while they run, through cuts and restarts. Answers get lost, and gateways die. In the
-// end all nodes count what was reported, to the token, and no call counts as running.
+// Calls go to random nodes and renew their reservations while they run, through partitions and restarts. Responses get lost, and gateways crash. In
+// the end, all nodes must count exactly what was reported, and no call may still count as running.
 func TestNoAmountIsLostAndNoCallLeaks(t *testing.T) {
 	seeds.SkipSlow(t)
 	seeds.Run(t, 7, func(t *testing.T, seed uint64) {
@@ -80,7 +80,7 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	ms := gatewayNodes(t, net, 3, 1_000_000)
 	total := int64(0)
 	var calls []*stream
-	// say tells a node what a call has used, and whether its gateway heard the answer.
+	// say runs do on a random node to report a call's usage, and reports whether the gateway got the response.
 	say := func(c *stream, do func(m *harness.Machine) error) (answered bool) {
 		err := do(ms[rng.IntN(len(ms))])
 		var refusal *api.Refusal

@@ -24,7 +24,7 @@ const keyedLimits = `limits:
 - {name: total, key: org, capacity: 5000, window: day}
 groups: {both: [quota, total]}`
 
-// keyedStories plays a story on one and three nodes, with an ordinary and a strict quota.
+// keyedStories runs a test on one and on three nodes, with an ordinary and with a strict quota.
 func keyedStories(t *testing.T, play func(a, b *harness.Operator)) {
 	for _, count := range []int{1, 3} {
 		for _, strict := range []bool{false, true} {

@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Many calls at once on a pool of eight. One node starts eight. Two that do not know of each other's start twice as many at most, and then none
-// until fewer than eight run. What a dead gateway or a dead node has begun ends with its ttl.
+// Many concurrent calls compete for a concurrency limit of eight. One node admits eight. Two nodes that have not yet seen each other's calls admit at
+// most twice as many, and then none until fewer than eight are running. The calls of a crashed gateway or node expire after their TTL.
 func TestCallsAtOnce(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -40,7 +40,7 @@ func TestCallsAtOnce(t *testing.T) {
 			t.Errorf("two nodes started %d calls, want 8 to 16", len(ids))
 		}
 		time.Sleep(2 * time.Second)
-		for over := len(ids) - 8; over >= 0; over-- { // as many end as were too many, and one more
+		for over := len(ids) - 8; over >= 0; over-- { // end the excess calls, and one more
 			if more := begin(1, ms[2]); len(more) > 0 {
 				t.Errorf("another one started while %d were running", over+8)
 			}
@@ -53,7 +53,7 @@ func TestCallsAtOnce(t *testing.T) {
 			t.Errorf("%d calls started where there was room for one", len(more))
 		}
 
-		harness.Kill(ms[0]) // and nobody settles what is open
+		harness.Kill(ms[0]) // nobody settles the open reservations
 		time.Sleep(ttl + 5*time.Second)
 		if ids = begin(64, ms[1]); len(ids) != 8 {
 			t.Errorf("%d calls started after the ttl of all others, want 8", len(ids))

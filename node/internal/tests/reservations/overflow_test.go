@@ -13,7 +13,7 @@ func TestSettlementWithoutEstimateCountsAtMaxBuckets(t *testing.T) {
 plans: {pro: {a: 50}}`
 	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
-		n.OK("POST /v1/charge/a/first?usd=3") // too much to be evicted
+		n.OK("POST /v1/charge/a/first?usd=3") // this bucket has too much usage to be evicted
 
 		id := fixture.IDOf(n.Do("POST /v1/reserve/a/ann?usd=0", ""))
 		n.OK(`PUT /-/plans/org=ann {"plan":"pro"}`, "POST /v1/settle/"+id+"?usd=4")

@@ -14,9 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Reservations and settlements at random nodes, repeated and contradicted, through cuts and clean
-// restarts: when all is healed, what every node's buckets bear is to the token what was used, and
-// the estimates of those that are still open.
+// Reservations and settlements, including repeated and conflicting ones, go to random nodes through partitions and clean restarts. Afterwards, the
+// usage on every node must equal exactly the settled usage plus the estimates of the open reservations.
 func TestWhatIsBorneIsWhatWasUsed(t *testing.T) {
 	seeds.SkipSlow(t)
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
@@ -24,14 +23,14 @@ func TestWhatIsBorneIsWhatWasUsed(t *testing.T) {
 	})
 }
 
-// promise is what a test knows of a reservation.
+// promise is the test's record of a reservation.
 type promise struct {
 	id, key    string
-	cost, used int64 // used: the largest that was accepted, -1 before
+	cost, used int64 // used is the largest settlement that was accepted, or -1 if there was none
 	until      time.Time
 }
 
-// ledger plays a schedule and keeps the books.
+// ledger runs random operations on a cluster, and records the usage that they should cause.
 type ledger struct {
 	t        *testing.T
 	rng      *rand.Rand
@@ -43,7 +42,7 @@ type ledger struct {
 
 const (
 	ledgerKeys = 3
-	ledgerBase = 300_000 // taken of each key at first, so that no credit is ever clipped
+	ledgerBase = 300_000 // tokens taken from each key at the start, so that no refund is ever capped
 )
 
 func reserveStory(t *testing.T, net *memnet.Network, seed uint64) {
@@ -77,7 +76,7 @@ func (l *ledger) step() {
 	case what < 20:
 		l.net.Cut(m.Addr, l.ms[l.rng.IntN(len(l.ms))].Addr)
 	case what < 24:
-		for _, o := range l.ms { // from everybody
+		for _, o := range l.ms { // cut the node off from all others
 			if o != m {
 				l.net.Cut(m.Addr, o.Addr)
 			}
@@ -107,7 +106,7 @@ func (l *ledger) settle(m *harness.Machine, p *promise) {
 	_, err := m.Settle(p.id, used)
 	var r *api.Refusal
 	if errors.As(err, &r) && r.Status == 409 {
-		return // this node knows of another figure
+		return // this node already has a settlement with another amount
 	}
 	if err != nil {
 		l.t.Fatal(err)
@@ -115,7 +114,7 @@ func (l *ledger) settle(m *harness.Machine, p *promise) {
 	p.used = max(p.used, used)
 }
 
-// restart stops a node or starts it again; most of them are up.
+// restart starts node i if it is down. Otherwise it stops the node, unless another one is already down.
 func (l *ledger) restart(i int) {
 	if !l.up[i] {
 		l.ms[i].Launch()

@@ -16,7 +16,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// reservers are nodes that share a limit of a million tokens, of which next to none come back by themselves.
+// reservers starts a cluster with the limit llm, which has a million tokens and hardly refills.
 func reservers(t *testing.T, net *memnet.Network, count int) []*harness.Machine {
 	ms := harness.StartCluster(t, net, count, func(c *config.Config) {
 		c.Limits = append(c.Limits, fixture.Definition(t, "llm", 1_000_000, "1/h"))
@@ -42,7 +42,7 @@ func mustSettle(m *harness.Machine, id string, used int64) {
 	}
 }
 
-// bears waits until all nodes agree on what each key's bucket bears.
+// bears waits until all nodes report the wanted usage for each key of the limit llm.
 func bears(t *testing.T, what string, want map[string]float64, ms ...*harness.Machine) {
 	t.Helper()
 	for key, want := range want {
@@ -63,7 +63,7 @@ func bears(t *testing.T, what string, want map[string]float64, ms ...*harness.Ma
 	}
 }
 
-// A reservation outlives a crash of its node, and one of all nodes. Whenever it is settled, that counts once.
+// A reservation survives a crash of its node, and a crash of all nodes. Its settlement counts once, whenever it arrives.
 func TestAReservationOutlivesCrashes(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -74,7 +74,7 @@ func TestAReservationOutlivesCrashes(t *testing.T) {
 		}
 		abandoned := mustReserve(ms[0], "abandoned", 500, 10*time.Second)
 		mustSettle(ms[1], ids["before"], 100)
-		time.Sleep(2 * time.Second) // a round: what was not told is lost with a crash
+		time.Sleep(2 * time.Second) // wait for gossip, because a crash loses what has not been sent
 		harness.Kill(ms[0])
 		time.Sleep(5 * time.Second)
 		mustSettle(ms[1], ids["meanwhile"], 900)
@@ -99,8 +99,8 @@ func TestAReservationOutlivesCrashes(t *testing.T) {
 	})
 }
 
-// When its node is silent, has left or was forgotten, another one answers for a reservation. Behind a cut each side has one, and
-// once the sides meet, it counts once.
+// When a reservation's node is unreachable, has left or was removed, another node takes the reservation over. During a partition, each side has such
+// a node, and the settlement still counts once after the sides meet.
 func TestAnotherNodeAnswersForWhoIsGone(t *testing.T) {
 	for _, forgotten := range []bool{false, true} {
 		t.Run(fmt.Sprint("forgotten=", forgotten), func(t *testing.T) {
@@ -111,12 +111,12 @@ func TestAnotherNodeAnswersForWhoIsGone(t *testing.T) {
 					ids = append(ids, mustReserve(ms[0], fmt.Sprint("key-", i), 500, 50*time.Second).ID)
 				}
 				time.Sleep(2 * time.Second)
-				mustSettle(ms[1], ids[0], 100) // before it goes
+				mustSettle(ms[1], ids[0], 100) // before the reservation's node goes away
 				time.Sleep(3 * time.Second)
 				if forgotten {
 					harness.Kill(ms[0])
 					time.Sleep(5 * time.Second)
-					mustSettle(ms[1], ids[1], 900) // while it is dead, and a member
+					mustSettle(ms[1], ids[1], 900) // while that node is dead, but still a member
 					time.Sleep(5 * time.Second)
 					bears(t, "dead, and a member", map[string]float64{"key-1": 900}, ms[1:]...)
 					if err := ms[2].Forget("edge-0", false); err != nil {
@@ -149,8 +149,8 @@ func TestAnotherNodeAnswersForWhoIsGone(t *testing.T) {
 	}
 }
 
-// All nodes were down for longer than a reservation is remembered. An estimate that nobody settled comes back all the same, once: also if
-// its node starts after the others.
+// All nodes were down for longer than a reservation is remembered. An estimate that nobody has settled is still refunded exactly once, even if its
+// node starts after the others.
 func TestAnEstimateComesBackHoweverLate(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := quotaNodes(t, net, 3, crdt.Year)
@@ -172,8 +172,8 @@ func TestAnEstimateComesBackHoweverLate(t *testing.T) {
 	})
 }
 
-// A node was down for longer than a reservation is remembered, and the others went on. What its disk says of an estimate is done: another node
-// has given it back. That happens once, also if two nodes were down.
+// A node was down for longer than a reservation is remembered, while the others kept running. Its disk still has an open estimate that another node
+// has already refunded. It must not be refunded again, even if two nodes were down.
 func TestAnEstimateComesBackOnceThoughItsNodeWasAway(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

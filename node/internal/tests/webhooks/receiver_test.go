@@ -17,19 +17,19 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// receiver is the transport of all nodes of a test.
+// receiver is the webhook receiver of a test. All nodes use it as their HTTP transport.
 type receiver struct {
 	t *testing.T
 
 	mu       sync.Mutex
-	status   func(event string) int // nil: 200. Status 0 hangs
+	status   func(event string) int // returns the status for an event, or 0 to hang; nil: always 200
 	requests int
 	accepted []string          // since the last call of take
 	ids      map[string]string // the first event with each ID
 	bodies   []string
 
 	header  http.Header   // of all responses; set before the first event
-	latency time.Duration // likewise
+	latency time.Duration // delays each response; set before the first event
 }
 
 // RoundTrip records an event as "warning acme 81/100 0.8", with " again" if its ID is not new.
@@ -105,7 +105,7 @@ type world struct {
 	machines []*harness.Machine
 }
 
-// play runs a story on a cluster. It begins at midnight on the first of a month, unless set changes WallAhead.
+// play runs a test on a cluster. It begins at midnight on the first of a month, unless set changes WallAhead.
 func play(t *testing.T, count int, yaml string, set func(*config.Config), story func(w *world)) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		w := &world{receiver: &receiver{t: t, ids: map[string]string{}}, net: net}

@@ -22,7 +22,7 @@ import (
 
 const (
 	gossipTime = 700 * time.Millisecond // between a customer's requests, so that ordinary quotas are exact too
-	faultAfter = 40 * time.Millisecond  // from the start of its step
+	faultAfter = 40 * time.Millisecond  // the time from the start of a step to its fault
 )
 
 // The nodes run only on these days of each month, because idle virtual time costs CPU time.

@@ -23,7 +23,7 @@ type customer struct {
 
 	keys  int
 	call  string   // the ID of the running call
-	trace []string // of today
+	trace []string // today's requests, for failure messages
 }
 
 // reply has the fields of all responses that a customer reads. Its status is 0 if it was lost.
@@ -152,8 +152,8 @@ func (c *customer) reset(quota int) {
 	c.used[quota] = 0
 }
 
-// meetFault sends requests at about the time of the day's fault. Those that change an ordinary quota come just after it,
-// because a node that fails takes its last gossip round with it.
+// meetFault sends requests at about the time of the day's fault. Those that change an ordinary quota come just after it, because a node that crashes
+// loses the changes that it has not gossiped yet.
 func (c *customer) meetFault() {
 	afterFault := time.After(faultAfter + time.Millisecond)
 	time.Sleep(time.Duration(c.random.Int64N(int64(faultAfter))))

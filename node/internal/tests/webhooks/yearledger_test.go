@@ -53,7 +53,7 @@ func readPriceList(t *testing.T) *priceList {
 	return p
 }
 
-// planNames includes "", for no plan.
+// planNames returns the names of all plans, followed by "" for no plan.
 func (p *priceList) planNames() []string { return append(slices.Sorted(maps.Keys(p.Plans)), "") }
 
 // ledger computes one customer's balances. It takes no number from a response.
