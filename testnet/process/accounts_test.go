@@ -100,7 +100,9 @@ func (b *billing) write(method, path, idempotencyKey string) bool {
 			Again      bool
 			Idempotent *bool
 		}
-		if status != http.StatusOK || json.Unmarshal(body, &response) != nil || idempotencyKey != "" && response.Idempotent != nil && !*response.Idempotent {
+		accepted := status == http.StatusOK && json.Unmarshal(body, &response) == nil
+		keyIgnored := idempotencyKey != "" && response.Idempotent != nil && !*response.Idempotent
+		if !accepted || keyIgnored {
 			b.t.Errorf("%s: %s %s: %d %s", n.Node, method, path, status, body)
 			return false
 		}
@@ -145,6 +147,14 @@ func (b *billing) setUp(org string) bool {
 		b.write("PUT", "/-/plans/org="+org+"?blocked=unpaid", "")
 }
 
+// isSetUp reports whether a customer's usage shows exactly what setUp writes.
+func isSetUp(u api.Usage) bool {
+	if len(u.Customers) != 1 || len(u.Limits) != 1 {
+		return false
+	}
+	return u.Customers[0].Plan == "pro" && u.Customers[0].Blocked == "unpaid" && u.Limits[0].ToppedUp == 507
+}
+
 // hasAll fails the test unless every node comes to show exactly what setUp wrote for these customers.
 func (b *billing) hasAll(when string, orgs []string) {
 	b.t.Helper()
@@ -153,8 +163,7 @@ func (b *billing) hasAll(when string, orgs []string) {
 		for i := 0; i < len(orgs); {
 			var u api.Usage
 			switch {
-			case n.Get("/v1/usage?org="+orgs[i], &u) && len(u.Customers) == 1 && len(u.Limits) == 1 &&
-				u.Customers[0].Plan == "pro" && u.Customers[0].Blocked == "unpaid" && u.Limits[0].ToppedUp == 507:
+			case n.Get("/v1/usage?org="+orgs[i], &u) && isSetUp(u):
 				i++
 			case time.Now().After(deadline):
 				b.t.Fatalf("%s: %s shows %+v for %s", when, n.Node, u, orgs[i])

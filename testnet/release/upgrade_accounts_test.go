@@ -71,8 +71,8 @@ func (w *biller) awaitAll(org string, want account) bool {
 func (w *biller) setUp(org string, unblock bool) bool {
 	plans, topUp := "PUT /-/plans/org="+org, "POST /v1/topup/quota/"+org+"?tokens="
 	want := account{"pro", "unpaid", 73}
-	ok := w.write(topUp+"3") && w.write(plans+"?plan=pro") && w.write(topUp+"20") && w.awaitAll(org, account{"pro", "", 23}) &&
-		w.write(topUp+"50") && w.write(plans+"?blocked=unpaid")
+	hasPlan := w.write(topUp+"3") && w.write(plans+"?plan=pro") && w.write(topUp+"20") && w.awaitAll(org, account{"pro", "", 23})
+	ok := hasPlan && w.write(topUp+"50") && w.write(plans+"?blocked=unpaid")
 	if ok && unblock {
 		ok = w.awaitAll(org, want) && w.write(plans+` {"blocked":""}`)
 		want.blocked = ""

@@ -127,7 +127,9 @@ func TestTheDeathOfNonVotersChangesNothing(t *testing.T) {
 			f.sleep(200 * time.Millisecond)
 			for _, m := range voters {
 				s := m.Node.Stats()
-				if !isReady(m) || slices.Min(s.Speed[:]) < 1 || s.UnreachableMembers != 0 || s.ExpectedMembers != 3 || step > 25 && len(s.Peers)+len(s.FramesReceived) != 4 {
+				wrongMembers := s.UnreachableMembers != 0 || s.ExpectedMembers != 3
+				wrongSeries := step > 25 && len(s.Peers)+len(s.FramesReceived) != 4
+				if !isReady(m) || slices.Min(s.Speed[:]) < 1 || wrongMembers || wrongSeries {
 					f.t.Fatalf("step %d, %s: speeds %v, peers %v, frames %v\n%q", step, m.Name, s.Speed, s.Peers, s.FramesReceived, standing(f.Cluster))
 				}
 			}

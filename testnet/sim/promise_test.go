@@ -45,7 +45,8 @@ type promise struct {
 type since[K comparable] map[K]time.Time
 
 func (s since[K]) set(key K, holds bool) {
-	if _, held := s[key]; !holds {
+	_, held := s[key]
+	if !holds {
 		delete(s, key)
 	} else if !held {
 		s[key] = time.Now()
@@ -101,7 +102,8 @@ func (p *promise) tick() {
 
 // fail reports the first breach. Caller holds strictCluster.mu.
 func (p *promise) fail(n *node.Node, what string) {
-	if s := n.Cluster(); !p.broken {
+	s := n.Cluster()
+	if !p.broken {
 		p.broken = true
 		p.c.t.Errorf("unavailable: at %v, %s %s in a healthy majority; it is %s, and says %q", p.c.Now(), s.Node, what, s.State, s.StrictUnavailable)
 	}

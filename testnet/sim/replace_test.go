@@ -49,23 +49,9 @@ func TestCrashesWithReplacementsNeverStopTheRefill(t *testing.T) {
 					must(t, c.Start(added))
 				}
 				time.Sleep(20 * time.Millisecond)
-				for _, m := range survivors {
-					if ok, why := m.Node.Ready(); !ok || min(speed(m, "quorum"), speed(m, "share"), speed(m, "open")) < 0.5 {
-						t.Fatalf("crash %d, step %d, %s: %s %v", i, step, m.Name, why, m.Node.Cluster().Policies)
-					}
-				}
+				wantRefilling(t, fmt.Sprintf("crash %d, step %d", i, step), survivors)
 			}
-			for _, m := range append(survivors, added) {
-				if ok, why := m.Node.Ready(); !ok || min(speed(m, "quorum"), speed(m, "share"), speed(m, "open")) < 1 {
-					t.Fatalf("after crash %d, %s: %s %+v", i, m.Name, why, m.Node.Cluster())
-				}
-				if n := m.Node.Cluster().ExpectedMembers; n != 3+min(i+1, 16) {
-					t.Fatalf("after crash %d, %s lists %d members", i, m.Name, n)
-				}
-				if d, err := m.Node.Decide(node.Request{Limit: "strict", Key: "k"}); err != nil || !d.Allowed {
-					t.Fatalf("after crash %d, %s denies a strict limit: %+v, %v", i, m.Name, d, err)
-				}
-			}
+			wantRecovered(t, i, append(survivors, added))
 		}
 		time.Sleep(30 * time.Second)
 		for _, m := range c.Up() {
@@ -76,6 +62,33 @@ func TestCrashesWithReplacementsNeverStopTheRefill(t *testing.T) {
 			}
 		}
 	})
+}
+
+// wantRefilling checks that the machines are ready, and refill at no less than half speed under every policy.
+func wantRefilling(t *testing.T, when string, machines []*sim.Machine) {
+	t.Helper()
+	for _, m := range machines {
+		if ok, why := m.Node.Ready(); !ok || min(speed(m, "quorum"), speed(m, "share"), speed(m, "open")) < 0.5 {
+			t.Fatalf("%s, %s: %s %v", when, m.Name, why, m.Node.Cluster().Policies)
+		}
+	}
+}
+
+// wantRecovered checks that the machines are ready, refill at full speed, list the replaced members, and allow a strict take.
+// crash is the index of the latest crash.
+func wantRecovered(t *testing.T, crash int, machines []*sim.Machine) {
+	t.Helper()
+	for _, m := range machines {
+		if ok, why := m.Node.Ready(); !ok || min(speed(m, "quorum"), speed(m, "share"), speed(m, "open")) < 1 {
+			t.Fatalf("after crash %d, %s: %s %+v", crash, m.Name, why, m.Node.Cluster())
+		}
+		if n := m.Node.Cluster().ExpectedMembers; n != 3+min(crash+1, 16) {
+			t.Fatalf("after crash %d, %s lists %d members", crash, m.Name, n)
+		}
+		if d, err := m.Node.Decide(node.Request{Limit: "strict", Key: "k"}); err != nil || !d.Allowed {
+			t.Fatalf("after crash %d, %s denies a strict limit: %+v, %v", crash, m.Name, d, err)
+		}
+	}
 }
 
 // A node is cut off and replaced, and the others restart. It stays listed, and returns with what it took.

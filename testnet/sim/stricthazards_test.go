@@ -232,7 +232,8 @@ func (c *strictCluster) overload(d, interval time.Duration, allows func(n *node.
 		up := c.Up()
 		n := up[i%len(up)].Node
 		c.clients.Go(func() {
-			if start := c.Now(); allows(n, i) {
+			start := c.Now()
+			if allows(n, i) {
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				latencies = append(latencies, c.Now()-start)

@@ -147,7 +147,8 @@ func (c *strictCluster) fork() *rand.Rand { return rand.New(rand.NewPCG(c.random
 // request makes one random request. The keys of quotas change over time, so that every fault meets some that are about to run out.
 func (c *strictCluster) request(random *rand.Rand) {
 	recent := func(every time.Duration, keys int) string { return fmt.Sprint(int(c.Now()/every) - random.IntN(keys)) }
-	switch n := c.anyNode(random); random.IntN(8) {
+	n := c.anyNode(random)
+	switch random.IntN(8) {
 	case 0, 1:
 		c.take(n, "rate", "k", 1)
 	case 2, 3, 4:

@@ -12,6 +12,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
+// exampleStep is a step of a scenario in example.json. It sends one request for each status in Want.
+type exampleStep struct {
+	Path            string
+	Headers, Fields map[string]string
+	Want            []int
+}
+
 // The tests in testnet/internal/frameworks run the same scenarios against the middleware. The first segment of a path names the limit.
 func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 	text, err := os.ReadFile("../../../node/client/testdata/example.json")
@@ -23,11 +30,7 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 		Scenarios []struct {
 			Name         string
 			MaxLockoutMS int64 `json:"max_lockout_ms"` // the client ends up locked out, for at most this long
-			Steps        []struct {
-				Path            string
-				Headers, Fields map[string]string
-				Want            []int
-			}
+			Steps        []exampleStep
 		}
 	}
 	if err := json.Unmarshal(text, &example); err != nil {
@@ -45,27 +48,35 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 			}
 			client := fmt.Sprint("127.0.2.", i+1)
 			for _, step := range s.Steps {
-				var headers []string
-				for name, value := range step.Headers {
-					headers = append(headers, name, strings.ReplaceAll(value, "$K", fmt.Sprint("key", i)))
-				}
-				var r reply
-				for n, want := range step.Want {
-					if r = w.call(from(client), "GET", strings.TrimPrefix(step.Path, "/"+limit), "", headers...); r.status != want {
-						w.Fatalf("%s: request %d of %+v: %+v", s.Name, n+1, step, r)
-					}
-				}
-				for name, want := range step.Fields {
-					if !regexp.MustCompile(want).MatchString(r.header.Get(name)) {
-						w.Errorf("%s: %+v: %s is %q", s.Name, step, name, r.header.Get(name))
-					}
-				}
+				w.runExampleStep(s.Name, step, exampleClient{address: client, key: fmt.Sprint("key", i), limit: limit})
 			}
 			if s.MaxLockoutMS > 0 {
 				w.expectLockout(limit+"/"+client, s.MaxLockoutMS)
 			}
 		}
 	})
+}
+
+// exampleClient is the client of one scenario: its source address, its value for $K, and the limit that the proxy checks for it.
+type exampleClient struct{ address, key, limit string }
+
+// runExampleStep sends the requests of a step. It checks the status of each response, and the header fields of the last one.
+func (w *proxiedAPI) runExampleStep(scenario string, step exampleStep, client exampleClient) {
+	var headers []string
+	for name, value := range step.Headers {
+		headers = append(headers, name, strings.ReplaceAll(value, "$K", client.key))
+	}
+	var r reply
+	for n, want := range step.Want {
+		if r = w.call(from(client.address), "GET", strings.TrimPrefix(step.Path, "/"+client.limit), "", headers...); r.status != want {
+			w.Fatalf("%s: request %d of %+v: %+v", scenario, n+1, step, r)
+		}
+	}
+	for name, want := range step.Fields {
+		if !regexp.MustCompile(want).MatchString(r.header.Get(name)) {
+			w.Errorf("%s: %+v: %s is %q", scenario, step, name, r.header.Get(name))
+		}
+	}
 }
 
 // expectLockout checks a bucket, given as LIMIT/KEY. Retry-After would not show a lockout that is shorter than the wait for a token.

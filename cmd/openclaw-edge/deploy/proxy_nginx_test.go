@@ -79,7 +79,9 @@ func TestNginxLocationsKeepTheirSettings(t *testing.T) {
 			if m := policyName.FindStringSubmatch(r.header.Get("RateLimit-Policy")); m != nil {
 				limit = m[1]
 			}
-			if r.status != c.status || r.header.Get("X-Seen-User") != c.user || nodeIsUp && limit != c.limit || c.apiPath != "" && r.body != "GET "+c.apiPath+" " {
+			wrongLimit := nodeIsUp && limit != c.limit
+			wrongPath := c.apiPath != "" && r.body != "GET "+c.apiPath+" "
+			if r.status != c.status || r.header.Get("X-Seen-User") != c.user || wrongLimit || wrongPath {
 				t.Errorf("node up: %t: %+v, want %+v", nodeIsUp, r, c)
 			}
 		}
@@ -129,7 +131,9 @@ func TestNginxBasicFile(t *testing.T) {
 	with("location / {", "location /closed { deny all; } location / {")
 	for i, want := range []int{200, 200, 200, 429} {
 		r := w.call(c, "POST", "/a?cost=3", "body", "X-Forwarded-For", fmt.Sprint("192.0.2.", i), "X-User-ID", "forged")
-		if r.status != want || (r.header.Get("Retry-After") != "") != (want == 429) || r.header.Get("X-Seen-User") != "" || want == 200 && r.body != "POST /a?cost=3 body" {
+		hasRetryAfter := r.header.Get("Retry-After") != ""
+		wrongBody := want == 200 && r.body != "POST /a?cost=3 body"
+		if r.status != want || hasRetryAfter != (want == 429) || r.header.Get("X-Seen-User") != "" || wrongBody {
 			t.Errorf("request %d: %+v, want %d", i, r, want)
 		}
 	}

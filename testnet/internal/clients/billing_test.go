@@ -78,7 +78,8 @@ func TestStrictBalancesAreExactAfterFaults(t *testing.T) {
 		target := book.served.Load() + callsPerFault
 		nodes[0].Eventually(2*patience, "serves calls", func() bool { return book.served.Load() >= target })
 		at := (coordinatorOf(nodes) + i/3%2) % 3
-		switch n := nodes[at]; i % 3 {
+		n := nodes[at]
+		switch i % 3 {
 		case 0:
 			n.Kill()
 			time.Sleep(2 * time.Second)

@@ -96,8 +96,9 @@ func TestHonestRequestsAreNotCounted(t *testing.T) {
 				if direct.limits() != nil { // a server may reject a target before the middleware runs
 					decided++
 				}
-				if checked.status != http.StatusOK || !slices.Equal(checked.limits(), want) ||
-					direct.status == http.StatusTooManyRequests || direct.limits() != nil && !slices.Equal(direct.limits(), want) {
+				wrongCheck := checked.status != http.StatusOK || !slices.Equal(checked.limits(), want)
+				wrongDirect := direct.status == http.StatusTooManyRequests || direct.limits() != nil && !slices.Equal(direct.limits(), want)
+				if wrongCheck || wrongDirect {
 					t.Fatalf("%q with %q: status %d from %v, and in a check %d from %v", target, cookie, direct.status, direct.limits(), checked.status, checked.limits())
 				}
 			}

@@ -31,6 +31,25 @@ envoy:
     edge:
 `
 
+// decisionCase is a take, its preconditions and its expected results.
+type decisionCase struct {
+	name     string
+	take     sameTake
+	customer string // the query that sets the customer's plan or block; "": none
+	charged  int    // tokens that are charged before the take
+	want     outcome
+	used     float64 // the limit's usage after the take; for a group, that of its last limit
+	counted  string  // the result in takes_total, for that limit
+	except   map[string]outcome
+	skip     string // front ends that cannot express the take
+}
+
+// frontEndWay is one way to send a take to a node.
+type frontEndWay struct {
+	name string
+	send func(sameTake) outcome
+}
+
 // Every front end produces the same outcome, usage and metrics. They differ only in the encodings that http-api.md documents. The methods of
 // frontEnds check those, and a case's except field lists the ones that change the outcome.
 func TestEveryFrontEndDecidesAlike(t *testing.T) {
@@ -40,10 +59,7 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	}
 	f := startFrontEnds(t, yaml+"      - {match: [{key: pair}], limit: pair}\n")
 	f.Take("crowded", "first", 5) // occupies a bucket that has too much usage to be evicted
-	ways := []struct {
-		name string
-		send func(sameTake) outcome
-	}{
+	ways := []frontEndWay{
 		{"take", func(k sameTake) outcome { return f.post("take", k) }},
 		{"reserve", func(k sameTake) outcome { return f.post("reserve", k) }},
 		{"check", f.check},
@@ -58,17 +74,7 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 		{"client", func(k sameTake) outcome { return f.middleware(k, false) }},
 	}
 	const block = "blocked=unpaid"
-	for row, c := range []struct {
-		name     string
-		take     sameTake
-		customer string // the query that sets the customer's plan or block; "": none
-		charged  int    // tokens that are charged before the take
-		want     outcome
-		used     float64 // the limit's usage after the take; for a group, that of its last limit
-		counted  string  // the result in takes_total, for that limit
-		except   map[string]outcome
-		skip     string // front ends that cannot express the take
-	}{
+	for row, c := range []decisionCase{
 		{name: "allowed", take: sameTake{limit: "plain", cost: 3}, want: "allowed", used: 3, counted: "allowed"},
 		{name: "empty", take: sameTake{limit: "plain", cost: 3}, charged: 8, want: "rate_limited", used: 8, counted: "rejected"},
 		{name: "block", take: sameTake{limit: "plain"}, customer: block, want: "blocked", counted: "rejected"},
@@ -104,48 +110,53 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 			if slices.Contains(strings.Fields(c.skip), way.name) {
 				continue
 			}
-			k, keyName := c.take, "org"
-			k.key = fmt.Sprintf("10.0.%d.%d", row, column)
-			if strings.Contains(k.limit, "address") {
-				keyName = "ip"
-			}
-			limits := f.Named(k.limit)
-			limit := limits[len(limits)-1].Name
-			if c.customer != "" {
-				f.mustCall("PUT", "/-/plans/"+keyName+"="+k.key+"?"+c.customer)
-			}
-			if c.charged > 0 {
-				f.mustCall("POST", fmt.Sprintf("/v1/charge/%s/%s?cost=%d", limit, k.key, c.charged))
-			}
-			before := f.takesTotal(limit)
-			got := way.send(k)
-			want, differs := c.except[way.name]
-			if !differs {
-				want = c.want
-			}
-			if way.name == "TAKE" {
-				want, _, _ = strings.Cut(strings.NewReplacer("blocked", "never", "exceeds_capacity", "never").Replace(want), " ")
-			}
-			if got != want {
-				t.Errorf("%s, %s: %q, want %q", c.name, way.name, got, want)
-			}
-			if differs {
-				continue
-			}
-			if c.counted != "" {
-				before[c.counted]++
-			}
-			if after := f.takesTotal(limit); fmt.Sprint(after) != fmt.Sprint(before) {
-				t.Errorf("%s, %s: counted %v, want %v", c.name, way.name, after, before)
-			}
-			if limit == "pair" || c.want == "error" && k.capacity > 0 || k.capacity > 100 {
-				continue // there is no such bucket
-			}
-			size := url.Values{"capacity": k.params()["capacity"], "refill_rate": k.params()["refill_rate"]}
-			if used := f.used(limit + "/" + k.key + "?" + size.Encode()); used > c.used || used < c.used-0.5 {
-				t.Errorf("%s, %s: %v used, want %v", c.name, way.name, used, c.used)
-			}
+			f.checkDecision(c, way, fmt.Sprintf("10.0.%d.%d", row, column))
 		}
+	}
+}
+
+// checkDecision sets up a case for an unused key, sends its take in one way, and checks the outcome, the metrics and the usage.
+func (f *frontEnds) checkDecision(c decisionCase, way frontEndWay, key string) {
+	k, keyName := c.take, "org"
+	k.key = key
+	if strings.Contains(k.limit, "address") {
+		keyName = "ip"
+	}
+	limits := f.Named(k.limit)
+	limit := limits[len(limits)-1].Name
+	if c.customer != "" {
+		f.mustCall("PUT", "/-/plans/"+keyName+"="+k.key+"?"+c.customer)
+	}
+	if c.charged > 0 {
+		f.mustCall("POST", fmt.Sprintf("/v1/charge/%s/%s?cost=%d", limit, k.key, c.charged))
+	}
+	before := f.takesTotal(limit)
+	got := way.send(k)
+	want, differs := c.except[way.name]
+	if !differs {
+		want = c.want
+	}
+	if way.name == "TAKE" {
+		want, _, _ = strings.Cut(strings.NewReplacer("blocked", "never", "exceeds_capacity", "never").Replace(want), " ")
+	}
+	if got != want {
+		f.t.Errorf("%s, %s: %q, want %q", c.name, way.name, got, want)
+	}
+	if differs {
+		return
+	}
+	if c.counted != "" {
+		before[c.counted]++
+	}
+	if after := f.takesTotal(limit); fmt.Sprint(after) != fmt.Sprint(before) {
+		f.t.Errorf("%s, %s: counted %v, want %v", c.name, way.name, after, before)
+	}
+	if limit == "pair" || c.want == "error" && k.capacity > 0 || k.capacity > 100 {
+		return // there is no such bucket
+	}
+	size := url.Values{"capacity": k.params()["capacity"], "refill_rate": k.params()["refill_rate"]}
+	if used := f.used(limit + "/" + k.key + "?" + size.Encode()); used > c.used || used < c.used-0.5 {
+		f.t.Errorf("%s, %s: %v used, want %v", c.name, way.name, used, c.used)
 	}
 }
 

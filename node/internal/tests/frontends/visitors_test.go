@@ -105,7 +105,9 @@ func TestEveryReadingOfACookieIsCheckedForBlocks(t *testing.T) {
 				"s_id=stolen, x=1": true, `s_id="\163tolen"`: true,
 				"s_id=a; S_ID=shared": false, "s_id=a; s_ids=stolen; x=stolen": false, "s_id=a; S_ID=; s_id[a]=1; s_id[b]=2; s_id[c]=3; s_id[d]=4": false,
 			} {
-				if got := send(fixture.SiteRequest("GET a.example /|Cookie: " + cookies)); blocked && got != 403 && got != 429 || !blocked && got != 200 {
+				got := send(fixture.SiteRequest("GET a.example /|Cookie: " + cookies))
+				denied := got == 403 || got == 429
+				if blocked && !denied || !blocked && got != 200 {
 					t.Errorf("%s, %s: status %d", cookies, way, got)
 				}
 			}

@@ -291,7 +291,8 @@ func (f *fixture) bucket(target string) string {
 
 func (f *fixture) usage(target string) string {
 	var body api.Usage
-	if result := f.fetch("GET", target, &body); len(body.Limits) == 0 {
+	result := f.fetch("GET", target, &body)
+	if len(body.Limits) == 0 {
 		return result
 	}
 	return quote(body.Limits[0].Key)

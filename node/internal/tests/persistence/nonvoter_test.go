@@ -45,16 +45,21 @@ func newStoreUser(t *testing.T, net *memnet.Network, i int, shared persist.Store
 	return u
 }
 
+// sidecarCustomers is how many customers the non-voter serves before it stops.
+const sidecarCustomers = 20
+
+// nonVoterStop describes the circumstances in which a non-voter stops, and whether it then skips its final snapshot.
+type nonVoterStop struct {
+	configure func(peer *config.Config)
+	before    func(peer, sidecar storeUser) // runs before the sidecar gets its requests
+	peerStops time.Duration                 // when the peer stops, counted from the start of the sidecar's stop; 0: after the sidecar has stopped
+	skips     bool
+}
+
 // In each case, a non-voter serves requests and stops at once. A new cluster must then find them in the store.
 func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 	seeds.SkipSlow(t)
-	const customers = 20
-	for name, c := range map[string]struct {
-		configure func(peer *config.Config)
-		before    func(peer, sidecar storeUser) // runs before the sidecar gets its requests
-		peerStops time.Duration                 // when the peer stops, counted from the start of the sidecar's stop; 0: after the sidecar has stopped
-		skips     bool
-	}{
+	for name, c := range map[string]nonVoterStop{
 		"a voter stays": {skips: true},
 		"the changes are lost at first": {skips: true, before: func(peer, sidecar storeUser) {
 			peer.Net.Cut(peer.Addr, sidecar.Addr)
@@ -79,7 +84,7 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 		}},
 		"the voter's writes fail": {before: func(peer, _ storeUser) {
 			peer.store.Err.Store(&persist.Error{Store: "kv", Op: "put", Kind: persist.Failed, Err: errors.New("down")})
-			for i := range customers {
+			for i := range sidecarCustomers {
 				peer.MustTake("slow", fmt.Sprint(i), 1)
 			}
 			if peer.Snapshot(peer.T.Context()) == nil {
@@ -88,42 +93,45 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
-				shared := fixture.NewSharedStore(t)
-				defer shared.Close()
-				peer, sidecar, next := newStoreUser(t, net, 0, shared), newStoreUser(t, net, 1, shared), newStoreUser(t, net, 2, shared)
-				sidecar.Config.NoVote, sidecar.Config.Join = true, []string{peer.Addr}
-				if c.configure != nil {
-					c.configure(&peer.Config)
-				}
-				peer.Launch()
-				sidecar.Launch()
-				time.Sleep(15 * time.Second)
-				if c.before != nil {
-					c.before(peer, sidecar)
-				}
-				for i := range customers {
-					sidecar.MustTake("hourly", fmt.Sprint(i), 500)
-				}
-				stopPeer := sync.OnceValue(peer.End)
-				if c.peerStops > 0 {
-					time.AfterFunc(c.peerStops, func() { _ = stopPeer() })
-				}
-				sidecar.Stop()
-				if written := sidecar.store.written.Load(); (written == 0) != c.skips {
-					t.Errorf("the non-voter wrote %d values", written)
-				}
-				time.Sleep(5 * time.Second)
-				if err := stopPeer(); err != nil && peer.store.Err.Load() == nil {
-					t.Error(err)
-				}
-				next.Start()
-				defer next.Stop()
-				for i := range customers {
-					next.ExpectLevel("restored", "hourly", fmt.Sprint(i), 500, 5)
-				}
-			})
+			harness.Bubble(t, func(t *testing.T, net *memnet.Network) { c.run(t, net) })
 		})
+	}
+}
+
+// run stops a non-voter right after its requests, and checks that a new cluster restores them.
+func (c nonVoterStop) run(t *testing.T, net *memnet.Network) {
+	shared := fixture.NewSharedStore(t)
+	defer shared.Close()
+	peer, sidecar, next := newStoreUser(t, net, 0, shared), newStoreUser(t, net, 1, shared), newStoreUser(t, net, 2, shared)
+	sidecar.Config.NoVote, sidecar.Config.Join = true, []string{peer.Addr}
+	if c.configure != nil {
+		c.configure(&peer.Config)
+	}
+	peer.Launch()
+	sidecar.Launch()
+	time.Sleep(15 * time.Second)
+	if c.before != nil {
+		c.before(peer, sidecar)
+	}
+	for i := range sidecarCustomers {
+		sidecar.MustTake("hourly", fmt.Sprint(i), 500)
+	}
+	stopPeer := sync.OnceValue(peer.End)
+	if c.peerStops > 0 {
+		time.AfterFunc(c.peerStops, func() { _ = stopPeer() })
+	}
+	sidecar.Stop()
+	if written := sidecar.store.written.Load(); (written == 0) != c.skips {
+		t.Errorf("the non-voter wrote %d values", written)
+	}
+	time.Sleep(5 * time.Second)
+	if err := stopPeer(); err != nil && peer.store.Err.Load() == nil {
+		t.Error(err)
+	}
+	next.Start()
+	defer next.Stop()
+	for i := range sidecarCustomers {
+		next.ExpectLevel("restored", "hourly", fmt.Sprint(i), 500, 5)
 	}
 }
 

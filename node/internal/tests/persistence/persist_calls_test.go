@@ -35,15 +35,18 @@ func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, serve
 	return ms, server
 }
 
+// restartPattern describes which nodes restart, and how often.
+type restartPattern struct {
+	name  string
+	every time.Duration
+	which func(n int) []int // returns the nodes to restart in round n
+}
+
 // Four nodes want to call KV more often than their budget allows, and restart in various patterns, with or without their disks. No five-minute period
 // may have more calls than Cloudflare allows.
 func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 	fixture.SkipIfShort(t)
-	for _, story := range []struct {
-		name  string
-		every time.Duration
-		which func(n int) []int // returns the nodes to restart in round n
-	}{
+	for _, story := range []restartPattern{
 		{"one in a crash loop", 3 * time.Second, func(int) []int { return []int{2} }},
 		{"one after the other", 9 * time.Second, func(n int) []int { return []int{n % 4} }},
 		{"all at once", 40 * time.Second, func(int) []int { return []int{0, 1, 2, 3} }},
@@ -54,43 +57,46 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s, wiped=%v", story.name, wiped), func(t *testing.T) {
-				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
-					ms, server := callers(t, net, 4)
-					time.Sleep(2 * time.Minute) // let each node save up a burst of calls
-					began, restarts := time.Now(), 0
-					next := began
-					for n := 0; time.Since(began) < 6*time.Minute; time.Sleep(500 * time.Millisecond) {
-						for i, m := range ms {
-							m.Take("hourly", fmt.Sprint("key-", i, n), 1)
-						}
-						if time.Now().Before(next) {
-							continue
-						}
-						next = time.Now().Add(story.every)
-						for _, i := range story.which(n) {
-							ms[i].crash(wiped)
-						}
-						for _, i := range story.which(n) {
-							ms[i].begin()
-							restarts++
-						}
-						n++
-					}
-					stats := server.Stats()
-					fullest := stats.Fullest(5 * time.Minute)
-					t.Logf("%d restarts: %v, %d calls in the fullest five minutes", restarts, stats.Calls, fullest)
-					if fullest > kvAllows {
-						t.Errorf("%d calls in five minutes", fullest)
-					}
-					if fullest < 300 {
-						t.Errorf("%d calls in five minutes: the test tests nothing", fullest)
-					}
-					for _, m := range ms {
-						m.Stop()
-					}
-				})
+				harness.Bubble(t, func(t *testing.T, net *memnet.Network) { story.run(t, net, wiped) })
 			})
 		}
+	}
+}
+
+// run restarts four busy nodes in this pattern for six minutes, and checks how often they call KV. If wiped is true, they lose their disks.
+func (p restartPattern) run(t *testing.T, net *memnet.Network, wiped bool) {
+	ms, server := callers(t, net, 4)
+	time.Sleep(2 * time.Minute) // let each node save up a burst of calls
+	began, restarts := time.Now(), 0
+	next := began
+	for n := 0; time.Since(began) < 6*time.Minute; time.Sleep(500 * time.Millisecond) {
+		for i, m := range ms {
+			m.Take("hourly", fmt.Sprint("key-", i, n), 1)
+		}
+		if time.Now().Before(next) {
+			continue
+		}
+		next = time.Now().Add(p.every)
+		for _, i := range p.which(n) {
+			ms[i].crash(wiped)
+		}
+		for _, i := range p.which(n) {
+			ms[i].begin()
+			restarts++
+		}
+		n++
+	}
+	stats := server.Stats()
+	fullest := stats.Fullest(5 * time.Minute)
+	t.Logf("%d restarts: %v, %d calls in the fullest five minutes", restarts, stats.Calls, fullest)
+	if fullest > kvAllows {
+		t.Errorf("%d calls in five minutes", fullest)
+	}
+	if fullest < 300 {
+		t.Errorf("%d calls in five minutes: the test tests nothing", fullest)
+	}
+	for _, m := range ms {
+		m.Stop()
 	}
 }
 
@@ -129,15 +135,7 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 			t.Errorf("ready after %v", took)
 		}
 		time.Sleep(5 * time.Second) // wait for gossip
-		lost := 0
-		for _, m := range ms {
-			for k := range keys {
-				if got := m.taken(fmt.Sprint("key-", k)); got != 40 {
-					lost++
-				}
-			}
-		}
-		if lost > 0 {
+		if lost := countUnrestored(ms, keys, 40); lost > 0 {
 			t.Errorf("%d of %d buckets are not restored", lost, keys*len(ms))
 		}
 		if most := server.Stats().Fullest(5 * time.Minute); most > kvAllows {
@@ -147,6 +145,18 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 			m.Stop()
 		}
 	})
+}
+
+// countUnrestored returns how many of the buckets "key-0" to "key-N", where N is keys-1, do not have want tokens taken, summed over all nodes.
+func countUnrestored(ms []*lagging, keys int, want int64) (lost int) {
+	for _, m := range ms {
+		for k := range keys {
+			if m.taken(fmt.Sprint("key-", k)) != want {
+				lost++
+			}
+		}
+	}
+	return lost
 }
 
 // Hears is true for the latest run of another member, even during a partition, and false for all other writers.

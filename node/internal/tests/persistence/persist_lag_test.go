@@ -103,47 +103,50 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		for _, lives := range []int{1, 3} {
 			t.Run(fmt.Sprintf("wiped=%v, restarts=%d", wiped, lives), func(t *testing.T) {
-				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
-					server := kv.New(kv.Config{Lag: kvShows})
-					m := newLagging(t, net, 0, server)
-					m.begin()
-					m.AwaitReady()
-					total := int64(0)
-					for range lives {
-						for range 3 {
-							m.MustTake("hourly", "alice", 40)
-							total += 40
-							if err := m.Snapshot(t.Context()); err != nil {
-								t.Fatal(err)
-							}
-							time.Sleep(7 * time.Second)
-						}
-						m.crash(wiped)
-						m.begin()
-						m.AwaitReady()
-						if got := m.taken("alice"); !wiped && got != total {
-							t.Errorf("ready with %d taken, %d were stored on the disk", got, total)
-						}
-					}
-					time.Sleep(reads)
-					if got := m.taken("alice"); got != total {
-						t.Errorf("%d taken, %d were stored", got, total)
-					}
-					time.Sleep(20 * time.Minute) // reconciliation deletes the values of earlier runs
-					m.crash(true)
-					m.begin()
-					m.AwaitReady()
-					if got := m.taken("alice"); got != total {
-						t.Errorf("%d taken after the reconciles, %d were stored", got, total)
-					}
-					if keys := len(server.Dump()); keys > 2*3 { // the limits and one segment, of this run and of the previous one
-						t.Errorf("%d keys in KV", keys)
-					}
-					m.Stop()
-				})
+				harness.Bubble(t, func(t *testing.T, net *memnet.Network) { restartWithinLag(t, net, wiped, lives) })
 			})
 		}
 	}
+}
+
+// restartWithinLag crashes one node lives times shortly after a snapshot, and checks its usage after each start.
+func restartWithinLag(t *testing.T, net *memnet.Network, wiped bool, lives int) {
+	server := kv.New(kv.Config{Lag: kvShows})
+	m := newLagging(t, net, 0, server)
+	m.begin()
+	m.AwaitReady()
+	total := int64(0)
+	for range lives {
+		for range 3 {
+			m.MustTake("hourly", "alice", 40)
+			total += 40
+			if err := m.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(7 * time.Second)
+		}
+		m.crash(wiped)
+		m.begin()
+		m.AwaitReady()
+		if got := m.taken("alice"); !wiped && got != total {
+			t.Errorf("ready with %d taken, %d were stored on the disk", got, total)
+		}
+	}
+	time.Sleep(reads)
+	if got := m.taken("alice"); got != total {
+		t.Errorf("%d taken, %d were stored", got, total)
+	}
+	time.Sleep(20 * time.Minute) // reconciliation deletes the values of earlier runs
+	m.crash(true)
+	m.begin()
+	m.AwaitReady()
+	if got := m.taken("alice"); got != total {
+		t.Errorf("%d taken after the reconciles, %d were stored", got, total)
+	}
+	if keys := len(server.Dump()); keys > 2*3 { // the limits and one segment, of this run and of the previous one
+		t.Errorf("%d keys in KV", keys)
+	}
+	m.Stop()
 }
 
 // Nodes that share an eventually consistent KV take tokens, save snapshots, crash and restart at random, with or without their disks. Whatever all of
@@ -171,14 +174,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 	check := func(what string) {
 		t.Helper()
 		server.Heal()
-		for _, m := range ms {
-			if !m.up {
-				m.begin()
-			}
-		}
-		for _, m := range ms {
-			m.AwaitReady()
-		}
+		startStopped(ms)
 		time.Sleep(reads)
 		for _, m := range ms {
 			for _, key := range keys {
@@ -193,10 +189,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 		m := ms[rng.IntN(len(ms))]
 		switch do := rng.IntN(13); {
 		case do < 3:
-			if !m.up {
-				continue
-			}
-			if ready, _ := m.Ready(); ready {
+			if m.isReady() {
 				key, cost := keys[rng.IntN(len(keys))], int64(1+rng.IntN(5))
 				m.MustTake("hourly", key, cost)
 				given[key] += cost
@@ -206,12 +199,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 		case do < 9 && m.up:
 			m.crash(rng.IntN(2) == 0)
 		case do < 10: // crash all nodes at once
-			wiped := rng.IntN(2) == 0
-			for _, m := range ms {
-				if m.up {
-					m.crash(wiped)
-				}
-			}
+			crashRunning(ms, rng.IntN(2) == 0)
 		case do < 11:
 			if !m.up {
 				m.begin()
@@ -231,6 +219,36 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 	}
 	for _, m := range ms {
 		m.Stop()
+	}
+}
+
+// isReady reports whether the node is running and ready.
+func (m *lagging) isReady() bool {
+	if !m.up {
+		return false
+	}
+	ready, _ := m.Ready()
+	return ready
+}
+
+// startStopped starts the nodes that are down, and waits until all nodes are ready.
+func startStopped(ms []*lagging) {
+	for _, m := range ms {
+		if !m.up {
+			m.begin()
+		}
+	}
+	for _, m := range ms {
+		m.AwaitReady()
+	}
+}
+
+// crashRunning crashes all nodes that are running. If wiped is true, they lose their disks.
+func crashRunning(ms []*lagging, wiped bool) {
+	for _, m := range ms {
+		if m.up {
+			m.crash(wiped)
+		}
 	}
 }
 

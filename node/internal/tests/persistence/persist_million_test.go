@@ -22,75 +22,78 @@ import (
 func TestAMillionBuckets(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, backend := range []string{config.BackendLocal, config.BackendCloudflare} {
-		t.Run(backend, func(t *testing.T) {
-			keys := make([]string, 50_000)
-			if seeds.Long() {
-				keys = make([]string, 1_000_000)
-			}
-			server := kv.New(kv.Config{})
-			defer server.Close()
-			c := fixture.Config(t)
-			c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
-			c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // the test requests each snapshot itself
-			inKV(&c, server.RoundTripper())
-			n, _, stop := nodetest.Start(t, c, node.New)
-			for i := range keys {
-				keys[i] = fmt.Sprintf("key-%012d", i)
-				if d, err := n.Take("hourly", keys[i], int64(1+i%700)); err != nil || !d.Allowed {
-					t.Fatalf("%s: %+v, %v", keys[i], d, err)
-				}
-			}
-			round := func(what string) (values uint64, calls int) {
-				t.Helper()
-				before, called, began := n.Stats().Store.Stores[0], server.Stats().Total(), time.Now()
-				if err := n.Snapshot(t.Context()); err != nil {
-					t.Fatalf("%s: %v", what, err)
-				}
-				took := time.Since(began)
-				after := n.Stats().Store.Stores[0]
-				values, calls = after.Written-before.Written, server.Stats().Total()-called
-				megabytes := float64(after.WrittenBytes-before.WrittenBytes) / 1e6
-				t.Logf("%s: %v, %d values, %.1f MB, %d calls of KV", what, took.Round(time.Millisecond), values, megabytes, calls)
-				return values, calls
-			}
-			if values, calls := round("full round"); values < limiter.Segments || calls > 20 {
-				t.Errorf("%d values in %d calls, for %d segments", values, calls, limiter.Segments)
-			}
-			nodetest.Eventually(t, "nothing has changed", func() bool { // gossip marks a bucket as changed again when it sends it
-				values, calls := round("nothing changed")
-				return values == 0 && calls == 0
-			})
-			touched := 0
-			for _, key := range keys {
-				if n.Find("hourly").Segment(key) < 10 && touched < 1000 {
-					n.Take("hourly", key, 1)
-					touched++
-				}
-			}
-			each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // the most values per segment
-			if values, _ := round("ten segments changed"); values < 10 || values > 10*each {
-				t.Errorf("%d values were written for ten segments", values)
-			}
-			levels := make([]crdt.Milli, len(keys))
-			for i, key := range keys {
-				b, _ := n.Look("hourly", key)
-				levels[i] = b.Level
-			}
-			stop()
+		t.Run(backend, func(t *testing.T) { saveAndRestoreMany(t, backend) })
+	}
+}
 
-			if backend == config.BackendCloudflare {
-				c.DataDir = nodetest.Disk(t) // restore from KV alone
-			}
-			began := time.Now()
-			n, _, _ = nodetest.Start(t, c, node.New)
-			t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
-			for i, key := range keys {
-				b, _ := n.Look("hourly", key)
-				if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // allow for refill, at one token per 36 s
-					t.Fatalf("%s restored at %v, was at %v", key, b.Level, levels[i])
-				}
-			}
-		})
+// saveAndRestoreMany runs TestAMillionBuckets with one backend.
+func saveAndRestoreMany(t *testing.T, backend string) {
+	keys := make([]string, 50_000)
+	if seeds.Long() {
+		keys = make([]string, 1_000_000)
+	}
+	server := kv.New(kv.Config{})
+	defer server.Close()
+	c := fixture.Config(t)
+	c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
+	c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // the test requests each snapshot itself
+	inKV(&c, server.RoundTripper())
+	n, _, stop := nodetest.Start(t, c, node.New)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("key-%012d", i)
+		if d, err := n.Take("hourly", keys[i], int64(1+i%700)); err != nil || !d.Allowed {
+			t.Fatalf("%s: %+v, %v", keys[i], d, err)
+		}
+	}
+	round := func(what string) (values uint64, calls int) {
+		t.Helper()
+		before, called, began := n.Stats().Store.Stores[0], server.Stats().Total(), time.Now()
+		if err := n.Snapshot(t.Context()); err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		took := time.Since(began)
+		after := n.Stats().Store.Stores[0]
+		values, calls = after.Written-before.Written, server.Stats().Total()-called
+		megabytes := float64(after.WrittenBytes-before.WrittenBytes) / 1e6
+		t.Logf("%s: %v, %d values, %.1f MB, %d calls of KV", what, took.Round(time.Millisecond), values, megabytes, calls)
+		return values, calls
+	}
+	if values, calls := round("full round"); values < limiter.Segments || calls > 20 {
+		t.Errorf("%d values in %d calls, for %d segments", values, calls, limiter.Segments)
+	}
+	nodetest.Eventually(t, "nothing has changed", func() bool { // gossip marks a bucket as changed again when it sends it
+		values, calls := round("nothing changed")
+		return values == 0 && calls == 0
+	})
+	touched := 0
+	for _, key := range keys {
+		if n.Find("hourly").Segment(key) < 10 && touched < 1000 {
+			n.Take("hourly", key, 1)
+			touched++
+		}
+	}
+	each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // the most values per segment
+	if values, _ := round("ten segments changed"); values < 10 || values > 10*each {
+		t.Errorf("%d values were written for ten segments", values)
+	}
+	levels := make([]crdt.Milli, len(keys))
+	for i, key := range keys {
+		b, _ := n.Look("hourly", key)
+		levels[i] = b.Level
+	}
+	stop()
+
+	if backend == config.BackendCloudflare {
+		c.DataDir = nodetest.Disk(t) // restore from KV alone
+	}
+	began := time.Now()
+	n, _, _ = nodetest.Start(t, c, node.New)
+	t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
+	for i, key := range keys {
+		b, _ := n.Look("hourly", key)
+		if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // allow for refill, at one token per 36 s
+			t.Fatalf("%s restored at %v, was at %v", key, b.Level, levels[i])
+		}
 	}
 }
 

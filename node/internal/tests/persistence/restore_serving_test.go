@@ -167,7 +167,9 @@ func TestRestoreKeepsLiveLockouts(t *testing.T) {
 		restore(old.Do("GET /-/backup", ""), a)
 		for key, locked := range map[string]bool{"ours": true, "theirs": true, "later": true, "pardoned": false} {
 			left := time.Duration(bucketOf(nodes[1], key).LockedForMS) * time.Millisecond
-			if left > 10*time.Minute || locked && left < 9*time.Minute || !locked && left > 0 {
+			tooShort := locked && left < 9*time.Minute
+			tooLong := left > 10*time.Minute || !locked && left > 0
+			if tooShort || tooLong {
 				a.T.Errorf("%s is locked for %v, want locked: %t", key, left, locked)
 			}
 		}

@@ -96,7 +96,9 @@ func TestIdempotentEmbeddedCalls(t *testing.T) {
 		for _, op := range []node.Op{node.OpTake, node.OpReserve, node.OpCharge, node.OpCredit, node.OpRefund, node.OpReset} {
 			r := node.Request{Op: op, Limit: "quota", Key: "acme", Cost: 10, IdempotencyKey: "k"}
 			first, _ := a.Decide(r)
-			if second, err := a.Decide(r); err != nil || !first.Allowed || first.Again || !second.Again || first.ID != second.ID {
+			second, err := a.Decide(r)
+			replayed := second.Again && first.ID == second.ID
+			if err != nil || !first.Allowed || first.Again || !replayed {
 				a.T.Errorf("operation %d: %+v, then %+v, %v", op, first, second, err)
 			}
 		}

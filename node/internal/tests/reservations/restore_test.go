@@ -103,7 +103,8 @@ func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
 		var caller sync.WaitGroup
 		caller.Go(func() {
 			for i := 0; i < 20_000 && !done.Load(); i++ {
-				if out, _ := o.Reserve("quota", "ann", 1, time.Second); i%2 == 0 {
+				out, _ := o.Reserve("quota", "ann", 1, time.Second)
+				if i%2 == 0 {
 					o.Settle(out.ID, 0)
 				}
 				runtime.Gosched()
