@@ -168,7 +168,7 @@ func idleConnectionsGiveWay(t *testing.T, name string, serve func(net.Listener) 
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
 		c, err := d.Dial("tcp", inner.Addr().String())
 		if err != nil {
-			t.Skip(err) // not every system has all of 127.0.0.0/8
+			t.Skipf("needs the loopback address %s, which only Linux has by default: %v", ip, err)
 		}
 		t.Cleanup(func() { c.Close() })
 		c.SetDeadline(time.Now().Add(10 * time.Second))

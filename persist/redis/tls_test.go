@@ -2,7 +2,7 @@ package redis
 
 import (
 	"crypto/tls"
-	"runtime"
+	"net"
 	"testing"
 	"time"
 
@@ -11,9 +11,11 @@ import (
 
 // Servers of a cluster have a certificate each, for their own address, or all have one for the name in the url.
 func TestServersOfAClusterMayHaveTheirOwnCertificates(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
+	probe, err := net.Listen("tcp", "127.0.0.2:0")
+	if err != nil {
+		t.Skipf("needs the loopback address 127.0.0.2, which only Linux has by default: %v", err)
 	}
+	probe.Close()
 	authority := certs.New(t, "redis")
 	cert, key := authority.Issue(1, time.Hour) // for 127.0.0.1
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
