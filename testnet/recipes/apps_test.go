@@ -60,7 +60,7 @@ func newLogin(limiter *client.Client, checkPassword func(account, password strin
 	account := func(r *http.Request) string { return strings.ToLower(strings.TrimSpace(r.PostFormValue("email"))) }
 	login := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch attempt := limiter.DecideRequest(r, "login-account", middleware.Config{Key: account}); {
-		case !attempt.Apply(w): // Apply has written the denial
+		case !attempt.Apply(w): // it has written the denial
 		case !checkPassword(account(r), r.PostFormValue("password")):
 			w.WriteHeader(http.StatusUnauthorized)
 		default:
