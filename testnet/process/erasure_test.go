@@ -114,12 +114,7 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 			b.restart(b.nodes[1:]...)
 			whole(b.nodes)
 			forAll("PUT", "/-/plans/org=%s?blocked=leaves")
-			before := strings.Join(b.holders(name), "\n")
-			for place, used := range map[string]bool{"snapshots": true, "KV ": o.kv, "Redis ": o.redis && !o.kv} {
-				if used && !strings.Contains(before, place) {
-					t.Fatalf("before the erasure, the search does not find the name in %s", place)
-				}
-			}
+			b.wantStored(name, o)
 
 			forAll("POST", "/-/erase/org=%s")
 			b.snapshotAll()
@@ -133,5 +128,15 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 			}
 			b.hasAll("after the erasure", []string{"other"})
 		})
+	}
+}
+
+// wantStored checks that holders finds a name in each store that the cluster uses, so that its later absence proves the erasure.
+func (b *billing) wantStored(name string, o billingOptions) {
+	before := strings.Join(b.holders(name), "\n")
+	for place, used := range map[string]bool{"snapshots": true, "KV ": o.kv, "Redis ": o.redis && !o.kv} {
+		if used && !strings.Contains(before, place) {
+			b.t.Fatalf("before the erasure, the search does not find the name in %s", place)
+		}
 	}
 }

@@ -73,23 +73,11 @@ func TestHonestRequestsAreNotCounted(t *testing.T) {
 		}
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			addr := startRoutes(t, flavor, "http://"+n.HTTP)
-			send := func(target, cookie string) (direct, checked response) {
-				cookie = "Cookie: " + cookie + "\r\n"
-				return exchange(t, addr, "POST "+target+" HTTP/1.1\r\n"+cookie), exchange(t, n.HTTP, "GET /v1/check/site HTTP/1.1\r\nX-Forwarded-Uri: "+target+"\r\n"+cookie)
-			}
-			for request, want := range map[string]int{
-				"/login sid=a; sid=b": 200, "/login sid=a;sid=b;sid=c;sid=d;sid=e": 400, "/login?q[]=Paris a=b": 200, "/login?q[]=192.0.2.1 a=b": 429,
-				"/login?a=1;Q=192.0.2.1 a=b": 429, `/login tier="\142anned"`: 429,
-			} {
-				target, cookie, _ := strings.Cut(request, " ")
-				if direct, checked := send(target, cookie); direct.status != want || checked.status != want {
-					t.Errorf("%s has status %d, and %d in a check, want %d", request, direct.status, checked.status, want)
-				}
-			}
+			site := routedApp{addr: startRoutes(t, flavor, "http://"+n.HTTP), node: n.HTTP}
+			site.checkRules(t)
 			decided, want := 0, []string{"sessions"}
 			for target, cookie := range cookies {
-				direct, checked := send(target, cookie)
+				direct, checked := site.send(t, target, cookie)
 				if direct.status == http.StatusOK {
 					t.Fatalf("%q is served as %s", target, direct.body)
 				}
@@ -107,5 +95,28 @@ func TestHonestRequestsAreNotCounted(t *testing.T) {
 				t.Error("too few requests reached the middleware for the test to mean much")
 			}
 		})
+	}
+}
+
+// routedApp holds the addresses of an application from startRoutes, and of its node.
+type routedApp struct{ addr, node string }
+
+// send sends a request with a cookie to the application, and the corresponding proxy check to the node.
+func (site routedApp) send(t *testing.T, target, cookie string) (direct, checked response) {
+	cookie = "Cookie: " + cookie + "\r\n"
+	return exchange(t, site.addr, "POST "+target+" HTTP/1.1\r\n"+cookie),
+		exchange(t, site.node, "GET /v1/check/site HTTP/1.1\r\nX-Forwarded-Uri: "+target+"\r\n"+cookie)
+}
+
+// checkRules checks that the limits do apply to the requests that they are meant for, both in the middleware and in a proxy check.
+func (site routedApp) checkRules(t *testing.T) {
+	for request, want := range map[string]int{
+		"/login sid=a; sid=b": 200, "/login sid=a;sid=b;sid=c;sid=d;sid=e": 400, "/login?q[]=Paris a=b": 200, "/login?q[]=192.0.2.1 a=b": 429,
+		"/login?a=1;Q=192.0.2.1 a=b": 429, `/login tier="\142anned"`: 429,
+	} {
+		target, cookie, _ := strings.Cut(request, " ")
+		if direct, checked := site.send(t, target, cookie); direct.status != want || checked.status != want {
+			t.Errorf("%s has status %d, and %d in a check, want %d", request, direct.status, checked.status, want)
+		}
 	}
 }

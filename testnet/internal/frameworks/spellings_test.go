@@ -53,14 +53,7 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
 			addr := startRoutes(t, flavor, "http://"+n.HTTP)
-			for _, target := range ordinaryTargets {
-				s := spelling{"POST", target}
-				// A router may reject a target before the middleware runs, so there private can be missing.
-				direct, checked := s.send(t, addr).limits(), s.check(t, n.HTTP).limits()
-				if want := []string{"private"}; !slices.Equal(checked, want) || direct != nil && !slices.Equal(direct, want) {
-					t.Errorf("%s is counted by %v in the middleware, and by %v in a check", s, direct, checked)
-				}
-			}
+			checkOrdinaryTargets(t, addr, n.HTTP)
 			g, served := newSpeller(seed), map[string]int{}
 			for range count {
 				s := g.next()
@@ -89,6 +82,18 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// checkOrdinaryTargets checks that only the limit private counts the ordinary targets, both in the middleware and in a proxy check.
+func checkOrdinaryTargets(t *testing.T, addr, node string) {
+	for _, target := range ordinaryTargets {
+		s := spelling{"POST", target}
+		// A router may reject a target before the middleware runs, so there private can be missing.
+		direct, checked := s.send(t, addr).limits(), s.check(t, node).limits()
+		if want := []string{"private"}; !slices.Equal(checked, want) || direct != nil && !slices.Equal(direct, want) {
+			t.Errorf("%s is counted by %v in the middleware, and by %v in a check", s, direct, checked)
+		}
 	}
 }
 

@@ -95,17 +95,22 @@ func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 				time.Sleep(8 * time.Second)
 				for _, o := range nodes {
 					wantMembers(o, len(nodes))
-					for _, seller := range nodes {
-						org := seller.Config.Node
-						o.WantUsage("org="+org, 300, 500)
-						o.Want("GET /-/plans", `"org=`+org+`","plan":"pro"`)
-						o.Want("POST /v1/take/quota/bad-"+org, "^403 ")
-					}
+					wantSales(o, nodes)
 					o.Want("POST /v1/take/offer/ann", "^429 ")
 					o.OK("POST /v1/take/offer/" + o.Config.Node)
 				}
 			})
 		})
+	}
+}
+
+// wantSales checks that o has all the data that sell has written on each of the sellers.
+func wantSales(o *harness.Operator, sellers []*harness.Operator) {
+	for _, seller := range sellers {
+		org := seller.Config.Node
+		o.WantUsage("org="+org, 300, 500)
+		o.Want("GET /-/plans", `"org=`+org+`","plan":"pro"`)
+		o.Want("POST /v1/take/quota/bad-"+org, "^403 ")
 	}
 }
 

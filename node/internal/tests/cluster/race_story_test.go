@@ -86,16 +86,21 @@ func TestEverythingAtOnce(t *testing.T) {
 			}
 		}
 		time.Sleep(untilQuiet)
-		for i := range 30 {
-			first := slotsOf(ms[0], fmt.Sprint("key-", i))
-			for _, m := range ms[1:] {
-				if other := slotsOf(m, fmt.Sprint("key-", i)); !slices.Equal(first, other) {
-					t.Errorf("key-%d is %+v at edge-0, and %+v at %s", i, first, other, m.Config.Node)
-				}
-			}
-		}
+		wantSameSlots(t, ms)
 		harness.StopAll(ms...)
 	})
+}
+
+// wantSameSlots checks that all nodes have the same slots for each of the 30 hot keys.
+func wantSameSlots(t *testing.T, ms []*harness.Machine) {
+	for i := range 30 {
+		first := slotsOf(ms[0], fmt.Sprint("key-", i))
+		for _, m := range ms[1:] {
+			if other := slotsOf(m, fmt.Sprint("key-", i)); !slices.Equal(first, other) {
+				t.Errorf("key-%d is %+v at edge-0, and %+v at %s", i, first, other, m.Config.Node)
+			}
+		}
+	}
 }
 
 func slotsOf(m *harness.Machine, key string) []limiter.SlotInfo {

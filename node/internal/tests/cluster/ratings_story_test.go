@@ -66,34 +66,36 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 		}
 		harness.Partition(net, false, ms[2], ms[:2]...)
 
-		check := func(when string) {
-			t.Helper()
-			time.Sleep(15 * time.Second)
-			for _, m := range ms {
-				for subject, want := range map[string][2]int64{"latte": {80 + 30, 80}, "tea": {240, 0}, "spam-1": {}, "spam-2": {}} {
-					if r := m.LookRating(subject); r.Up != want[0] || r.Down != want[1] {
-						t.Errorf("%s: %s has %+v, want %v", when, m.Config.Node, r, want)
-					}
-				}
-				var no *api.Refusal
-				late := rating.Ballot{Subject: "spam-1", Vote: 1, Rater: "late", Payer: "late"}
-				if _, err := m.Rate(late); !errors.As(err, &no) || no.Status != http.StatusGone {
-					t.Errorf("%s: %s takes a vote on what was removed: %v", when, m.Config.Node, err)
-				}
-				if top := m.TopRatings(10, ""); len(top) != 2 {
-					t.Errorf("%s: %s ranks %v", when, m.Config.Node, top)
-				}
-				if repairs := m.Stats().Repairs; repairs > 0 {
-					t.Errorf("%s: %s needed %d repairs", when, m.Config.Node, repairs)
-				}
-			}
-		}
-		check("after the partition")
+		wantRatings(t, "after the partition", ms)
 		harness.StopAll(ms...)
 		ms[1].Config.DataDir = nodetest.Disk(t)
 		harness.StartAll(ms...)
 		vote("tea", 1, -1, ms...) // repeated votes must not count again
-		check("after a restart of all")
+		wantRatings(t, "after a restart of all", ms)
 		harness.StopAll(ms...)
 	})
+}
+
+// wantRatings waits for gossip, and checks that every node has the final votes, rejects votes on removed subjects, and has needed no repair.
+func wantRatings(t *testing.T, when string, ms []*harness.Machine) {
+	t.Helper()
+	time.Sleep(15 * time.Second)
+	for _, m := range ms {
+		for subject, want := range map[string][2]int64{"latte": {80 + 30, 80}, "tea": {240, 0}, "spam-1": {}, "spam-2": {}} {
+			if r := m.LookRating(subject); r.Up != want[0] || r.Down != want[1] {
+				t.Errorf("%s: %s has %+v, want %v", when, m.Config.Node, r, want)
+			}
+		}
+		var no *api.Refusal
+		late := rating.Ballot{Subject: "spam-1", Vote: 1, Rater: "late", Payer: "late"}
+		if _, err := m.Rate(late); !errors.As(err, &no) || no.Status != http.StatusGone {
+			t.Errorf("%s: %s takes a vote on what was removed: %v", when, m.Config.Node, err)
+		}
+		if top := m.TopRatings(10, ""); len(top) != 2 {
+			t.Errorf("%s: %s ranks %v", when, m.Config.Node, top)
+		}
+		if repairs := m.Stats().Repairs; repairs > 0 {
+			t.Errorf("%s: %s needed %d repairs", when, m.Config.Node, repairs)
+		}
+	}
 }

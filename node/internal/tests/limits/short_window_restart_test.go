@@ -85,11 +85,7 @@ func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
 							time.Sleep(time.Duration(random.IntN(600)) * time.Millisecond) // a window may end during the stop
 							restartAfter(t, how, time.Duration(random.Int64N(int64(most))), machines)
 							u.check("after the start")
-							for i := 0; i < 20 && !t.Failed(); i++ {
-								u.take(u.nodes[(i+2)%count])
-								u.check("later")
-								time.Sleep(time.Duration(i) * 100 * time.Millisecond)
-							}
+							u.takeAndCheck(t)
 							if t.Failed() {
 								t.Logf("the downtime was up to %v", most)
 								return
@@ -99,6 +95,15 @@ func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// takeAndCheck makes 20 takes on alternating nodes, at growing intervals, and checks the usage after each. It stops once the test has failed.
+func (u *windowUsage) takeAndCheck(t *testing.T) {
+	for i := 0; i < 20 && !t.Failed(); i++ {
+		u.take(u.nodes[(i+2)%len(u.nodes)])
+		u.check("later")
+		time.Sleep(time.Duration(i) * 100 * time.Millisecond)
 	}
 }
 

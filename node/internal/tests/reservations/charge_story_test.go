@@ -35,6 +35,13 @@ func usedTokens(m *harness.Machine, limit string) float64 {
 	return b.Used.Tokens()
 }
 
+// openCall is a call that has a reservation, and settles it when the call ends.
+type openCall struct {
+	id   string
+	used int64
+	ends time.Time
+}
+
 // Two gateways reserve tokens for calls that use up to 25 times their estimate. One node is cut off for a while, and another crashes. In the end, all
 // nodes must count exactly what was used.
 func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
@@ -42,12 +49,7 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms, r := quotaNodes(t, net, 3, crdt.Year), rand.New(rand.NewPCG(1, 1))
 		total := int64(0)
-		type call struct {
-			id   string
-			used int64
-			ends time.Time
-		}
-		var open []call
+		var open []openCall
 		began := time.Now()
 		for i := 0; time.Since(began) < time.Minute; i++ {
 			at := time.Since(began)
@@ -64,19 +66,12 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 					t.Fatal(err)
 				}
 				if out.Take.Allowed {
-					open = append(open, call{out.ID, r.Int64N(251), time.Now().Add(time.Duration(r.Int64N(int64(10 * time.Second))))})
+					open = append(open, openCall{out.ID, r.Int64N(251), time.Now().Add(time.Duration(r.Int64N(int64(10 * time.Second))))})
 				}
 			}
-			kept := open[:0]
-			for _, c := range open {
-				if time.Now().Before(c.ends) {
-					kept = append(kept, c)
-					continue
-				}
-				mustSettle(ms[r.IntN(2)], c.id, c.used)
-				total += c.used
-			}
-			open = kept
+			var used int64
+			open, used = settleEnded(ms[:2], r, open)
+			total += used
 			if i == 300 {
 				harness.Kill(ms[2]) // this node has served no requests
 			}
@@ -90,6 +85,20 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 		}
 		harness.StopAll(ms[:2]...)
 	})
+}
+
+// settleEnded settles each call that has ended on a random node. It returns the remaining calls, and the tokens that it has settled.
+func settleEnded(ms []*harness.Machine, r *rand.Rand, open []openCall) (kept []openCall, total int64) {
+	kept = open[:0]
+	for _, c := range open {
+		if time.Now().Before(c.ends) {
+			kept = append(kept, c)
+			continue
+		}
+		mustSettle(ms[r.IntN(len(ms))], c.id, c.used)
+		total += c.used
+	}
+	return kept, total
 }
 
 // A key that uses five times what it reserves is still held to its rate, because its debt is repaid first.

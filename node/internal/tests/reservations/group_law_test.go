@@ -141,6 +141,12 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 		total += c.counted
 	}
 	time.Sleep(time.Minute) // longer than any ttl
+	wantReported(t, ms, total)
+	harness.StopAll(ms...)
+}
+
+// wantReported checks that every node counts total tokens and twice as much money, and that no call counts as running.
+func wantReported(t *testing.T, ms []*harness.Machine, total int64) {
 	for _, m := range ms {
 		if got := usedTokens(m, "tokens"); got != float64(total) {
 			t.Errorf("%s counts %v tokens, and %d were reported", m.Config.Node, got, total)
@@ -152,5 +158,4 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 			t.Errorf("%s: %d calls count as running, and none is", m.Config.Node, running)
 		}
 	}
-	harness.StopAll(ms...)
 }
