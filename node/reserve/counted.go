@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/counter"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -22,21 +23,13 @@ type source struct {
 
 func (rec *reservation) source() source { return source{rec.Counter(), rec.TakenAt()} }
 
-// counterOf identifies the buckets that a limit counts in, among all that have had its name. For a quota, it is the first generation of the
-// window, and otherwise below crdt.Generations. It is stored.
-func counterOf(l *limiter.Limit) uint32 {
-	switch {
-	case l.InFlight:
-		return 1
-	case l.Window == crdt.NoWindow:
-		return 2 + uint32(l.Policy)
-	}
-	return l.First
-}
+// counterOf returns the stored form of the counter that a limit counts in.
+func counterOf(l *limiter.Limit) uint32 { return counter.Of(&l.Definition, l.Start()).Code() }
 
 // refillClock returns the refill clock of the token bucket that an estimate was taken from, or false if it was not taken from one.
 func (s source) refillClock() (crdt.Policy, bool) {
-	return crdt.Policy(s.counter - 2), s.counter >= 2 && s.counter < crdt.Generations
+	id := counter.FromCode(s.counter)
+	return id.Clock, id.Kind == counter.TokenBucket
 }
 
 // sourceOf returns the source of an estimate that is about to be taken in a Unix second. l may be nil.
@@ -104,5 +97,5 @@ func (r *Reservations) windowOf(rec *reservation) uint32 {
 	if s.counter == 0 && r.WindowAt != nil {
 		return r.WindowAt(rec.Limit, s.takenAt)
 	}
-	return s.counter / crdt.Generations * crdt.Generations
+	return counter.FromCode(s.counter).Window
 }

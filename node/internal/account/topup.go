@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/counter"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limit"
@@ -210,7 +211,7 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	if l.Previous() != nil { // usage is still reported during the next window, which may be a longer month
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
-	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
+	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: counter.Of(&l.Definition, l.Start()).Window, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
 	g.Owners = plan.Owners(l.Keys, name.Key)
 	return g
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// maxFile is more than two of the largest sets and twice maxRetired entries need, in bytes.
+// maxFile bounds the size of the file in bytes. It has room for two of the largest sets, and for maxRetired entries in each of the two lists.
 const maxFile = 8 << 20
 
 // file is the stored history, as JSON. Unknown fields are ignored.

@@ -4,7 +4,7 @@
 //	history.go  changes of the limits
 //	topups.go   which top-ups a change sets aside
 //	file.go     what is kept in the data directory
-//	layouts.go  which changes have set aside the estimate of a reservation that records no counter
+//	layouts.go  which edits have set aside the estimate of a reservation, if its record does not say
 package history
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// maxRetired bounds the retired measures. They are not dropped by age, because renewals can keep a call running for any time.
+// maxRetired bounds the remembered changes of what limits count. They are not dropped by age, because renewals can keep a call running for any time.
 const maxRetired = 2 * crdt.MaxLimits
 
 // History is safe for concurrent use.
@@ -34,16 +34,16 @@ type History struct {
 	mu             sync.Mutex // guards what follows
 	path           string     // "": nothing is stored
 	begun          bool
-	current        *crdt.Set // in force
-	recorded       *crdt.Set // current, or before Begin the set of the previous run; nil: none
-	previous       *crdt.Set // of the previous run
+	current        *crdt.Set // the active set
+	recorded       *crdt.Set // the set that the next change is compared with: current, or before Begin that of the previous run. May be nil
+	previous       *crdt.Set // the last set of the previous run
 	beforePrevious *crdt.Set
 	retired        []retired // oldest first
-	warnings       []string  // of the last change, until TakeWarnings
+	warnings       []string  // those of the last change, until TakeWarnings returns them
 	unsaved        *file     // what Save has to write; nil: nothing
 
 	edits    []edit       // oldest first
-	editedAt atomic.Int64 // of the last one; read without the lock
+	editedAt atomic.Int64 // the time of the last edit in Unix milliseconds; read without the lock
 	zones    map[string]*time.Location
 }
 
@@ -65,14 +65,14 @@ func (h *History) Previous() (last, before *crdt.Set) {
 	return h.previous, h.beforePrevious
 }
 
-// Applied notes that a set has come into force.
+// Applied records that a set has become active.
 func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) }
 
-// Begin compares the set in force with that of the previous run, and from then on each set with the one before it. Call it when the node has
+// Begin compares the active set with that of the previous run, and from then on each set with the one before it. Call it when the node has
 // caught up: until then it may apply an outdated file that the cluster's limits are about to replace.
 func (h *History) Begin() { h.update(func() { h.begun = true }) }
 
-// update calls change under the lock. If another set is in force then, it logs the warnings and leaves the set to Save.
+// update calls change under the lock. If the active set has changed, it logs the warnings, and queues the set for Save.
 // It runs on the goroutines of gossip and refill, so it must not touch the disk.
 func (h *History) update(change func()) {
 	h.mu.Lock()

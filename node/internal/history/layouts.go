@@ -5,23 +5,27 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/counter"
 )
 
-// layout is the settings of a limit that decide which buckets it counts in.
+// A reservation records the counter that holds its estimate; see package counter. Those of older releases record only a time, and no reservation
+// records the second in which its window started. This file finds what is missing from the times at which limits were edited.
+
+// layout is the stored form of the settings that decide a limit's counters.
 type layout struct {
 	InFlight bool          `json:"in_flight,omitempty"`
-	Policy   crdt.Policy   `json:"on_partition,omitempty"` // of a token bucket, which a window shorter than a minute also is
+	Policy   crdt.Policy   `json:"on_partition,omitempty"` // of a token bucket, including a sliding window or one shorter than a minute
 	Window   crdt.Window   `json:"window,omitempty"`       // of a quota
 	Length   time.Duration `json:"length_ns,omitempty"`    // of a crdt.Custom window
 	Zone     string        `json:"time_zone,omitempty"`
 }
 
 func layoutOf(d *crdt.Definition) layout {
-	switch {
-	case d.InFlight:
+	switch id := counter.Of(d, time.Time{}); {
+	case id.Kind == counter.Concurrency:
 		return layout{InFlight: true}
-	case d.Window == crdt.NoWindow || d.Interval().Short():
-		return layout{Policy: d.Policy}
+	case id.Kind == counter.TokenBucket:
+		return layout{Policy: id.Clock}
 	case d.Window == crdt.Custom:
 		return layout{Window: d.Window, Length: d.Interval().Length()}
 	}
@@ -68,7 +72,7 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	if now := layoutOf(d); was == now || was.Window == crdt.NoWindow || now.Window == crdt.NoWindow {
 		return was != now
 	}
-	return h.windowOf(was, at) != crdt.Generation(start) // as for buckets, only the minute counts
+	return h.windowOf(was, at) != crdt.Generation(start) // like a bucket, this compares only the minute of the start
 }
 
 // WindowAt returns the first generation of the window in which a limit counted at a time in Unix milliseconds, or 0 if it was not a quota.

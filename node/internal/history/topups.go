@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/counter"
 )
 
 // topUpWarnings returns one message for each limit whose present top-ups stop applying. After a revert, these are purchases from the interim.
@@ -26,7 +27,7 @@ func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 
 // presentWindow returns the first generation of a quota's window, or 0 for any other limit and for nil.
 func presentWindow(d *crdt.Definition, now time.Time) uint32 {
-	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow || d.Interval().Short() {
+	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
 		return 0
 	}
 	zone, err := time.LoadLocation(d.Zone)
@@ -34,5 +35,5 @@ func presentWindow(d *crdt.Definition, now time.Time) uint32 {
 		return 0
 	}
 	start, _ := d.Interval().Around(now, zone)
-	return crdt.Generation(start)
+	return counter.Of(d, start).Window
 }

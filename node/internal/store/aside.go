@@ -6,19 +6,20 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/counter"
 	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/limit"
 )
 
-// A bucket that no active limit holds is set aside: it stays in the table and in the stores, so that a revert finds it again. place decides its
-// fate, whether it comes from an edit, a sweep, a store or a peer. The functions of this file need the lock of the key's shard.
+// A bucket that no active limit holds is set aside: it stays in the table and in the stores, so that a revert finds it again. Every such bucket goes
+// through Store.place, whether it comes from an edit, a sweep, a store or a peer. Callers of the unexported functions in this file hold the lock
+// of the key's shard.
 
 const (
-	asideFor = 30 * 24 * time.Hour // after the edit
-	maxAside = 1 << 20             // buckets of quotas, and as many others. Keys with a top-up are kept beyond it
+	asideFor = 30 * 24 * time.Hour // how long a bucket is kept after the edit that set it aside
+	maxAside = 1 << 20             // how many buckets of quotas are kept aside, and how many others. Keys with a top-up are kept beyond it
 )
 
-// recordOf returns an inactive bucket with its note, or else with that of its series.
+// recordOf returns an inactive bucket with its own note, or with the note of its series if it has none.
 func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
 	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
@@ -36,16 +37,31 @@ func (s *Store) recordOf(b row) record {
 // isOver reports whether the limit that held a bucket would have forgotten it by now.
 func (s *Store) isOver(n *note) bool { return n.until != 0 && s.now().UnixMilli() >= n.until }
 
-// isRecent reports whether a note keeps its bucket.
+// isRecent reports whether a bucket was set aside at most asideFor ago, and its former limit would still have it.
 func (s *Store) isRecent(n *note) bool {
 	return n.since != 0 && !s.isOver(n) && s.now().UnixMilli()-n.since <= asideFor.Milliseconds()
 }
 
-// hasLapsed reports whether a bucket can no longer come back. Usage stays for as long as its top-up, which would otherwise be spent twice: even
-// after its window has ended, a longer one with the same start brings the top-up back. A starting node may not know the top-ups yet.
+// hasLapsed reports whether an inactive bucket can never count again.
 func (s *Store) hasLapsed(r *record) bool {
-	isEmpty := r.first == 0 && r.Used()+r.InWindow() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
-	return isEmpty || r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
+	switch {
+	case r.first != windowOf(r.Bucket): // it is left over from another window than that of its series
+		return true
+	case !r.isQuota() && s.isEmpty(r):
+		return true
+	case r.since == 0 || s.isRecent(&r.note):
+		return false
+	case !r.isQuota():
+		return true
+	}
+	// A quota's usage stays for as long as the key has a top-up in that window. A longer window with the same start would bring the top-up
+	// back, and without the usage it could be spent twice. A starting node may not know the top-ups yet.
+	return s.CaughtUp() && !s.hasGrant(r)
+}
+
+// isEmpty reports whether a token bucket or a lockout holds nothing that a revert would need.
+func (s *Store) isEmpty(r *record) bool {
+	return r.Used()+r.InWindow() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
 }
 
 // holdsRefund reports whether a token bucket that is set aside has been credited. Such buckets are not replicated, so without this one, the
@@ -54,21 +70,22 @@ func holdsRefund(r *record) bool {
 	return r.since != 0 && slices.ContainsFunc(r.Slots(), func(s crdt.Slot) bool { return s.Writer != 0 && s.P > 0 })
 }
 
+// hasGrant reports whether the bucket's key has a top-up in the bucket's window.
 func (s *Store) hasGrant(r *record) bool {
-	return r.first != 0 && s.cfg.Customers != nil && s.cfg.Customers.Granted(r.name, r.key, r.first) > 0
+	return r.isQuota() && s.cfg.Customers != nil && s.cfg.Customers.Granted(r.name, r.key, r.first) > 0
 }
 
-// claimant returns the limit in which an inactive bucket counts, or nil. Its key must be one that the limit can build: with hash: true, raw keys
-// stay aside.
+// claimant returns the limit of h in which an inactive bucket counts, or nil. The limit must be able to build the bucket's key: after an edit
+// has added hash: true, buckets with raw keys stay aside.
 func (s *Store) claimant(h *holders, r *record) *Limit {
 	l := h.holding(r.name, r.clock, r.first)
 	switch owner := h.owners[r.name]; {
-	case owner != nil && r.variant == meaningOf(owner): // also with another on_partition, which a quota's usage survives
+	case owner != nil && r.variant == counter.Lineage(&owner.Definition): // a quota keeps its lockouts even if on_partition has changed
 		l = owner.Locks
-	case owner != nil && r.variant != 0:
+	case owner != nil && r.variant != 0: // the lockout is of an earlier definition of its limit
 		return nil
-	case l != nil && r.first != 0 && r.variant != keyOfLimit(l, nil).variant && !s.hasGrant(r) && cmp.Or(r.since, s.now().UnixMilli()) < l.Start().UnixMilli():
-		return nil // that window has the same generation, but starts after the edit
+	case l != nil && s.startsAfterEdit(l, r):
+		return nil
 	}
 	if l == nil || isOutdated(l, r.key) {
 		return nil
@@ -76,152 +93,89 @@ func (s *Store) claimant(h *holders, r *record) *Limit {
 	return l
 }
 
-// isOutdated reports whether a limit would count a key under another one.
+// startsAfterEdit reports whether l is another window than the bucket's, which starts later in the same minute and so has the same generation.
+// It does not take the usage over if it began after the edit, unless the key has a top-up, which only records the minute.
+func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
+	if !r.isQuota() || r.variant == seriesKeyOf(l, nil).variant || s.hasGrant(r) {
+		return false
+	}
+	editedAt := cmp.Or(r.since, s.now().UnixMilli())
+	return editedAt < l.Start().UnixMilli()
+}
+
+// isOutdated reports whether a stored key is not in the form that the limit builds, because its key setting was edited.
 func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) != key }
 
-// place drops an inactive bucket, returns it to the limit that claims it, or keeps it aside. b is its row, or has only the shard if it is a copy.
-// It returns the row that has learnt something, if any.
-func (s *Store) place(h *holders, b row, r record) (learnt row) {
-	to, starting := s.claimant(h, &r), !s.CaughtUp()
-	noRoom := to == nil && (b.entry == nil || !b.aside) && s.asideCount(r.Bucket).Load() >= maxAside && !s.hasGrant(&r) && (r.first == 0 || !starting) &&
-		(b.entry != nil || s.findAside(h, b.shard, r.window, r.key, nil).entry == nil)
-	if lapsed := s.hasLapsed(&r) || noRoom; lapsed || s.isRecordErased(h, &r) {
-		s.resaveSegment(segmentOf(r.name, r.key))
-		if lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
-			s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
-		}
-		if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
-			b.shard.count(l, EvictedFull)
-		}
+// place carries out the fate of an inactive bucket under the limits of h. b is its row in the table. If r is a copy from a store or a peer, b
+// has only the shard. place returns the row that has gained something from r, which has no entry if none has.
+func (s *Store) place(h *holders, b row, r record) (changed row) {
+	to := s.claimant(h, &r)
+	c := s.circumstancesOf(h, b, &r, to)
+	f := fateOf(c)
+	if f == drop {
+		s.noteDrop(h, b, &r, c.lapsed || c.noRoom)
 		return s.erase(b)
 	}
-	if b.entry != nil && to == nil && h.bySeries[b.series] == nil {
+	isInInactiveSeries := b.entry != nil && h.bySeries[b.series] == nil
+	if !c.claimed && isInInactiveSeries { // it can stay where it is
 		s.annotate(b, &r)
 		return row{}
 	}
+
+	// The bucket moves to another series, where the key may already have one to merge with.
 	r.Bucket = new(r.Clone())
 	s.erase(b)
-	// A starting node has yet to hear of resets, plans and top-ups. It serves what it can, and keeps a copy for FinishStart.
-	if to != nil && (!starting || r.since == 0 && to.Policy == r.policy || !isLocks(to) && (r.since == 0 || s.isRecent(&r.note))) {
-		learnt = s.revive(h, b.shard, to, r)
-		if !starting || r.first != 0 && r.since != 0 {
-			return learnt
-		}
+	if f == revive || f == reviveAndKeep {
+		changed = s.revive(h, b.shard, to, r)
 	}
-	return s.setAside(h, b.shard, r)
+	if f == keep || f == reviveAndKeep {
+		changed = s.setAside(h, b.shard, r)
+	}
+	return changed
 }
 
-// revive merges a copy of an inactive bucket into the series of its claimant.
-func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (learnt row) {
-	b, own := r.Clone(), to.For(r.key)
-	switch owner := h.owners[r.name]; {
-	case r.first != 0:
-		if r.until > keptUntil(to) {
-			s.noteSeries(keyOfLimit(to, nil), r.note)
-		}
-	case owner != nil:
-		if usage := sh.find(s.hash(r.key), owner.Series, r.key); usage.entry != nil && r.since != 0 && usage.ResetAt() > r.since {
-			return row{} // the key was reset while the limit had no lockout
-		} else if to.Policy != r.clock {
-			b = movedLock(to, r.Bucket, time.UnixMilli(r.until).Sub(s.now()))
-		}
-	case s.CaughtUp():
-		limit.CarryDebt(own, &b, crdt.Milli(cmp.Or(r.capacity, int64(b.Used())+1)-1))
-		b.Mark, b.Touched = min(b.Mark, to.Reading()), min(b.Touched, to.Reading()) // the clock of a short window is ahead
-	}
-	if b, changed := s.mergeLocked(sh, own, r.key, &b, fromStore); changed {
-		return b
-	}
-	return row{}
-}
-
-// movedLock returns a lockout and its steps on the clock of other Locks. left is the time until both are over.
-func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
-	r := to.Reading()
-	moved := crdt.NewBucket(r)
-	steps, remembered := old.Steps(old.Mark)
-	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
-		moved.Lock(&to.Definition, r, locked)
-	}
-	if steps > 0 {
-		moved.SetSteps(r, steps, left)
-	}
-	return moved
-}
-
-// setAside merges a copy of a bucket into an inactive series.
-func (s *Store) setAside(h *holders, sh *shard, r record) (learnt row) {
-	b := s.findAside(h, sh, r.window, r.key, func(in *series) bool { return in.clock == r.clock && in.variant == r.variant })
-	if b.entry != nil && r.Touched < b.ErasedBefore() {
-		return row{}
-	}
-	if b.entry != nil && b.Touched < r.ErasedBefore() {
-		b = s.erase(b)
-	}
-	changed := true
-	if b.entry == nil {
-		r.parked = r.parked || s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil
-		in := s.update(r.seriesKey, nil)
-		b = sh.insert(s.hash(r.key), in.counts, newEntry(r.key, in.id, segmentOf(r.name, r.key), *r.Bucket))
-	} else {
-		known := s.recordOf(b)
-		r.parked = known.parked
-		changed, _ = b.Join(r.Bucket)
-		r.until, r.capacity, r.keyNames, r.was = max(r.until, known.until), max(r.capacity, known.capacity), cmp.Or(r.keyNames, known.keyNames), cmp.Or(r.was, known.was)
-		if r.since != 0 && (known.since == 0 || known.since > r.since) { // a copy without a note was in use most recently
-			r.since, r.stoppedAt = known.since, known.stoppedAt
-		}
-	}
-	if b.entry != nil {
-		s.annotate(b, &r)
-		if changed {
-			s.resave(b)
-			return b
-		}
-	}
-	return row{}
-}
-
-// findAside returns a key's bucket in the first inactive series of a window that matches. match may be nil.
-func (s *Store) findAside(h *holders, sh *shard, w window, key string, match func(*series) bool) (b row) {
-	b.shard = sh
-	s.catalog.has(w, func(in *series) bool {
-		if h.bySeries[in.id] == nil && (match == nil || match(in)) {
-			b = sh.find(s.hash(key), in.id, key)
-		}
-		return b.entry != nil
-	})
-	return b
-}
-
-// annotate gives a row the note of a record.
-func (s *Store) annotate(b row, r *record) {
-	if !b.aside {
-		s.asideCount(r.Bucket).Add(1)
-		if b.shard.notes == nil {
-			b.shard.notes = map[uint32]note{}
-		}
-	}
-	if !b.aside || b.shard.notes[b.place] != r.note {
-		b.aside, b.shard.notes[b.place] = true, r.note
-		s.resave(b)
-		if r.first != 0 {
-			s.noteSeries(r.seriesKey, r.note)
-		}
+// circumstancesOf collects the inputs of fateOf. to is the bucket's claimant, or nil.
+func (s *Store) circumstancesOf(h *holders, b row, r *record, to *Limit) circumstances {
+	return circumstances{
+		lapsed:    s.hasLapsed(r),
+		erased:    s.isRecordErased(h, r),
+		noRoom:    to == nil && s.exceedsMaxAside(h, b, r),
+		claimed:   to != nil,
+		starting:  !s.CaughtUp(),
+		quota:     r.isQuota(),
+		lockout:   to != nil && isLocks(to),
+		noted:     r.since != 0,
+		recent:    s.isRecent(&r.note),
+		sameClock: to != nil && to.Policy == r.policy,
 	}
 }
 
-// noteSeries makes a note that of a series, unless its own keeps buckets for longer.
-func (s *Store) noteSeries(key seriesKey, n note) {
-	s.update(key, func(in *series) {
-		if n.until > in.note.until || n.until == in.note.until && n.since > in.note.since {
-			in.note = n
-		}
-	})
+// exceedsMaxAside reports whether there is no room to set a bucket aside.
+func (s *Store) exceedsMaxAside(h *holders, b row, r *record) bool {
+	switch {
+	case s.asideCount(r.Bucket).Load() < maxAside:
+		return false
+	case s.hasGrant(r) || r.isQuota() && !s.CaughtUp(): // a starting node may not know the top-ups yet
+		return false
+	case b.entry != nil:
+		return !b.aside
+	}
+	return s.findAside(h, b.shard, r.window, r.key, nil).entry == nil // a copy needs no room if it merges into an existing bucket
+}
+
+// noteDrop counts a bucket that is about to be dropped, and has its segment saved without it. isLost is false if only an erasure drops it.
+func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
+	s.resaveSegment(segmentOf(r.name, r.key))
+	if isLost && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
+		s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
+	}
+	if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
+		b.shard.count(l, EvictedFull)
+	}
 }
 
 // OpenAside is Open for a quota's bucket that is set aside. first is the first generation of its window. The handle has no Limit.
-// holds selects among the windows of that minute by the second in which they start, unless it is nil or the key has a top-up.
+// Several windows can start in that minute, and holds selects one by the second of its start. It is ignored if it is nil or the key has a top-up.
 func (s *Store) OpenAside(name string, first uint32, key string, holds func(second int) bool) Handle {
 	w, h := window{name, first}, s.active.Load()
 	all := holds == nil || s.hasGrant(&record{seriesKey: seriesKey{window: w}, key: key})

@@ -19,7 +19,7 @@ func (n *node) define(t testing.TB, name string, w crdt.Window) {
 	}
 }
 
-// pass moves the node's clocks on.
+// pass advances the node's clocks.
 func (n *node) pass(d time.Duration) {
 	n.refill.Local.Add(int64(d))
 	n.Tick(true)
@@ -55,7 +55,7 @@ func TestWhatIsSetAsideIsBounded(t *testing.T) {
 	}
 }
 
-// While a quota is removed, the stores may have a key's erased bucket and its later one.
+// While a quota is removed, the stores may have two buckets of a key: one that was erased, and one that was created afterwards.
 func TestAnErasedCopyIsNotMergedWhileItIsSetAside(t *testing.T) {
 	batch := func(cost crdt.Milli, at, erased time.Duration) []byte {
 		d := &crdt.Definition{Name: "bench", Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations, Count: crdt.Generations}}

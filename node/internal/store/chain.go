@@ -5,7 +5,7 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// ReadChain reads a key's quotas at one instant. It sets their levels, and gives the limits the customer's numbers.
+// ReadChain reads a key's quotas at one instant. It sets their levels, and replaces the limits by those with the customer's capacity.
 func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 	hash := s.hash(key)
 	sh := s.shard(hash)

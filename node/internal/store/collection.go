@@ -11,19 +11,19 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Collection is all buckets (see node/replica), as gossip and the stores see them. Item 0 is the set of limits, every
-// other one a bucket, by its place in the table. Buckets are reached under their shard's lock.
+// Collection is the buckets as gossip and snapshots see them; see replica.Collection. Item 0 is the set of limits. Every other item is a bucket,
+// identified by its place in the table. Owed, Joined and Cut may be nil, and are for use within this module.
 type Collection struct {
 	// Deprecated: Withholds is not called.
 	Withholds func(limit, key string) bool
 
-	// Owed returns the estimates in a bucket that is being restored. It may be nil, and is for use within this module.
+	// Owed returns the estimates of reservations in a bucket that is being restored.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
 
-	// Joined is told of each restored quota that has the history of the live one. The same applies.
+	// Joined is called for each restored quota that has the same history as the live bucket.
 	Joined func(limit, key string)
 
-	// Cut is locked while Save copies buckets, and is told of each. The same applies.
+	// Cut is locked while Save copies buckets, and its Copied is called for each of them.
 	Cut interface {
 		Lock()
 		Unlock()
@@ -43,7 +43,7 @@ type Collection struct {
 	saver
 }
 
-// Collection returns a collection. hear handles the limits of peers.
+// Collection returns a new view of the buckets. hear is called with each set of limits that a peer sends.
 func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Collection {
 	return Collection{store: s, limits: limits, hear: hear}
 }
@@ -51,9 +51,9 @@ func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Co
 // asideSince is the first gossip version that replicates the quotas that are set aside.
 const asideSince = 5
 
-// isReplicated reports whether peers get an inactive bucket.
+// isReplicated reports whether an inactive bucket is sent to peers. Only those of quotas are.
 func (s *Store) isReplicated(r *record) bool {
-	return r.first != 0 && r.since != 0 && s.CaughtUp() && !s.hasLapsed(r)
+	return r.isQuota() && r.since != 0 && s.CaughtUp() && !s.hasLapsed(r)
 }
 
 // allKnow reports whether all members have at least a gossip version.
@@ -63,25 +63,25 @@ func (s *Store) allKnow(version int) bool {
 
 const setItem = 0
 
-// slotItem marks the ID of a bucket of which this node's own slot is enough, and openedItem that of a new slot. What is passed on
-// or compared has a plain ID. So a node that hears of a take from a third one gets the whole bucket.
+// These flags in an item's ID ask Pack for only this node's slot (slotItem), and say that the slot is new (openedItem). Only Drain sets them, so
+// a bucket that is relayed or audited is always sent whole.
 const (
 	slotItem   = 1 << (localBits - 1)
 	openedItem = slotItem >> 1
-	placeMask  = openedItem - 1 // what is left for the place
+	placeMask  = openedItem - 1 // the bits of an ID that hold the place within the shard
 )
 
-// dirty is what the next round has to tell peers of a bucket.
+// dirty is how much of a bucket the next gossip round has to send.
 type dirty uint8
 
 const (
 	clean        dirty = iota
-	dirtySlot          // takes from our slot
-	dirtyNewSlot       // the first of them
-	dirtyBucket        // anything else
+	dirtySlot          // this node's slot, after a take
+	dirtyNewSlot       // this node's slot, after the take that opened it
+	dirtyBucket        // the whole bucket
 )
 
-// fewSlots is up to how many slots a bucket always travels whole: then it is small.
+// fewSlots is the number of slots up to which a bucket is so small that it is always sent whole.
 const fewSlots = 8
 
 // Drain appends the items that were changed here since the last time.
@@ -93,7 +93,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		ids = append(ids, setItem)
 	}
 	c.rounds++
-	echo := c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0 // the more nodes could answer, the longer each waits
+	echo := c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0 // delayed replies wait longer in a larger cluster
 	for i := range c.store.shards {
 		s := &c.store.shards[i]
 		s.mu.Lock()
@@ -116,7 +116,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		}
 		c.store.markUnsaved(segments)
 		s.dirty = s.dirty[:0]
-		if cap(s.dirty) > 256 { // a flood is over: do not keep its memory
+		if cap(s.dirty) > 256 { // do not keep the memory of a burst
 			s.dirty = nil
 		}
 		s.mu.Unlock()
@@ -124,7 +124,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 	return ids
 }
 
-// Pack appends a batch with the leading items.
+// Pack appends a batch of at most max bytes with the first items of ids, and returns how many of them it has covered.
 func (c *Collection) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 	return c.PackFor(dst, ids, max, gossip.Version)
 }
@@ -146,8 +146,8 @@ func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte
 	return c.packer.Take(dst), covered
 }
 
-// addGroup packs some leading buckets of ids that are in one shard, as Drain and Scan list them. It returns how many, and false if the next one
-// did not fit.
+// addGroup packs the first few buckets of ids, as long as they are in one shard. Drain and Scan list them shard by shard. It returns how many it
+// has covered, and false if the batch is full.
 func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits bool) {
 	s := &c.store.shards[ids[0]>>localBits]
 	s.mu.Lock()
@@ -161,7 +161,7 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 		group = append(group, s.at(place))
 	}
 	if len(group) == 0 {
-		return 1, true // no bucket was ever there
+		return 1, true // the ID is of a place that has never been used
 	}
 	c.prefetchEntries(group)
 	for i, e := range group {
@@ -172,32 +172,46 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 	return len(group), true
 }
 
-// add packs a bucket, brought up to this node's reading, or our slot of it; false if it does not fit. The caller holds the shard's lock.
+// add packs a bucket, or only this node's slot if id asks for that. It returns false if the batch is full. The caller holds the shard's lock.
 func (c *Collection) add(e row, id uint32, max, version int) bool {
 	l := c.store.holder(e)
 	if l == nil {
 		r := c.store.recordOf(e)
 		return version < asideSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
-	} else if before := c.store.active.Load().before; l.Stale(&e.Bucket) || before != nil && before.bySeries[e.series] == nil { // it is not in use yet
+	}
+	before := c.store.active.Load().before
+	awaitsEdit := before != nil && before.bySeries[e.series] == nil // its series is not in use until the running edit has finished
+	if awaitsEdit || l.Stale(&e.Bucket) {
 		return true
 	}
 	l = c.store.resolve(e, l)
 	r := l.Reading()
-	if c.store.CaughtUp() && !l.Strict { // before that, its rate is not known; see also refillTo
+	if c.store.CaughtUp() && !l.Strict { // a starting node may not know the rate. For strict limits, see refillTo
 		e.Advance(&l.Definition, r)
 	}
 	c.store.prepare(e, l)
-	taken, ok := e.Taken()
-	taken.Opened = id&openedItem != 0
-	late := taken.Opened && taken.N > int64(l.Capacity) // some of it has come back, which only the whole bucket says
-	// Nodes of the first release do not know each window. After a single slot of another one, they ask for the rest again and again.
-	if ok && id&slotItem != 0 && !late && (!l.Window.Own() || c.store.allKnow(1)) && e.ErasedBefore() == 0 {
-		return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)
+	if id&slotItem != 0 {
+		taken, ok := e.Taken()
+		taken.Opened = id&openedItem != 0
+		if ok && c.slotSuffices(e, l, &taken) {
+			return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)
+		}
 	}
 	return c.packer.Add(&l.Definition, e.key(), &e.Bucket, r, max)
 }
 
-// Scan appends buckets from a place on, shard by shard.
+// slotSuffices reports whether peers can merge this node's slot without the rest of its bucket.
+func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
+	switch {
+	case t.Opened && t.N > int64(l.Capacity): // some of it has been refilled, which only the whole bucket says
+		return false
+	case l.Window.Own() && !c.store.allKnow(1): // the first release does not know this window, and would ask for the rest forever
+		return false
+	}
+	return e.ErasedBefore() == 0
+}
+
+// Scan appends the IDs of up to most items, starting at from. It returns the ID at which to continue, or 0 at the end.
 func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32) {
 	if from == 0 {
 		ids = append(ids, setItem)
@@ -213,26 +227,27 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 	return ids, next
 }
 
-// Sums hashes the buckets that have rested. (What came back by refill differs for good after a new rate, as each node
-// applies it at a reading of its own: so only what was taken counts.)
+// Sums hashes the buckets that have been idle for so long that all nodes should have the same copy. It hashes only the takes and not the refill,
+// which differs permanently after a change of the rate, because each node applies that at a slightly different reading.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
 	withWindows := s.allKnow(plan.RecordsSince)                        // older nodes keep only the present window
-	withAside := s.allKnow(asideSince) && s.aside[1].Load() < maxAside // beyond it, each node keeps other buckets
+	withAside := s.allKnow(asideSince) && s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
 	s.walk(false, func(here row) {
-		var name, cells uint64
-		if l := s.holder(here); l != nil {
-			r := at[l.Policy]
-			if !withWindows && !l.IsPresent() || here.Mark > r || r-here.Touched < crdt.Instant(s.cfg.Quiet) || s.resolve(here, l).Expired(&here.Bucket, r) {
-				return
+		l := s.holder(here)
+		if l == nil {
+			if r := s.recordOf(here); withAside && s.isReplicated(&r) {
+				name := crdt.HashKey(r.name, here.key())
+				each(here.id(), name, sumOf(&here.Bucket, name))
 			}
-			name, cells = crdt.HashKey(l.Name, here.key()), here.CellsHashAt(&l.Definition, r+auditMargin)
-		} else if r := s.recordOf(here); withAside && s.isReplicated(&r) {
-			name = crdt.HashKey(r.name, here.key())
-		} else {
 			return
 		}
-		each(here.id(), name, sumOf(&here.Bucket, name)+cells)
+		r := at[l.Policy]
+		isIdle := here.Mark <= r && r-here.Touched >= crdt.Instant(s.cfg.Quiet)
+		if isIdle && (withWindows || l.IsPresent()) && !s.resolve(here, l).Expired(&here.Bucket, r) {
+			name := crdt.HashKey(l.Name, here.key())
+			each(here.id(), name, sumOf(&here.Bucket, name)+here.CellsHashAt(&l.Definition, r+auditMargin))
+		}
 	})
 }
 
@@ -240,7 +255,7 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 // may have dropped them.
 const auditMargin = crdt.Instant(10 * time.Second)
 
-// sumOf hashes a bucket's slots. They are added up: their order is each node's own.
+// sumOf hashes a bucket's slots. It adds their hashes, because the order of slots differs between nodes.
 func sumOf(b *crdt.Bucket, name uint64) uint64 {
 	sum := crdt.Mix(name, uint64(b.Gen))
 	for _, s := range b.Slots() {

@@ -12,7 +12,7 @@ import (
 type Committed struct {
 	Batch  []byte
 	Made   time.Time
-	Spread bool // this node gossips what it learns
+	Spread bool // whether this node gossips what the batch adds
 }
 
 // MergeCommitted merges a batch that may have been packed under earlier or later limits. A bucket that no limit holds now is set aside, as a
@@ -50,7 +50,7 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 		r = unpack(in)
 		s.describe(&r, nil, 0)
 		s.receive(r, source(c.Spread))
-	case s.CaughtUp() && s.mayBeOtherLockout(l, of):
+	case s.CaughtUp() && s.mayBeOtherLockout(l, of): // it is skipped
 	default:
 		l = l.For(string(in.Key))
 		if id, _ := s.merge(l, in, source(c.Spread)); id == 0 && l.Strict && !hasAccountRoom(l) {

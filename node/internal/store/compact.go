@@ -7,10 +7,10 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// How many slots that nobody writes to any more a bucket may keep before it is compacted.
+// A dead slot is one that nobody writes to any more. These are how many a bucket may have before it is compacted.
 const (
 	maxDeadSlots   = 32
-	maxStrictSlots = 1024 // its leader does not wait for unreachable members, whose charges without a key may then be lost
+	maxStrictSlots = 1024 // for a strict limit. The leader does not wait for unreachable members, whose charges without a key may be lost
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
 )
 

@@ -30,7 +30,7 @@ func TestFoldingWaitsForOlderMembers(t *testing.T) {
 	}
 }
 
-// The peers' copies would count the takes from a new bucket as folded already.
+// A folded bucket must not be evicted: the peers' copies would treat the takes from a new bucket as already folded, and drop them.
 func TestFoldedQuotaIsNotEvicted(t *testing.T) {
 	s := New(Config{Registry: &limit.Registry{Time: &timeofday.Clock{Config: timeofday.Config{Wall: time.Now}}}})
 	l := &Limit{Definition: crdt.Definition{Capacity: 10 * crdt.Token, Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations}}}

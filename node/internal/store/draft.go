@@ -27,10 +27,10 @@ type draftKey struct {
 type draftBucket struct {
 	entry
 	limit    *Limit // nil: it is set aside
-	setAside record // its series and note, if it is
-	merged   state  // of the table's bucket when that was last merged
+	setAside record // its series and note, if it is set aside
+	merged   state  // the state of the table's bucket when it was last merged into this copy
 	isOpened bool
-	packedAs uint64
+	packedAs uint64 // the number of the last Pack that had the bucket
 }
 
 // WithDraft returns a view of the store that keeps its changes in d. Only opening buckets and taking from them goes through the draft.
@@ -39,7 +39,7 @@ func (s *Store) WithDraft(d *Draft) *Store {
 	return d.store
 }
 
-// DraftWriter returns the writer of a run's drafts. It needs slots of its own, because the run writes to the same buckets meanwhile.
+// DraftWriter returns the writer of a node's drafts. They need slots of their own, because the node may write to the same buckets meanwhile.
 func DraftWriter(w crdt.Writer) crdt.Writer { return w ^ 1 }
 
 // view returns the bucket to work on, given a key's row in the table. Caller holds the shard's lock.
@@ -78,7 +78,8 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 		own.setAside = d.store.recordOf(b)
 	}
 	if !own.isOpened {
-		own.isOpened, d.opened = true, append(d.opened, own)
+		own.isOpened = true
+		d.opened = append(d.opened, own)
 	}
 	return row{&own.entry, b.shard, b.place}
 }
@@ -92,8 +93,8 @@ func (b *draftBucket) merge(l *Limit, committed crdt.Bucket) {
 	b.Join(&committed)
 }
 
-// slotIn returns the slot that the draft writes to. A private copy does not remember that from one entry to the next, and the serial of new
-// slots keeps growing.
+// slotIn returns the slot that the draft writes to. A private copy is released after each commit, and forgets which slot was its own. Opening a
+// new one each time would make the bucket grow, so the draft continues its slot with the highest serial.
 func (d *Draft) slotIn(b *crdt.Bucket) crdt.SlotID {
 	id := crdt.SlotID{Writer: DraftWriter(d.store.cfg.Writer)}
 	for _, s := range b.Slots() {

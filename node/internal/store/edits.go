@@ -11,62 +11,71 @@ import (
 // edit is a change from one set of limits to another.
 type edit struct {
 	old, next *holders
-	isHearsay bool // see noteEarlier
+	isHearsay bool // old is not from this node's disk, but from a store or a peer; see noteEarlier
 
-	// An earlier run has applied the edit with this version, and may have crashed before its next snapshot. 0: this run applies it.
+	// appliedAs is the edition under which an earlier run has applied the edit, before it may have crashed without a snapshot. It is 0 if this
+	// run applies the edit.
 	appliedAs uint64
 }
 
-// recordOf returns a bucket of the old limits without a note. Lockouts follow the usage: if that continues, they get its new meaning.
+// recordOf returns a bucket of the old limit was as a record without a note. If a quota's usage continues under the new limits, its lockouts
+// are assigned to the new definition, so that they continue too.
 func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 	owner, next := e.old.owners[was.Name], e.next.owners[was.Name]
-	if owner != nil && next != nil && owner.Window != crdt.NoWindow && next.Window != crdt.NoWindow && owner.First == next.First {
+	if isQuota(owner) && isQuota(next) && owner.First == next.First {
 		owner = next
 	}
-	return record{keyOfLimit(was, owner), key, b, note{policy: was.Policy}}
+	return record{seriesKeyOf(was, owner), key, b, note{policy: was.Policy}}
 }
+
+// isQuota accepts nil.
+func isQuota(l *Limit) bool { return l != nil && l.Window != crdt.NoWindow }
 
 // keepsBuckets reports whether an edit leaves all buckets of a series as they are, apart from their capacity and rate. Either limit may be nil.
 func keepsBuckets(was, l *Limit) bool {
-	return was != nil && l != nil && was.Quota() == l.Quota() && was.Strict == l.Strict && was.Sized() == l.Sized() && slices.Equal(was.Places, l.Places)
+	if was == nil || l == nil {
+		return false
+	}
+	sameKeys := was.Sized() == l.Sized() && slices.Equal(was.Places, l.Places)
+	return sameKeys && was.Quota() == l.Quota() && was.Strict == l.Strict
 }
 
-// Activate replaces the limits. With adapt, token buckets are brought to their new capacity and rate.
+// resizes reports whether an edit changes the capacity or rate of a series' token buckets. A running lockout keeps its length. Either limit may
+// be nil.
+func resizes(was, l *Limit) bool { return was != nil && l != nil && !isLocks(l) && l.Differs(was) }
+
+// Activate replaces the limits. If adapt is true, token buckets are also adapted to their new capacity and rate.
 //
-// Takes go on meanwhile. So one walk gives the new limits all their buckets before they are used, and another sets aside what the old
-// ones have left, with the takes in between.
+// Takes continue meanwhile, so Activate walks the table up to three times:
+//
+//  1. Under the old limits, it drops or annotates the buckets of ended windows that the edit could otherwise bring back by accident.
+//  2. With the old and the new series both active, it gives the new limits all their buckets, before any take uses them.
+//  3. Under the new limits, it sets aside what the old ones have left, including the takes since the second walk.
 func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.editing.Lock()
 	defer s.editing.Unlock()
 	e := &edit{old: s.active.Load(), next: holdersOf(next)}
 	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames, e.old}
 	maps.Copy(both.bySeries, e.old.bySeries)
-	changed, adapted := map[uint32]bool{}, map[uint32]bool{}
+	changed, resized := map[uint32]bool{}, map[uint32]bool{} // sets of series
 	for id := range both.bySeries {
 		was, l := e.old.bySeries[id], e.next.bySeries[id]
 		if !keepsBuckets(was, l) || keptUntil(was) != keptUntil(l) {
 			changed[id] = true
 		}
-		if adapt && was != nil && l != nil && !isLocks(l) && l.Differs(was) { // a running lockout keeps its length
-			adapted[id] = true
+		if adapt && resizes(was, l) {
+			resized[id] = true
 		}
 	}
-	if len(changed) > 0 { // so that it does not depend on the sweep whether a bucket of an ended window comes back
-		s.walk(false, func(b row) {
-			if b.aside || s.holder(b) != nil {
-				return
-			}
-			if in := s.catalog.get(b.series); changed[b.series] || e.next.holding(in.name, in.clock, in.first) != nil {
-				s.review(b)
-			}
-		})
+	if len(changed) > 0 {
+		s.walk(false, func(b row) { s.reviewIfEnded(e, b, changed[b.series]) })
 	}
+
 	s.active.Store(both)
-	if len(changed)+len(adapted) > 0 {
+	if len(changed)+len(resized) > 0 {
 		s.walk(len(changed) == 0, func(b row) {
-			if was := e.old.bySeries[b.series]; adapted[b.series] && !b.aside {
-				e.next.bySeries[b.series].For(b.key()).Adopt(&b.Bucket, s.resolve(b, was))
-				s.resave(b) // loading does not repeat this. Peers do it themselves
+			if resized[b.series] && !b.aside {
+				s.resize(e, b)
 			}
 			if changed[b.series] || b.aside {
 				s.prepareEdit(e, b)
@@ -76,6 +85,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	for id := range changed {
 		s.noteEdit(e, id)
 	}
+
 	s.publish(e.next)
 	s.collectRepeated(e.old.InForce)
 	if len(changed) > 0 {
@@ -89,12 +99,31 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	}
 }
 
-// prepareEdit gives a bucket to the new limit that claims it.
+// reviewIfEnded does the sweep's work for a bucket of an ended window that the edit affects. Otherwise the timing of the sweep would decide
+// whether its usage comes back.
+func (s *Store) reviewIfEnded(e *edit, b row, seriesChanges bool) {
+	if b.aside || s.holder(b) != nil {
+		return
+	}
+	in := s.catalog.get(b.series)
+	if seriesChanges || e.next.holding(in.name, in.clock, in.first) != nil {
+		s.review(b)
+	}
+}
+
+// resize adapts a token bucket to the capacity and rate of the new limits.
+func (s *Store) resize(e *edit, b row) {
+	was := s.resolve(b, e.old.bySeries[b.series])
+	e.next.bySeries[b.series].For(b.key()).Adopt(&b.Bucket, was)
+	s.resave(b) // loading a snapshot does not repeat this. Peers adapt their own copies, so they need not be told
+}
+
+// prepareEdit merges a bucket into the series of the new limit that claims it, if there is one.
 func (s *Store) prepareEdit(e *edit, b row) {
 	was := e.old.bySeries[b.series]
 	switch {
 	case was != nil && !b.aside:
-		s.prepare(b, s.resolve(b, was)) // an erasure is noted by the old clock, as the limit may become strict
+		s.prepare(b, s.resolve(b, was)) // record any erasure by the old clock, because the limit may become strict and change clocks
 		r := e.recordOf(was, b.key(), &b.Bucket)
 		if to := s.claimant(e.next, &r); to != nil && to.Series != b.series && !was.Stale(&b.Bucket) {
 			s.describe(&r, was, was.Reading())
@@ -107,17 +136,18 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	}
 }
 
-// noteEdit writes the note of a series that an edit deactivates or shortens, and removes that of one that is fully back.
+// noteEdit updates the note of a series. A series gets a note if the edit deactivates it, or gives it to a shorter window. It loses the note once
+// an active limit keeps its buckets for at least as long as the note would.
 func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
 		if was != nil && (l == nil || keptUntil(was) > keptUntil(l)) {
-			in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was})
-			if in.first != 0 {
+			in.note = note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was}
+			if in.isQuota() {
 				in.note.until = max(in.note.until, keptUntil(was))
 			}
 		}
-		if l != nil && (in.first == 0 || keptUntil(l) >= in.note.until) {
+		if l != nil && (!in.isQuota() || keptUntil(l) >= in.note.until) {
 			in.note = note{}
 		}
 	})
@@ -134,30 +164,36 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
 		s.place(e.next, b, r)
-		if b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
-			b.touch(dirtyBucket) // a node that has started with the new limits has ignored it
+		// b is still valid if the bucket was parked, because that reuses the place. A peer that has started with the new limits has ignored it.
+		if b.aside && b.IsQuota() {
+			b.touch(dirtyBucket)
 		}
-	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // its key may have other names now
+	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // under the new key names, the bucket belongs to an erased customer
 		s.erase(b)
 	default:
 		s.prepare(b, l)
-		b.touch(dirtyBucket) // peers have ignored it if it was inactive
+		b.touch(dirtyBucket) // peers ignored the bucket while its series was inactive
 	}
 }
 
+// aheadMark is a reading of a former short window's clock, which is ahead of the refill clock, in the buckets of a series.
 type aheadMark struct {
 	series uint32
 	mark   crdt.Instant
 }
 
-// rewind lowers a mark that a former short window has left. The clock of such a window is ahead, so the bucket would not refill until the limit's
-// present clock had caught up. Marks merge by their maximum, so this applies to every copy that is sent, saved or merged.
-// Likewise, a mark between two steps of a short window is from an earlier definition, and would let that window end only in part.
+// rewind lowers a bucket's Mark if it is from the clock of a former short window. That clock was ahead, so the bucket would not refill until the
+// limit's present clock had caught up. Marks merge by their maximum, so this applies to every copy that is sent, saved or merged.
 func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
-	if r := l.Reading(); b.Mark > r && l.Window == crdt.NoWindow {
-		if _, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark}); isAhead || l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0 {
-			b.Mark, b.Touched = r, min(b.Touched, r)
-		}
+	r := l.Reading()
+	if b.Mark <= r || l.Window != crdt.NoWindow {
+		return
+	}
+	_, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark})
+	// A short window's own marks are multiples of its length. Any other is from an earlier definition, and would shorten the next refill.
+	isBetweenSteps := l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0
+	if isAhead || isBetweenSteps {
+		b.Mark, b.Touched = r, min(b.Touched, r)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
-// That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
+// isErased reports whether an erasure covers a bucket. While it is in progress, it covers all of the customer's buckets. Afterwards, it covers
+// those that were last used before it, by the refill clock. Readings of that clock cannot be converted to a time of day, as it stalls and jumps in partitions.
 func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
 }
@@ -17,7 +17,7 @@ func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 // prepare is called before a bucket is sent or saved. It copies an erasure of the bucket's customer into it.
 func (s *Store) prepare(b row, l *Limit) {
 	s.rewind(l, &b.Bucket)
-	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // or the flags are out of date
+	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // outdated flags may hide an erasure
 		b.NoteErasure(b.erasedBefore(l))
 	}
 }
@@ -51,7 +51,7 @@ func (s *Store) isRecordErased(h *holders, r *record) bool {
 	if !s.hasErased() {
 		return false
 	}
-	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}} // it may have been: see ledger.ErasureFor
+	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}} // any limit on the quorum clock may have been strict; see ledger.ErasureFor
 	switch named := h.Find(r.name); {
 	case r.was != nil:
 		return s.isErased(r.was.Erasure(r.key), r.was, r.Bucket)
@@ -71,7 +71,8 @@ func (s *Store) Erasure(limit, key string) ledger.Erasure {
 	return s.erasureUnderAnyName(key, 0)
 }
 
-// erasureUnderAnyName is Erasure for a limit whose key names are known only by their hash, or with 0 not at all.
+// erasureUnderAnyName is Erasure for a limit that no longer exists. It tries the key names of all active limits. If hashOfNames is not 0, a key
+// with one part only matches the name with that hash.
 func (s *Store) erasureUnderAnyName(key string, hashOfNames int64) (all ledger.Erasure) {
 	key, _, _ = strings.Cut(key, "\x00")
 	for part := range strings.SplitSeq(key, "|") {

@@ -31,7 +31,7 @@ func (s *Store) BucketsBeside(key string) int { return s.shard(s.hash(key)).live
 
 func (s *Store) SeriesCount() int { return len(s.catalog.byID) }
 
-// LeaveRoomAside pretends that all but so many buckets of quotas are set aside.
+// LeaveRoomAside pretends that so many buckets of quotas are set aside that only the given number still fit.
 func (s *Store) LeaveRoomAside(n int64) { s.aside[1].Store(maxAside - n) }
 
 type Entry = entry
@@ -56,7 +56,7 @@ func (s *Store) DuringEdit(key string, edit, f func()) {
 	var g sync.WaitGroup
 	last.mu.Lock()
 	g.Go(edit)
-	for s.active.Load() == before { // lets the walks through one at a time
+	for s.active.Load() == before { // releasing the shard's lock briefly lets the edit's walks proceed one step at a time
 		other.mu.Lock()
 		last.mu.Unlock()
 		time.Sleep(time.Millisecond)

@@ -11,22 +11,22 @@ type Mode uint8
 
 // The modes.
 const (
-	Find   Mode = iota // nothing
+	Find   Mode = iota // it creates none
 	Create             // it creates one, if the limit has room or another bucket can be evicted
 	Admit              // it creates one even beyond max_buckets, for what must not be lost
 )
 
-// Handle is an open bucket. Its shard is locked, so the holder must be quick, and must not open another one.
+// Handle is an open bucket. Its shard is locked, so the caller must be quick, and must not open another bucket before Close.
 type Handle struct {
-	*crdt.Bucket        // nil: there is none
-	Limit        *Limit // with the numbers of the bucket's customer; without a bucket, as it was passed to Open
+	*crdt.Bucket        // nil if the key has no bucket
+	Limit        *Limit // with the capacity and rate of the bucket's customer. Without a bucket, it is the limit that was passed to Open
 
 	store  *Store
 	row    row
 	opened state
 }
 
-// state differs after any change of a bucket, because slots only grow.
+// state is a summary of a bucket that differs after any change. The sum of the slots is enough, because slots only grow.
 type state struct {
 	gen           uint32
 	filled        crdt.Milli
@@ -50,7 +50,7 @@ func (s *Store) Open(l *Limit, key string, m Mode) Handle {
 		b = s.create(b.shard, l, key, m)
 	}
 	b = s.view(b, l, key)
-	if b.entry == nil || m == Find && l.Stale(&b.Bucket) { // a quota's bucket is stale until its first use
+	if b.entry == nil || m == Find && l.Stale(&b.Bucket) { // a quota's new bucket is stale until its first use puts it into the present window
 		return Handle{Limit: l, row: b}
 	}
 	return s.handle(b, l)
@@ -61,22 +61,32 @@ func (s *Store) handle(b row, l *Limit) Handle {
 	return Handle{Bucket: &b.Bucket, Limit: l, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 
-// resolve returns a limit with the numbers of a bucket's customer. If customers have changed since the last call, it first applies erasures and
-// expired overrides. That must precede any refill or use, after which the bucket looks more recent than they are.
+// resolve returns the limit with the capacity and rate of a bucket's customer. If any customer has changed since the last call, it first applies
+// erasures and expired overrides to the bucket. That must precede any refill or take, which would make the bucket look more recent than those.
 func (s *Store) resolve(b row, l *Limit) *Limit {
 	if b.customer.Asked != l.PlanChanges() {
-		adapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
-		l.Of(b.key(), &b.Bucket, &b.customer)
-		if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
-			b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
-		}
-		if adapted && limit.EndNewOverrides(l, b.key(), &b.Bucket) ||
-			!adapted && b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key(), &b.Bucket, l.Reading()) {
-			s.resave(b) // after a restart, the reading at the expiry can only be estimated. Peers adapt their own copies
-		}
+		s.refreshCustomer(b, l)
 	}
 	l, _ = l.Of(b.key(), &b.Bucket, &b.customer)
 	return l
+}
+
+// refreshCustomer updates the customer data that a bucket caches, and applies an erasure or the end of an override to the bucket.
+func (s *Store) refreshCustomer(b row, l *Limit) {
+	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride // to all overrides that had ended until now
+	l.Of(b.key(), &b.Bucket, &b.customer)
+	if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
+		b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
+	}
+	forgave := false
+	if wasAdapted {
+		forgave = limit.EndNewOverrides(l, b.key(), &b.Bucket)
+	} else if b.customer.Flags&plan.HadOverride != 0 {
+		forgave = l.EndOverrides(b.key(), &b.Bucket, l.Reading())
+	}
+	if forgave { // peers adapt their own copies, but after a restart the clock's reading at the expiry could only be estimated
+		s.resave(b)
+	}
 }
 
 // Close marks the bucket for peers and snapshots if it has changed, and unlocks it.
@@ -94,7 +104,7 @@ func (h *Handle) markChange() {
 // Key returns the bucket's key.
 func (h *Handle) Key() string { return h.row.key() }
 
-// OwnSlot returns the slot that this node opens if it has none in the bucket.
+// OwnSlot returns the ID for a new slot, which a change uses if this node has no slot in the bucket yet.
 func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }
 
 // Pack adds the bucket to a batch of at most size bytes, and reports whether it fits.
@@ -103,7 +113,8 @@ func (h *Handle) Pack(p *crdt.Packer, size int) bool {
 	return p.Add(&h.Limit.Definition, h.row.key(), h.Bucket, h.Limit.Reading(), size)
 }
 
-// Each opens every active bucket, visits it and closes it. It may miss those that come or go meanwhile. With rests, it sleeps half of the time.
+// Each opens every active bucket, visits it and closes it. It may miss buckets that are created or evicted meanwhile.
+// If rests is true, it sleeps half of the time, to leave the locks to takes.
 func (s *Store) Each(rests bool, visit func(*Handle)) {
 	var h Handle
 	s.walk(rests, func(b row) {

@@ -65,7 +65,7 @@ func wantLevel(t testing.TB, n *node, key string, want crdt.Milli) {
 	}
 }
 
-// learn joins a batch, and tells what changed by it.
+// learn joins a batch, and returns the IDs of the buckets that it has changed.
 func learn(t testing.TB, b *limiter.Buckets, batch []byte) (ids []uint32) {
 	t.Helper()
 	if err := b.Join(batch, func(id uint32) { ids = append(ids, id) }); err != nil {
@@ -74,7 +74,7 @@ func learn(t testing.TB, b *limiter.Buckets, batch []byte) (ids []uint32) {
 	return ids
 }
 
-// deliver sends a node what another one has of a key, as a frame would.
+// deliver sends one node's bucket of a key to another node, as gossip would.
 func deliver(t *testing.T, to, from *node, key string) {
 	t.Helper()
 	if err := carry(to, from, key); err != nil {

@@ -44,10 +44,11 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	return nil
 }
 
-// join joins one received bucket, whose sender applies the set `of`. The id is 0 where nothing was kept. With
-// ErrNotYet, the peer sends the bucket again. That is for limits not known here yet, as the set is on its way, and for a node that applies an
-// older set: if it never hears of the newer one, its old rate must not refill buckets here. (At the start,
-// there may be no other node to ask.)
+// join merges one received bucket, whose sender has the limits of the edition of. The ID is 0 if nothing was kept.
+//
+// The error gossip.ErrNotYet makes the peer send the bucket again later. join returns it if the bucket needs limits that have not arrived yet.
+// It also returns it if the sender has older limits, whose rate must not refill buckets here. A starting node does accept those buckets, because
+// it may have no other source.
 func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool, err error) {
 	s := c.store
 	force := s.InForce()
@@ -64,19 +65,19 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	}
 	switch {
 	case l == nil && (order <= 0 || c.limits.Rejected() != nil):
-		return 0, false, nil // its limit was removed, or will never be known here
+		return 0, false, nil // its limit was removed, or is in a set that this node has rejected
 	case l == nil, order > 0 && isLocks(l) && c.limits.Rejected() == nil: // the newer limits may have other lockouts
 		return 0, false, gossip.ErrNotYet
 	case order < 0 && s.isFromBeforeEdit(in, gen):
 		return 0, false, nil
 	case isOutdated(l, keyOf(in)):
-		return 0, false, nil // a peer of an older version counts by it. When that one restarts, it will be loaded under its new key
+		return 0, false, nil // a peer of the first release uses the raw key. After its upgrade, it moves the usage to the normalized key
 	}
 	switch holding := l.Holding(gen); {
 	case holding != nil:
 		l = holding.For(keyOf(in))
 	case in.Taken == nil && (!s.cfg.Time.Known() || order > 0 && c.limits.Rejected() == nil):
-		return 0, false, gossip.ErrNotYet // of a window that is to come, with the limits that the sender applies
+		return 0, false, gossip.ErrNotYet // its window may become active here, once this node knows the time or has the sender's limits
 	default:
 		return 0, false, nil
 	}
@@ -91,8 +92,8 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	return id, learnt, nil
 }
 
-// mergeNoted places a quota's bucket that a peer has set aside, and returns the ID of the row that has changed, or 0. From any other bucket it
-// only removes the note, which a node that was rolled back has kept.
+// mergeNoted places a quota's bucket that a peer has set aside, and returns the ID of the row that has changed, or 0. Any other bucket with a note
+// is from a node that was rolled back and has used it since. Then mergeNoted only removes the note, and isAside is false.
 func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	if hasNote(in) {
 		if r := unpack(in); r.since != 0 && r.first != 0 && r.WithinBounds(true, maxStrictReading) {
@@ -115,7 +116,8 @@ func (s *Store) receive(r record, from source) (id uint32) {
 
 const maxStrictReading = crdt.Instant(1 << 61)
 
-// horizonOf returns the reading that no bucket of a limit is beyond. Those of a quota may have been marked under another policy.
+// horizonOf returns the highest plausible Mark for a limit's buckets, given that of each refill clock. A quota keeps its buckets when on_partition
+// is edited, so their marks may be from any clock.
 func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
 	if l.Strict { // its clock keeps running while the others stand still
 		return maxStrictReading
@@ -126,7 +128,7 @@ func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
 	return max(of(crdt.Quorum), of(crdt.Share), of(crdt.Open))
 }
 
-// check counts a bucket that is dropped as invalid, and returns isValid.
+// check returns isValid. If that is false, it counts the bucket as dropped.
 func (s *Store) check(in *crdt.Entry, isValid bool) bool {
 	if !isValid {
 		s.invalid.Add(1)
@@ -135,9 +137,11 @@ func (s *Store) check(in *crdt.Entry, isValid bool) bool {
 	return isValid
 }
 
-// joinTaken merges a single slot: what a peer took from a bucket. If this node does not know the slot, it has evicted the bucket. That is fine until it
-// takes from the bucket itself. Then the others see what it lacks, and send it (echo). Or else the bucket is on its way, as this node has just
-// started, or others have begun a new generation.
+// joinTaken merges a single slot, which has a peer's takes from a bucket.
+//
+// If the slot is neither new nor known here, there are two cases. If this node has just started, or peers have begun a new generation, the whole
+// bucket is on its way, and joinTaken returns gossip.ErrNotYet. Otherwise this node has evicted the bucket, and ignores the slot. Should it take
+// from that bucket again, the peers see what it lacks and send it; see Store.echo.
 func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	s, key := c.store, keyOf(in)
 	s.followMark(l, in.Taken.Touched)
@@ -151,9 +155,9 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	if in.Taken.Touched < erased || here.entry != nil && in.Taken.Touched < here.ErasedBefore() {
 		return 0, false, nil
 	}
-	if !s.CaughtUp() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its rate is not known
+	if !s.CaughtUp() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its customer's rate may not be known yet
 		if here.entry != nil && at-here.Mark > crdt.Instant(s.cfg.Lease) {
-			return 0, false, nil // a stored copy: the sync brings the whole bucket. With ErrNotYet, it would never end under load
+			return 0, false, nil // this copy is from a snapshot. The initial sync brings the whole bucket, and ErrNotYet would prolong that forever under load
 		}
 		if slowest := l.Slowest(key); l.Rate.Above(slowest.Rate) {
 			l = slowest
@@ -172,7 +176,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		if !s.check(in, in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket)) {
 			return 0, false, nil
 		}
-		if isNew { // it is only as recent as the take, whose tombstone may follow
+		if isNew { // date the bucket by the take, so that an erasure that arrives later still covers it
 			here.Touched = min(at, in.Taken.Touched)
 		}
 		learnt, known = here.JoinTaken(in.Taken)

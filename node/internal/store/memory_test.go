@@ -19,8 +19,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// A million buckets, keys of 16 bytes, each used by one writer: at most 200 bytes apiece,
-// and a scrape walks them all while takes go on.
+// A million buckets with 16-byte keys and one writer each take at most 200 bytes apiece. A scrape walks them all while takes continue.
 func TestAMillionBucketsAreSmall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: a million buckets")
@@ -33,7 +32,7 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 			t.Fatal(d, err)
 		}
 	}
-	drained := n.Buckets().Drain(nil, false)[1:] // without the limits
+	drained := n.Buckets().Drain(nil, false)[1:] // the first item is the set of limits
 	if len(drained) != len(keys) {
 		t.Fatalf("%d buckets dirty, want %d", len(drained), len(keys))
 	}
@@ -52,8 +51,8 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 	runtime.KeepAlive(keys)
 }
 
-// Five times as many random keys as max_buckets, each emptied at once: memory stays
-// bounded, keys already known keep their own buckets, and strangers share the overflow buckets.
+// A flood has five times as many random keys as max_buckets, and empties each bucket at once. Memory stays bounded, existing keys keep their own
+// buckets, and new keys share the overflow buckets.
 func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: a million keys")

@@ -7,9 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// mergeWithoutRefill is Definition.Merge for a bucket whose rate is not known, as its plan or newer limits may be yet to come. Refilling at the
+// mergeWithoutRefill is Definition.Merge for a bucket whose rate is not known, because its plan or newer limits may not have arrived. Refilling at the
 // wrong rate could erase usage for good, and the result would depend on the order of arrival. The bucket is refilled from its mark on when it is
-// next used. Of two copies, only the refill that the earlier one alone was owed is lost.
+// next used. The only refill that is lost is what the copy with the earlier mark was owed up to the later mark.
 func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replace, learnt, lacks bool) {
 	if mine == nil {
 		return true, true, false
@@ -29,7 +29,8 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 	return false, learnt, lacks
 }
 
-// wasEvicted reports whether a writer of an old copy has since evicted the bucket and begun b. It has then seen the old copy refill.
+// wasEvicted reports whether a writer of the old copy has since evicted the bucket, and opened another slot in b. A node evicts only a bucket
+// that has refilled, so the old copy must be refilled before the two are joined.
 func wasEvicted(old, b *crdt.Bucket) bool {
 	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
 		_, known := b.Slot(was.SlotID)
@@ -37,8 +38,8 @@ func wasEvicted(old, b *crdt.Bucket) bool {
 	})
 }
 
-// supersedes tells whether b is a later state of a copy that was last refilled before a reading. A node that starts sends such old copies, and a
-// node keeps one of an idle key. They need no refill, and the rate may have been lower since their mark.
+// supersedes reports whether b has all slots of old, and old was last refilled before the given reading. Starting nodes and idle keys have such
+// old copies. They must not be refilled before a merge: b has their refill already, and the rate may have been lower since their mark.
 func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 	if b == nil || old == nil || b.Gen != old.Gen || old.Mark >= min(b.Mark, before) {
 		return false
@@ -51,12 +52,12 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 	return true
 }
 
-// source is where a copy of a bucket comes from. Peers are told what a stored one adds.
+// source is where a copy of a bucket comes from. If a stored copy adds anything, the bucket is sent to peers.
 type source bool
 
 const fromPeer, fromStore source = false, true
 
-// merge merges a copy of a bucket into the series of l, which has its customer's numbers. The ID is 0 if nothing was kept.
+// merge merges a copy of a bucket into the series of l, which has the capacity and rate of the key's customer. The ID is 0 if nothing was kept.
 func (s *Store) merge(l *Limit, in *crdt.Entry, from source) (id uint32, learnt bool) {
 	sh := s.lockShard(keyOf(in))
 	defer sh.mu.Unlock()
@@ -65,68 +66,45 @@ func (s *Store) merge(l *Limit, in *crdt.Entry, from source) (id uint32, learnt 
 }
 
 // endOverrides is Limit.EndOverrides for a bucket that is about to be merged, and may be nil. A node that is starting leaves that to the bucket's
-// first use, as the override may have been renewed. Peers have to hear of what it forgives: their copies had other takes when they adapted them.
+// first use, as the override may have been renewed. If it forgives usage, the bucket must be sent to peers, whose copies had other takes when they were adapted.
 func (s *Store) endOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
 	return b != nil && s.CaughtUp() && l.EndOverrides(key, b, l.Reading())
 }
 
+// mergeLocked is merge for a caller that holds the shard's lock. The row has no entry if nothing was kept.
 func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket, from source) (here row, learnt bool) {
 	s.rewind(l, theirs)
 	s.followMark(l, theirs.Mark)
-	at, stored := l.MergeAt(theirs.Mark, crdt.Instant(s.cfg.MaxExtrapolation)), from == fromStore
-	here = sh.find(s.hash(key), l.Series, key)
-	erasure := l.Erasure(key)
-	if here.entry != nil && (s.isErased(erasure, l, &here.Bucket) || here.Touched < theirs.ErasedBefore()) {
-		here = s.erase(here)
-	}
-	if s.isErased(erasure, l, theirs) || here.entry != nil && theirs.Touched < here.ErasedBefore() {
-		s.resaveSegment(l.Segment(key)) // a store may have it: replace that copy
+	m := merging{limit: l, key: key, theirs: theirs, from: from, at: l.MergeAt(theirs.Mark, crdt.Instant(s.cfg.MaxExtrapolation))}
+	here, isErased := s.findUnerased(sh, &m)
+	if isErased {
+		s.resaveSegment(l.Segment(key)) // a store may have the erased copy
 		return row{}, false
 	}
-	var mine *crdt.Bucket
 	if here.entry != nil {
-		mine = &here.Bucket
+		m.mine = &here.Bucket
 	}
-	forgaveMine, forgaveTheirs := s.endOverrides(l, key, mine), s.endOverrides(l, key, theirs)
-	var replace, lacks bool
-	unsure := !s.CaughtUp() || stored && mine == nil // of its plan, which may be in the next segment
-	if stored && mine != nil && mine.Mark < theirs.Mark {
-		s.resave(here) // a change of plans: the old mark must not be refilled at the new rate after a restart
+	forgaveMine := s.endOverrides(l, key, m.mine)
+	forgaveTheirs := s.endOverrides(l, key, theirs)
+	if from == fromStore && m.mine != nil && m.mine.Mark < theirs.Mark {
+		s.resave(here) // the plan has changed, and after a restart the old mark must not be refilled at the new rate
 	}
-	if recent := at - crdt.Instant(s.cfg.MaxExtrapolation); unsure || supersedes(mine, theirs, recent) || supersedes(theirs, mine, recent) {
-		replace, learnt, lacks = mergeWithoutRefill(l, key, mine, theirs)
-	} else {
-		replace, learnt, lacks = l.Merge(mine, theirs, refillTo(l, mine, theirs.Mark, at))
-	}
-	if replace && mine == nil {
-		switch {
-		case unsure || l.Strict || theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(key):
-			here = s.create(sh, l, key, Admit)
-		case isFull(l) && s.mayDrop(l, theirs, at, crdt.Token), l.HasTooManySteps() && s.mayDrop(l, theirs, at, 0):
-			return row{}, false // it would be the next one to be evicted, and each audit would bring it back
-		default:
-			here = s.create(sh, l, key, Create)
-		}
-		if here.entry == nil {
-			s.noMemory.Add(1)
-			s.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
-		}
+
+	replace, learnt, lacks := s.mergeCopies(&m)
+	if replace && m.mine == nil {
+		here = s.createForCopy(sh, &m)
 	}
 	if here.entry == nil {
 		return row{}, false
 	}
 	if replace {
-		s.retireSlot(here.entry, l.First)
-		here.Bucket = *theirs
-		here.MoveInto(here.room[:])
-		if len(here.Slots()) > len(here.room) {
-			here.MoveInto(make([]crdt.Slot, len(here.Slots()))) // readAhead reuses the memory of theirs
-		}
+		s.replaceBucket(here, l, theirs)
 	}
-	if forgaveMine || forgaveTheirs || learnt && stored {
+
+	if forgaveMine || forgaveTheirs || learnt && from == fromStore {
 		here.touch(dirtyBucket)
 	}
-	if lacks && !stored {
+	if lacks && from == fromPeer {
 		s.echo(here)
 	}
 	if learnt {
@@ -135,13 +113,75 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	return here, learnt
 }
 
-// maxEchoing is the largest cluster whose nodes answer at once with what a sender lacks. In
-// larger ones most of what a sender lacks is on its way to it anyway, and many nodes would answer the same. So the answers
-// wait, and are sent together.
+// merging is a copy of a bucket that is being merged into the table.
+type merging struct {
+	limit        *Limit
+	key          string
+	mine, theirs *crdt.Bucket // mine is nil if the table has no bucket for the key
+	from         source
+	at           crdt.Instant // the reading to which both are refilled
+}
+
+// findUnerased returns the table's row for a copy, after removing its bucket if an erasure covers it. isErased reports whether one covers the copy.
+// An erasure is known from its tombstone, or from a note in the other bucket.
+func (s *Store) findUnerased(sh *shard, m *merging) (here row, isErased bool) {
+	here = sh.find(s.hash(m.key), m.limit.Series, m.key)
+	erasure := m.limit.Erasure(m.key)
+	if here.entry != nil && (s.isErased(erasure, m.limit, &here.Bucket) || here.Touched < m.theirs.ErasedBefore()) {
+		here = s.erase(here)
+	}
+	return here, s.isErased(erasure, m.limit, m.theirs) || here.entry != nil && m.theirs.Touched < here.ErasedBefore()
+}
+
+// mayLackPlan reports whether the customer's plan may not have arrived yet. For a stored bucket, it can be in a segment that is loaded later.
+func (s *Store) mayLackPlan(m *merging) bool {
+	return !s.CaughtUp() || m.from == fromStore && m.mine == nil
+}
+
+// mergeCopies merges theirs into mine. Its results are those of crdt.Definition.Merge.
+func (s *Store) mergeCopies(m *merging) (replace, learnt, lacks bool) {
+	recent := m.at - crdt.Instant(s.cfg.MaxExtrapolation)
+	if s.mayLackPlan(m) || supersedes(m.mine, m.theirs, recent) || supersedes(m.theirs, m.mine, recent) {
+		return mergeWithoutRefill(m.limit, m.key, m.mine, m.theirs)
+	}
+	return m.limit.Merge(m.mine, m.theirs, refillTo(m.limit, m.mine, m.theirs.Mark, m.at))
+}
+
+// createForCopy creates the row for a copy whose key has none. The row has no entry if there is no room, or the copy is not worth any.
+func (s *Store) createForCopy(sh *shard, m *merging) row {
+	l, mode := m.limit, Create
+	isPaidFor := m.theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(m.key)
+	switch {
+	case s.mayLackPlan(m) || l.Strict || isPaidFor:
+		mode = Admit
+	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), l.HasTooManySteps() && s.mayDrop(l, m.theirs, m.at, 0):
+		return row{} // it would be the next one to be evicted, and each audit would bring it back
+	}
+	here := s.create(sh, l, m.key, mode)
+	if here.entry == nil {
+		s.noMemory.Add(1)
+		s.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
+	}
+	return here
+}
+
+// replaceBucket overwrites the bucket of a row. It copies the slots, because readAhead reuses their memory.
+func (s *Store) replaceBucket(here row, l *Limit, b *crdt.Bucket) {
+	s.retireSlot(here.entry, l.First)
+	here.Bucket = *b
+	if len(b.Slots()) <= len(here.room) {
+		here.MoveInto(here.room[:])
+	} else {
+		here.MoveInto(make([]crdt.Slot, len(b.Slots())))
+	}
+}
+
+// maxEchoing is the largest cluster whose nodes reply at once with what a sender lacks. In a larger one, most of that is already on its way to the
+// sender, and many nodes would send the same reply. So there, replies are delayed and sent together.
 const maxEchoing = 8
 
-// echo tells the sender of a bucket, and maybe others, what it lacks. It would get slots from other nodes, too, but only this one
-// knows how the refill of the two states differs.
+// echo sends a whole bucket to peers, because one of them has sent a copy that lacks something. That peer would get the missing slots from their
+// writers anyway, but only this node has seen how the refill of the two copies differs.
 func (s *Store) echo(here row) {
 	if s.cfg.Refill.State.Load().Reachable <= maxEchoing {
 		here.touch(dirtyBucket)

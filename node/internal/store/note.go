@@ -10,22 +10,22 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// note is what the last limit of an inactive bucket knew about it. A field is zero if it is unknown.
+// note describes why and until when a bucket is set aside, and what its former limit was like. A field is zero if it is unknown.
 type note struct {
 	since    int64 // the time of the edit, in Unix milliseconds; 0: FinishStart has yet to write the note
 	until    int64 // when that limit would have forgotten the bucket, in Unix milliseconds
-	capacity int64 // of a token bucket, plus 1: usage above it was a debt
+	capacity int64 // a token bucket's former capacity plus 1, to tell which part of its usage was a debt
 	keyNames int64 // see hashOfKeyNames
 
 	policy    crdt.Policy  // whose refill clock has marked the bucket
-	was       *Limit       // not stored
+	was       *Limit       // the former limit; not stored
 	stoppedAt crdt.Instant // the refill clock when a starting node loaded the bucket; not stored
 }
 
 // ended stands for both times in the note of a bucket whose window has ended without an edit.
 const ended = 1
 
-// record is an inactive bucket, in the table or on its way there.
+// record is an inactive bucket with its series, key and note. The bucket is in the table, or is a copy from a store or a peer.
 type record struct {
 	seriesKey
 	key string
@@ -41,7 +41,7 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 		return
 	}
 	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was.Keys...)
-	if r.first != 0 {
+	if r.isQuota() {
 		r.until = max(r.until, keptUntil(was))
 		return
 	}
@@ -68,13 +68,13 @@ func keptUntil(l *Limit) int64 {
 	return until.UnixMilli()
 }
 
-// hashOfKeyNames is stored, and is never 0.
+// hashOfKeyNames hashes the names of a limit's key parts, which decide whose erasure covers its buckets. The hash is stored, and is never 0.
 func hashOfKeyNames(names ...string) int64 {
 	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(names, "|")))) | 1)
 }
 
-// In a batch, a note is in reserved slots. So an older node that is rolled back still finds the buckets of a removed limit. That node keeps the
-// slots, so the last one is a checksum of the takes at the time when they were written.
+// In a batch, a note is encoded in reserved slots, so an older node can still read the bucket after a rollback. That node keeps those slots even if
+// it uses the bucket again. So the last slot is a checksum of the takes, by which unpack recognizes an outdated note.
 var noteSlots = crdt.AsideSlots()
 
 func isNote(s crdt.Slot) bool {
@@ -108,7 +108,7 @@ func (r *record) pack(p *crdt.Packer, size int) bool {
 	return p.Add(&crdt.Definition{Name: r.name, Policy: r.policy}, r.key, &b, b.Mark, size)
 }
 
-// unpack removes the note from a bucket of a batch. The record's is zero if there was none, or if the bucket has been in use since.
+// unpack removes the note from a bucket of a batch. The record's note is zero if there was none, or if the bucket has been in use since.
 func unpack(in *crdt.Entry) record {
 	var v [len(noteSlots)]int64
 	slots := in.Bucket.Slots()
@@ -125,7 +125,7 @@ func unpack(in *crdt.Entry) record {
 	}
 	r := record{seriesKey{window: window{in.Limit, windowOf(&in.Bucket)}, variant: uint32(v[3])}, string(in.Key), &in.Bucket,
 		note{since: v[0], until: v[1], capacity: v[2], keyNames: v[4], policy: in.Policy}}
-	if r.first == 0 {
+	if !r.isQuota() {
 		r.clock = in.Policy
 	}
 	return r

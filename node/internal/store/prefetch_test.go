@@ -17,11 +17,11 @@ func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 		nodes = append(nodes, neighbour{n.Buckets(), n})
 	}
 	keys := benchKeys(2 * store.Shards * store.AheadEntries)
-	for from, sender := range nodes[:2] { // the last node first hears of buckets with two slots
+	for from, sender := range nodes[:2] { // so the first copies that the last node receives have two slots
 		for i, key := range keys {
 			sender.n.Take("bench", key, int64(1+i))
 		}
-		ids := slices.Insert(sender.Drain(nil, false), 5, store.PlaceMask, store.SetItem) // placeMask was never used
+		ids := slices.Insert(sender.Drain(nil, false), 5, store.PlaceMask, store.SetItem) // add an ID without a bucket, and the set of limits
 		for size := 0; len(ids) > 0; size = (size + 97) % 2000 {
 			batch, covered := sender.Pack(nil, ids, size)
 			ids = ids[covered:]

@@ -12,7 +12,8 @@ import (
 // A restart with an edited file must give the same result as a reload followed by a restart. So a starting node compares the limits of its previous
 // run with the active ones, and sets aside what a reload would have set aside or adapted. FinishStart, which knows the customers' plans, does the rest.
 
-// previousRun returns the edit since the previous run, or else the last edit of that run. It returns nil if that is unknown or the node has caught up.
+// previousRun returns the edit from the limits of the previous run to h. If they are equal, it returns the last edit of that run.
+// It returns nil if that is unknown or the node has caught up.
 func (s *Store) previousRun(h *holders) *edit {
 	if s.CaughtUp() || s.cfg.Previous == nil {
 		return nil
@@ -22,7 +23,8 @@ func (s *Store) previousRun(h *holders) *edit {
 	}
 	e := &edit{next: h}
 	set, before := s.cfg.Previous()
-	if e.isHearsay = set == nil; e.isHearsay {
+	e.isHearsay = set == nil
+	if e.isHearsay {
 		if set = s.earlier.Load(); set == nil {
 			return nil
 		}
@@ -39,30 +41,38 @@ func (s *Store) previousRun(h *holders) *edit {
 	return e
 }
 
-// noteEarlier keeps the newest limits of a store or a peer that are older than the active ones. On a new disk, they stand for the previous run.
+// noteEarlier remembers the newest set from a store or a peer that is older than the active limits. A node with a new disk has no record of its
+// previous run, and uses that set instead.
 func (s *Store) noteEarlier(set *crdt.Set) {
 	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number && (known == nil || known.Edition.Number < set.Edition.Number) {
 		s.earlier.Store(set)
 	}
 }
 
-// sortStored returns the limit that holds a stored bucket without a note, or else the record to place. made and of are the time and the edition
-// of its batch.
+// follows reports whether a batch of an edition was saved before the edit, under its old limits.
+func (e *edit) follows(batch crdt.Edition) bool {
+	savedAfter := e.appliedAs != 0 && batch.Number >= e.appliedAs
+	savedUnderOthers := e.isHearsay && batch != e.old.Set.Edition
+	return !savedAfter && !savedUnderOthers
+}
+
+// sortStored finds where a stored bucket without a note belongs. It returns the active limit that holds it, or nil and a record for Store.place.
+// made and of are the time and the edition of its batch.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
-	if e != nil && (e.appliedAs != 0 && of.Number >= e.appliedAs || e.isHearsay && of != e.old.Set.Edition) {
-		e = nil // the batch was saved under other limits
+	if e != nil && !e.follows(of) {
+		e = nil
 	}
 	if e != nil && (of != h.Set.Edition || to == nil) {
-		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // otherwise recount moves it
+		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // an outdated key is from the first release, and load moves it
 			return s.sortEdited(e, was, e.recordOf(was, string(in.Key), &in.Bucket))
 		}
 	}
-	var second uint32 // in which the bucket's window started
+	var second uint32 // the second in which the bucket's window started, if that differs from the active window
 	if to != nil && e != nil && of != h.Set.Edition {
 		if was := e.old.Find(in.Limit); was != nil && was.HeldAt(in.Bucket.Gen, made) {
 			start, _ := was.Interval().Around(to.Start().Truncate(time.Minute).Add(time.Minute-time.Second), time.UTC)
-			if start.Second() != to.Start().Second() { // another window of that minute, which has ended during the downtime
+			if start.Second() != to.Start().Second() { // the bucket is of another window of that minute, which has ended during the downtime
 				to, second = nil, uint32(start.Second())
 			}
 		}
@@ -88,7 +98,7 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 	to := s.claimant(e.next, &r)
 	switch {
 	case to == nil:
-	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || r.Used() == 0 && !was.Steps()):
+	case continuesUnchanged(&r, was, to):
 		return to, record{}
 	case was.Steps() && was.Quota() != to.Quota():
 		s.ahead.Store(aheadMark{to.Series, r.Mark}, true)
@@ -97,6 +107,15 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 		r.stoppedAt = was.Reading() // the stored copy lacks the refill since its last change
 	}
 	return nil, r
+}
+
+// continuesUnchanged reports whether a bucket of the limit was can be merged into the limit to as it is, without being adapted or noted.
+func continuesUnchanged(r *record, was, to *Limit) bool {
+	if r.isQuota() {
+		return keptUntil(was) <= keptUntil(to)
+	}
+	hasNothingToAdapt := r.Used() == 0 && !was.Steps()
+	return to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || hasNothingToAdapt)
 }
 
 // isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits, because its own edit sets that aside.
@@ -109,8 +128,8 @@ func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
 	return was != nil && s.claimant(e.next, new(e.recordOf(was, keyOf(in), nil))) == nil
 }
 
-// Begin records that the node has what peers and stores had at its start, and knows the cluster's clocks. FinishStart must follow. Begin reports
-// whether that is quick.
+// Begin records that the node has caught up: it has the data of its peers and stores, and knows the cluster's clocks. The caller must call
+// FinishStart next. Begin reports whether so few buckets are set aside that FinishStart is quick.
 func (s *Store) Begin() (quick bool) {
 	s.previousRun(s.active.Load())
 	s.caughtUp.Store(true)
@@ -133,12 +152,12 @@ func (s *Store) FinishStart() {
 	}
 }
 
-// review places a bucket that is not active.
+// review decides the fate of an inactive bucket in the table, after writing its note if it has none.
 func (s *Store) review(b row) {
 	r := s.recordOf(b)
-	if e := s.restart.Load(); r.since == 0 {
+	if r.since == 0 {
 		var was *Limit
-		if e != nil {
+		if e := s.restart.Load(); e != nil {
 			was = e.old.holding(r.name, r.policy, r.first)
 		}
 		s.describe(&r, was, r.stoppedAt)

@@ -10,68 +10,98 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Restore merges a batch that Save made at a time, maybe in another cluster. theirs is what the refill clock of that cluster would read now, had it
-// run on since. That clock is not imported: a jump would refill every bucket here.
+// Restore merges a batch of a backup, which Save made at a time, possibly in another cluster. theirs is what the refill clocks of that cluster
+// would read now if they had kept running. Those readings are not adopted, because the jump would refill every bucket here. Instead, the times
+// in each bucket are converted to this cluster's clocks.
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
-	ours := c.store.cfg.Refill.Readings()
-	// An erasure may be older than this cluster's clock, and then load cannot tell what preceded it.
-	erasedSince := func(e ledger.Erasure) bool { return e.At > 0 && !made.After(e.At.Time()) }
+	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
-		then, now := theirs[in.Policy], ours[in.Policy]
 		l := c.store.InForce().Of(in.Limit, in.Policy)
 		if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
-			l = nil // the bucket is set aside, and must not be refilled
+			l = nil // the limit is of another kind now, so the bucket is set aside, and must not be refilled
 		}
-		if l != nil {
-			if l.Steps() {
-				return // the backup does not say which step its clock showed, and the window has usually ended
-			}
-			if e := l.Erasure(string(in.Key)); erasedSince(e) || l.Strict && missedErasure(&in.Bucket, made, e) {
-				return
-			}
-			// A strict limit has a clock of its own, up to which Save has refilled it. A quota that follows an erasure is converted like its tombstone.
-			now = ours[l.Policy]
-			if l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
-				then, now = in.Bucket.Mark+crdt.Instant(max(0, c.store.now().Sub(made))), l.Reading()
-			}
-			if !catchUp(l, in, then) {
-				return
-			}
-		} else if erasedSince(c.store.Erasure(in.Limit, string(in.Key))) {
-			return
+		if !r.skips(l, in) && r.convert(l, in) {
+			r.merge(l, in)
 		}
-		noted := in.Bucket.ErasedBefore()
-		in.Bucket.Rebase(then, now)
-		if in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
-			return
-		}
-		var owed crdt.Owed
-		if c.Owed != nil {
-			owed = c.Owed(in.Limit, keyOf(in), &in.Bucket)
-		}
-		outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
-		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
-			c.reconcile(l.Holding(in.Bucket.Gen), in, made, owed)
-		} else {
-			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in), nil)
-			if live.Bucket != nil {
-				c.restoreQuota(live.Bucket, in, made, owed)
-			} else if owed != (crdt.Owed{}) {
-				in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, made, owed)
-			}
-			live.Close()
-		}
-		if !outdated {
-			c.load(in, made, ours)
-			return
-		}
-		r := unpack(in)
-		r.since = cmp.Or(r.since, c.store.now().UnixMilli())
-		c.store.receive(r, fromStore)
 	})
 }
 
-// missedErasure tells whether a strict bucket in a backup was last used before an erasure that its node had not heard of. Its mark is from when
+// restoring is one call of Restore. In its methods, l is the active limit of a bucket, or nil.
+type restoring struct {
+	*Collection
+	made         time.Time
+	theirs, ours crdt.Readings
+}
+
+// skips reports whether a bucket of the backup is not restored at all.
+func (r *restoring) skips(l *Limit, in *crdt.Entry) bool {
+	// This compares times of day, because an erasure may be older than this cluster's refill clock.
+	erasedSince := func(e ledger.Erasure) bool { return e.At > 0 && !r.made.After(e.At.Time()) }
+	switch {
+	case in.Taken != nil: // no backup has single slots
+		return true
+	case l == nil:
+		return erasedSince(r.store.Erasure(in.Limit, string(in.Key)))
+	case l.Steps(): // the backup does not say which step the short window's clock showed, and the window has usually ended
+		return true
+	}
+	e := l.Erasure(string(in.Key))
+	return erasedSince(e) || l.Strict && missedErasure(&in.Bucket, r.made, e)
+}
+
+// convert moves a bucket to this cluster's refill clock. It returns false if the bucket has expired or was erased.
+func (r *restoring) convert(l *Limit, in *crdt.Entry) bool {
+	then, now := r.theirs[in.Policy], r.ours[in.Policy]
+	if l != nil {
+		now = r.ours[l.Policy]
+		// A strict limit has a clock of its own, up to which Save has refilled the bucket. A quota with the note of an erasure is converted by
+		// the ordinary clock instead, like its tombstone.
+		if l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
+			then = in.Bucket.Mark + crdt.Instant(max(0, r.store.now().Sub(r.made)))
+			now = l.Reading()
+		}
+		if !catchUp(l, in, then) {
+			return false
+		}
+	}
+	noted := in.Bucket.ErasedBefore()
+	in.Bucket.Rebase(then, now)
+	return r.store.placeAfterErasure(l, in, noted)
+}
+
+// merge combines a converted bucket with the live one, which may be set aside.
+func (r *restoring) merge(l *Limit, in *crdt.Entry) {
+	var owed crdt.Owed
+	if r.Owed != nil {
+		owed = r.Owed(in.Limit, keyOf(in), &in.Bucket)
+	}
+	outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
+	if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
+		r.reconcile(l.Holding(in.Bucket.Gen), in, r.made, owed)
+	} else {
+		r.reconcileAside(in, owed)
+	}
+	if !outdated {
+		r.load(in, r.made, r.ours)
+		return
+	}
+	aside := unpack(in)
+	aside.since = cmp.Or(aside.since, r.store.now().UnixMilli())
+	r.store.receive(aside, fromStore)
+}
+
+// reconcileAside is reconcile for a bucket that no active limit holds.
+func (r *restoring) reconcileAside(in *crdt.Entry, owed crdt.Owed) {
+	live := r.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in), nil)
+	defer live.Close()
+	if live.Bucket != nil {
+		r.restoreQuota(live.Bucket, in, r.made, owed)
+	} else if owed != (crdt.Owed{}) {
+		in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, r.made, owed)
+	}
+}
+
+// missedErasure reports whether a strict bucket in a backup was last used before an erasure that its node had not received. Its mark is from when
 // the backup was made, on a clock that runs at real time.
 func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
 	return e.At > 0 && b.ErasedBefore() == 0 && made.Add(-time.Duration(b.Mark-b.Touched)).Before(e.At.Time())
@@ -80,9 +110,9 @@ func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
 // beforeOurClock bounds the readings of restored erasures that precede this cluster's refill clock. See plan.Records.Restore.
 const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
-// placeAfterErasure tells whether a bucket counts, whose backup is later than any erasure of its customer: the backup's node may have missed
-// that. The bucket's converted readings are estimates, so they are corrected if it is known to be later. l may be nil.
-// noted is its ErasedBefore in the backup.
+// placeAfterErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may
+// have missed the erasure, and then the bucket has erased usage. The converted readings are only estimates, so if the bucket is known to be from
+// after the erasure, they are raised to match. noted is the bucket's ErasedBefore in the backup. l may be nil.
 func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
@@ -104,7 +134,7 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 	case l != nil && l.Strict:
 		b.Mark, b.Touched = max(b.Mark, e.Steady), max(b.Touched, e.Steady)
 	case l == nil && noted > 0:
-		b.NoteErasure(e.Clock[in.Policy]) // in case the limit returns as a strict one
+		b.NoteErasure(e.Clock[in.Policy]) // a revert may make the limit strict, and its clock needs the note
 	}
 	return true
 }
@@ -121,7 +151,7 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 		live.Advance(&l.Definition, l.Reading())
 	}
 	switch {
-	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // load drops it
+	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // it is invalid, and load drops it
 	case l.Window != crdt.NoWindow:
 		c.restoreQuota(&live, in, made, owed)
 	case found && isLocks(l):
@@ -152,7 +182,8 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket, made time.T
 	replaces := backup.Gen > live.Gen
 	backup.Gen = live.Gen // a later generation would drop the live takes
 	next := live.Clone()
-	if learnt, lacks := next.PNCounter.Join(&backup.PNCounter, math.MaxInt); !replaces && (!learnt || !lacks) {
+	learnt, lacks := next.PNCounter.Join(&backup.PNCounter, math.MaxInt)
+	if !replaces && (!learnt || !lacks) { // one copy has all takes of the other
 		next.Join(backup)
 		return next
 	}
@@ -191,11 +222,11 @@ func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
 	return live
 }
 
-// catchUp refills a bucket from a backup up to a reading of the backup's clock, and tells whether it is still needed. That has to precede the
+// catchUp refills a bucket from a backup up to a reading of the backup's clock, and reports whether it is still needed. That has to precede the
 // change of clocks: this cluster may be younger than the backup, and its readings cannot express earlier times.
 func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 	if l.Window != crdt.NoWindow || l.Stale(&in.Bucket) {
-		return true // load finds its window
+		return true // it does not refill, and load finds its window
 	}
 	l = l.For(string(in.Key))
 	l.EndOverrides(string(in.Key), &in.Bucket, r)

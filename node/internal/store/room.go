@@ -9,33 +9,36 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// A limit holds max_buckets buckets. For one more, a bucket goes whose key gains at most one token
-// by it. Where there is none, new keys share the overflow buckets.
+// A limit holds max_buckets buckets. To make room for another, the node evicts a bucket whose key gains at most one token by that. If it finds
+// none, new keys share the overflow buckets.
 //
-// So a flood of invented keys that take one token each pushes out itself, and not the users who
-// come after it. One that takes two tokens each does fill the memory, until refill gives them back.
-// A key that is pushed out again gains another token: once in some max_buckets/16 new keys, as room
-// goes round its shard.
+// So a flood of invented keys that take one token each evicts its own buckets, and leaves room for real users. A flood that takes two tokens per
+// key does fill the memory, until those have refilled. A key gains another token each time it is evicted, which happens about once per
+// max_buckets/16 new keys.
+//
+// A customer with a plan, an override or a top-up always gets a bucket, and keeps it while anything is used.
 
-// A customer with a plan, an override or a grant always gets a bucket, and keeps it while anything is used. Such buckets may exceed
-// max_buckets by accountRoom: a key such as [org, user] can give one customer any number of them.
-
-// accountRoom is how many buckets a limit may hold beyond max_buckets.
+// accountRoom is how many buckets of such customers a limit may hold beyond max_buckets. They need a bound, because a key such as [org, user]
+// can give one customer any number of buckets.
 const accountRoom = plan.Most
 
-// hasAccountRoom tells whether some of it is left.
+// hasAccountRoom reports whether a limit has not used up its accountRoom.
 func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+accountRoom }
 
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
-// mayDrop reports whether a bucket may be evicted if its key may gain so much by that. Peers that still hold the bucket add what is taken from
-// the new one, which has another slot (retireSlot). A bucket stays if it has been compacted, which would hide the new one; a top-up; a surplus
-// of credits, which would pay for new takes in the peers' copies; or a reset that an open reservation has to be compared with.
+// mayDrop reports whether a bucket may be evicted, if its key may gain the given amount by that. Later takes go to a new bucket with another slot
+// (see retireSlot), so peers that still have the old bucket add them to it.
 func (s *Store) mayDrop(l *Limit, b *crdt.Bucket, r crdt.Instant, gain crdt.Milli) bool {
-	if b.Gen > l.First || b.IsCompacted() {
+	switch {
+	case b.Gen > l.First || b.IsCompacted(): // peers would ignore a new bucket, whose generation is lower
+		return false
+	case b.LevelAt(&l.Definition, r) < l.Capacity-l.Withheld-gain || b.ToppedUp() != 0:
+		return false
+	case b.HasSurplus(): // in the copies of peers, the surplus of credits would pay for new takes
 		return false
 	}
-	return b.LevelAt(&l.Definition, r) >= l.Capacity-l.Withheld-gain && b.ToppedUp() == 0 && !b.HasSurplus() && !b.RetainedAt(s.now())
+	return !b.RetainedAt(s.now()) // an open reservation may need the time of its last reset
 }
 
 // hasExpired reports whether a bucket holds nothing that could still matter.
@@ -43,9 +46,10 @@ func (s *Store) hasExpired(l *Limit, b *crdt.Bucket) bool {
 	return l.Expired(b, l.Reading()) && !b.RetainedAt(s.now())
 }
 
-// makeRoom evicts a bucket of a full limit, or else reports whether a key may have one all the same. Caller holds the shard's lock.
+// makeRoom tries to evict a bucket of a full limit, and reports whether the key may have a new one. A customer with an account may even without
+// an eviction. Caller holds the shard's lock.
 func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
-	r, hand := l.Reading(), &sh.of(l.Index).hand // where buckets of this limit are, others of it are near
+	r, hand := l.Reading(), &sh.of(l.Index).hand // the search resumes there, because buckets of one limit tend to be neighbors
 	for steps, tries := min(evictWalk, int(sh.next)-1), evictTry; steps > 0 && tries > 0; steps-- {
 		*hand++
 		if *hand >= sh.next {
@@ -56,7 +60,7 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 			continue
 		}
 		own, gain := s.resolve(b, l), crdt.Token
-		if own.Sized() { // l has the size of another key
+		if own.Sized() { // l has the caller-supplied size of the new key, not of this one
 			own = own.For(b.key())
 		}
 		if b.customer.HasAccount() || l.Strict {
@@ -77,16 +81,17 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 	if len(key) > crdt.MaxKey { // front ends hash longer keys, and no batch could hold one
 		return row{shard: sh}
 	}
-	if isFull(l) && !limit.IsOverflow(key) && (m != Admit || !hasAccountRoom(l)) && !s.makeRoom(sh, l, key) {
+	mayExceed := limit.IsOverflow(key) || m == Admit && hasAccountRoom(l)
+	if isFull(l) && !mayExceed && !s.makeRoom(sh, l, key) {
 		return row{shard: sh}
 	}
 	return sh.insert(s.hash(key), l.Counts, newEntry(key, l.Series, l.Segment(key), crdt.NewBucket(l.Reading())))
 }
 
-// slot is what a bucket's new slot is to be called.
+// slot returns the ID for a new slot of this node.
 func (s *Store) slot() crdt.SlotID { return crdt.SlotID{Writer: s.cfg.Writer, Serial: s.serial.Load()} }
 
-// slotIn returns the slot that a change opens if a bucket has none of its own.
+// slotIn returns the ID of the slot that a change opens if this node has none in the bucket yet.
 func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
 	if s.draft != nil {
 		return s.draft.slotIn(b)
@@ -117,10 +122,10 @@ func (s *Store) erase(b row) row {
 
 func (s *Store) asideCount(b *crdt.Bucket) *atomic.Int64 { return &s.aside[min(1, windowOf(b))] }
 
-// retireSlot makes sure that no slot of a bucket about to be forgotten is ever written to again:
-// the next one has another serial. It does not raise the serial for buckets that were opened
-// before the last time: a flood of keys would use up 32 bits within days. A later generation
-// hides what slots there were before it: first is the one that a new bucket would have.
+// retireSlot is called before a bucket is forgotten. Peers still have this node's slot in it, so a new slot with the same ID would start below their
+// value, and its takes would be lost. retireSlot therefore raises the serial for new slots. It does so only if the bucket may have had a slot
+// with the present serial, because a flood of keys would otherwise use up 32 bits within days. A compacted bucket may have had any slot. first
+// is the generation of a bucket that has not been compacted.
 func (s *Store) retireSlot(e *entry, first uint32) {
 	last := s.slot()
 	drafted := crdt.SlotID{Writer: DraftWriter(last.Writer), Serial: last.Serial}

@@ -16,7 +16,7 @@ func flood(t *testing.T, n *node, keys int, cost int64) {
 	}
 }
 
-// takeWhatIsThere takes token by token, and tells how many there were.
+// takeWhatIsThere takes one token at a time until it is denied, and returns how many it got.
 func takeWhatIsThere(t *testing.T, n *node, key string) (taken int) {
 	t.Helper()
 	for {
@@ -31,7 +31,7 @@ func takeWhatIsThere(t *testing.T, n *node, key string) (taken int) {
 	}
 }
 
-// Nothing refills meanwhile: the limit is slow, and the clock stands.
+// Nothing refills meanwhile: the rate is low, and the clock is stopped.
 func TestUsersAreServedAfterAFloodOfKeys(t *testing.T) {
 	const most = 10_000
 	n := quietNode(t, 5, "5/h", most)
@@ -60,7 +60,7 @@ func TestAForgottenBucketGivesAtMostOneTokenMore(t *testing.T) {
 	}
 }
 
-// A peer's later generation would hide what is taken from a bucket that begins anew.
+// A compacted bucket must not be evicted: peers have a later generation, and would ignore the takes from a new bucket.
 func TestAFloodDoesNotHideTakesBehindAGeneration(t *testing.T) {
 	flooded, peer := quietNode(t, 5, "5/h", 1000), quietNode(t, 5, "5/h", 1000)
 	flooded.Take("bench", "alice", 1)
@@ -75,14 +75,13 @@ func TestAFloodDoesNotHideTakesBehindAGeneration(t *testing.T) {
 	}
 }
 
-// What would be the next to go is not worth the place of another: else two nodes that are full would
-// bring each other the same buckets with each audit.
+// A full node ignores a peer's bucket that it would evict next. Otherwise two full nodes would send each other the same buckets in every audit.
 func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	full, peer := quietNode(t, 5, "5/h", 2000), quietNode(t, 5, "5/h", 2000)
 	full.Begin()
-	flood(t, full, 5000, 1) // so that each shard has some
+	flood(t, full, 5000, 1) // so that every shard has buckets
 	peer.Take("bench", "one-token", 1)
-	two := "two-tokens" // in a shard that has a bucket to give away
+	two := "two-tokens" // the key must be in a shard that has an evictable bucket
 	for i := 0; full.store.BucketsBeside(two) == 0; i++ {
 		two = fmt.Sprint("two-tokens-", i)
 	}
@@ -98,13 +97,13 @@ func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	}
 }
 
-// A bucket that took the place of another is not hot by what the other had not taken.
+// If a bucket reuses the place of an evicted one, the difference between their takes must not make it a hot key.
 func TestTopKnowsAPlaceTakenOver(t *testing.T) {
 	n := quietNode(t, 100, "10", 1000)
 	n.Take("bench", "alice", 1)
 	top := n.Top(func() {
 		n.store.ForgetAll()
-		for i := range 1000 { // some of them in alice's shard, and one in her place
+		for i := range 1000 { // some keys land in alice's shard, and one reuses her bucket's place
 			n.Take("bench", fmt.Sprint("bob-", i), 50)
 		}
 	})

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	maxSavedSet = 32 << 10 // bytes of limits that each batch repeats: see noteEarlier
-	packAtOnce  = 16       // segments of one walk over the table: memory for as many batches
+	maxSavedSet = 32 << 10 // the largest set of limits, in bytes, that each batch includes; see noteEarlier
+	packAtOnce  = 16       // how many segments one walk over the table packs; each needs memory for a batch
 
-	// workAtOnce is how long a snapshot works until it rests for twice as long. On a machine with few processors, requests wait for it.
+	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few processors, requests wait while it works.
 	workAtOnce = 100 * time.Microsecond
 )
 
-// saver is what Save and Load need. They run on another goroutine than gossip.
+// saver has the buffers of Save and Load, which run on another goroutine than gossip.
 type saver struct {
 	packers [packAtOnce]crdt.Packer
 	copies  []rowCopy // made under a shard's lock, and encoded outside it
@@ -31,13 +31,13 @@ type rowCopy struct {
 	record
 	packer int
 	bucket crdt.Bucket
-	room   [4]crdt.Slot // so that most need no allocation
+	room   [4]crdt.Slot // holds the slots, so that most copies need no allocation
 }
 
 // Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
 func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) (err error) {
 	for some := range slices.Chunk(which, packAtOnce) {
-		var sets [packAtOnce]*crdt.Set // that the batches have yet to get
+		var sets [packAtOnce]*crdt.Set // for each packer, the limits that still have to be added to its batch
 		finish := func(k int) {
 			if c.buf = c.packers[k].Take(c.buf[:0]); len(c.buf) > 0 && err == nil {
 				err = emit(some[k], c.buf)
@@ -45,7 +45,7 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 			sets[k] = c.store.InForce().Set
 			c.packers[k].Reset(sets[k].Edition)
 		}
-		var packerOf [1 + limit.Segments]int // by entry.segment, plus 1; 0: not wanted
+		var packerOf [1 + limit.Segments]int // by entry.segment: the index of its packer plus 1, or 0 if it is not saved now
 		for k, segment := range some {
 			packerOf[1+segment] = 1 + k
 			finish(k)
@@ -57,15 +57,17 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 				if set := sets[one.packer]; set != nil && len(set.Bytes()) < min(maxSavedSet, max/4) {
 					c.packers[one.packer].Set(set)
 				}
-				for sets[one.packer] = nil; !one.pack(&c.packers[one.packer], max); { // alone, it fits
+				sets[one.packer] = nil
+				for !one.pack(&c.packers[one.packer], max) { // an empty batch accepts a bucket of any size
 					finish(one.packer)
 				}
 			}
-			if worked := time.Since(began); worked > workAtOnce && !c.store.cfg.Refill.Stopping() { // the last snapshot is in a hurry
+			if worked := time.Since(began); worked > workAtOnce && !c.store.cfg.Refill.Stopping() { // the snapshot at shutdown does not sleep
 				time.Sleep(2 * worked)
 				began = time.Now()
 			}
-			c.copies, err = c.copies[:0], cmp.Or(err, ctx.Err())
+			c.copies = c.copies[:0]
+			err = cmp.Or(err, ctx.Err())
 			return err == nil
 		})
 		for k := range some {
@@ -93,7 +95,8 @@ func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
 	})
 }
 
-// copyRow copies a bucket for a packer, unless that is -1. An active one that must outlast its window is saved twice: once with a note.
+// copyRow copies a bucket for the packer with an index, unless that is -1. An active quota whose series has a note is copied a second time, with
+// that note, because a revert needs it after its window has ended.
 func (c *Collection) copyRow(b row, packer int) {
 	if packer < 0 || familyOf(b.entry) != c.family {
 		return
@@ -114,7 +117,7 @@ func (c *Collection) copyRow(b row, packer int) {
 			return
 		}
 		s.prepare(b, l)
-		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks take a byte
+		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks encode in one byte
 	}
 	if l == nil || l.Window != crdt.NoWindow {
 		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket
@@ -123,10 +126,10 @@ func (c *Collection) copyRow(b row, packer int) {
 	}
 }
 
-// storedMargin is how far a mark may lie beyond the clock of its segment.
+// storedMargin is how far the Mark of a stored bucket may be ahead of the clock that was saved with its segment.
 const storedMargin = crdt.Instant(time.Hour)
 
-// Load takes in a batch that Save made.
+// Load merges a batch that Save made.
 func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) error {
 	if c.family == withCells {
 		c.store.hasCells.Store(true)
@@ -147,11 +150,11 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 	return fmt.Errorf("limiter: %w", err)
 }
 
-// load takes in one bucket of the batch that c.loader has open. made is when that was saved.
+// load merges one bucket of the batch that c.loader has open. made is when that was saved.
 func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	s := c.store
 	s.noteEarlier(c.loader.Set)
-	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
+	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // no snapshot has single slots
 		return
 	}
 	var l *Limit
@@ -167,7 +170,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 		return
 	}
 	if isOutdated(l, keyOf(in)) {
-		s.resaveSegment(l.Segment(string(in.Key))) // to be stored again without it
+		s.resaveSegment(l.Segment(string(in.Key))) // so that the raw key leaves the stores
 		recount(l, in)
 	}
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
@@ -177,7 +180,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	}
 }
 
-// recount moves the usage of a key as a caller wrote it, which the first release let in, to the key that it counts under now.
+// recount moves usage from a raw key, which the first release stored as the caller wrote it, to the normalized key.
 func recount(l *Limit, in *crdt.Entry) {
 	old := string(in.Key)
 	in.Key = []byte(l.Stored(old))

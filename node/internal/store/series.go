@@ -1,22 +1,23 @@
 package store
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/counter"
 	"github.com/openclaw/edge/node/limit"
 )
 
-// window is what a stored or gossiped bucket says about its series. Top-ups go by the same two fields, so they stay with the usage.
+// window identifies the series of a stored or gossiped bucket, as far as the bucket records it. Top-ups are stored under the same two fields,
+// so they stay with the usage.
 type window struct {
-	name  string
-	first uint32 // the first generation of a quota's window; 0: token buckets or lockouts
+	name  string // of the limit
+	first uint32 // the first generation of a quota's window; 0 for token buckets and lockouts
 }
+
+func (w window) isQuota() bool { return w.first != 0 }
 
 // windowOf returns the first generation of the window that a bucket belongs to, or 0 if it is not a quota's.
 func windowOf(b *crdt.Bucket) uint32 {
@@ -29,48 +30,42 @@ func windowOf(b *crdt.Bucket) uint32 {
 // seriesKey identifies a series.
 type seriesKey struct {
 	window
-	clock   crdt.Policy // of token buckets and lockouts, whose marks mean nothing on another refill clock
-	variant uint32      // of lockouts, meaningOf their limit. Of a quota, the second in which its window starts, which generations omit
-	parked  bool        // it is never active, and has what is set aside while the series with the same key is
+	clock crdt.Policy // the refill clock of token buckets and lockouts
+
+	// variant separates series with the same window and clock. For a quota, it is the second in which the window starts. For lockouts, it is the
+	// counter.Lineage of their limit.
+	variant uint32
+
+	// parked marks a series that is never active. It holds buckets that are set aside while the series with the otherwise equal key is active.
+	parked bool
 }
 
-// keyOfLimit returns the series of a limit. owner is the limit whose lockouts it holds, or nil.
-func keyOfLimit(l, owner *Limit) seriesKey {
+// seriesKeyOf returns the series of a limit. If l is the hidden limit that holds another limit's lockouts, owner is that other limit.
+func seriesKeyOf(l, owner *Limit) seriesKey {
+	id := counter.Of(&l.Definition, l.Start())
+	key := seriesKey{window: window{l.Name, id.Window}, clock: id.Clock, variant: uint32(id.Second)}
 	switch {
 	case owner != nil:
-		return seriesKey{window: window{name: l.Name}, clock: l.Policy, variant: meaningOf(owner)}
-	case l.Window != crdt.NoWindow:
-		return seriesKey{window: window{l.Name, l.First}, variant: uint32(l.Start().Second())}
-	case l.InFlight: // it has no buckets, and must not find those of an earlier definition
-		return seriesKey{window: window{name: l.Name}, variant: meaningOf(l)}
+		key.variant = counter.Lineage(&owner.Definition)
+	case id.Kind == counter.Concurrency: // it has no buckets, and must not find those of an earlier token bucket
+		key.variant = counter.Lineage(&l.Definition)
 	}
-	return seriesKey{window: window{name: l.Name}, clock: l.Policy}
+	return key
 }
 
-// meaningOf identifies what a limit's usage means: its kind, and its window or its refill clock. It is stored, and is never 0.
-func meaningOf(l *Limit) uint32 {
-	text := "refills " + l.Policy.String()
-	switch {
-	case l.InFlight:
-		text = "in flight"
-	case l.Window != crdt.NoWindow:
-		text = fmt.Sprint(l.Interval(), " ", l.Window.Starts(), " ", l.Zone)
-	}
-	return uint32(xxhash.Sum64String(text)) | 1
-}
-
+// series is the buckets of one limit in one window, or on one refill clock.
 type series struct {
 	seriesKey
-	id     uint32 // local, and never reused
+	id     uint32 // valid only in this process, and never reused
 	counts *limit.Counts
-	note   note  // for its buckets that have none. An active quota has one if a longer window with its start was set aside
-	usedAt int64 // refill.Clock.Local when it was last active, or was asked for
+	note   note  // applies to its buckets that have no note. An active quota has one if a longer window with the same start was set aside
+	usedAt int64 // the value of refill.Clock.Local when the series was last active or looked up
 }
 
 // catalog lists the series.
 type catalog struct {
-	mu       sync.Mutex // guards the catalog and its series. It comes after the locks of shards
-	last     uint32
+	mu       sync.Mutex // guards the catalog and its series. A goroutine that holds it must not lock a shard
+	last     uint32     // the highest ID so far
 	byID     map[uint32]*series
 	byWindow map[window][]*series
 }
@@ -84,7 +79,8 @@ func (s *Store) update(key seriesKey, change func(*series)) series {
 	if i < 0 {
 		c.last++
 		c.byID[c.last] = &series{seriesKey: key, id: c.last, counts: new(limit.Counts)}
-		i, c.byWindow[key.window] = len(c.byWindow[key.window]), append(c.byWindow[key.window], c.byID[c.last])
+		i = len(c.byWindow[key.window])
+		c.byWindow[key.window] = append(c.byWindow[key.window], c.byID[c.last])
 	}
 	in := c.byWindow[key.window][i]
 	in.usedAt = s.cfg.Refill.Local.Load()
@@ -95,11 +91,12 @@ func (s *Store) update(key seriesKey, change func(*series)) series {
 }
 
 func (s *Store) seriesOf(l, owner *Limit) (uint32, *limit.Counts) {
-	in := s.update(keyOfLimit(l, owner), nil)
+	in := s.update(seriesKeyOf(l, owner), nil)
 	return in.id, in.counts
 }
 
-// get returns a copy of a series. One that has been released counts as an ended window: a request was held up, and has used it after all.
+// get returns a copy of a series. A delayed request can still create a bucket in a series that has been released. For such an ID, get returns an
+// empty series, so the bucket is treated as that of an ended window.
 func (c *catalog) get(id uint32) series {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +106,7 @@ func (c *catalog) get(id uint32) series {
 	return series{counts: new(limit.Counts)}
 }
 
-// has reports whether a series of a window matches.
+// has reports whether match accepts any series of window w.
 func (c *catalog) has(w window, match func(*series) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,7 +123,8 @@ func (s *Store) releaseSeries() uint32 {
 			in.usedAt = now
 		} else if now-in.usedAt > int64(time.Minute) {
 			delete(c.byID, id)
-			if c.byWindow[in.window] = slices.DeleteFunc(c.byWindow[in.window], func(o *series) bool { return o == in }); len(c.byWindow[in.window]) == 0 {
+			c.byWindow[in.window] = slices.DeleteFunc(c.byWindow[in.window], func(o *series) bool { return o == in })
+			if len(c.byWindow[in.window]) == 0 {
 				delete(c.byWindow, in.window)
 			}
 		}
@@ -134,13 +132,13 @@ func (s *Store) releaseSeries() uint32 {
 	return c.last
 }
 
-// holders says which series a set of limits uses. It is immutable.
+// holders is a set of limits, with the series that each of them uses. It is immutable.
 type holders struct {
 	*limit.InForce
 	bySeries map[uint32]*Limit
 	owners   map[string]*Limit // the limits with a lockout, by the name of their Locks
-	keyNames map[string]bool
-	before   *holders // during an edit, bySeries also has the new series, and this only the old ones
+	keyNames map[string]bool   // the names of all key parts, such as org and user
+	before   *holders          // set only during an edit, when bySeries has both the old and the new series: the limits before it
 }
 
 func holdersOf(f *limit.InForce) *holders {
@@ -177,7 +175,7 @@ func (s *Store) holder(b row) *Limit {
 	return s.active.Load().bySeries[b.series]
 }
 
-// publish activates limits. Buckets look their customers up again, as plans, key names and windows may have changed.
+// publish activates limits. It invalidates the customer data that buckets have cached, because plans, key names and windows may have changed.
 func (s *Store) publish(h *holders) {
 	s.active.Store(h)
 	s.force.Store(h.InForce)

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// neighbours are some nodes that have all taken from alice's bucket, and hold the same.
+// neighbours is a set of nodes that have all taken from alice's bucket, and have equal copies of it.
 type neighbours []neighbour
 
 type neighbour struct {
@@ -30,7 +30,7 @@ func newNeighbours(t *testing.T, nodes int) (c neighbours) {
 	return c
 }
 
-// send brings items of one node to another. It returns what that one would pass on.
+// send delivers items from one node to another. It returns the items that the receiver would relay.
 func (c neighbours) send(t *testing.T, from, to int, ids []uint32) (size int, learnt []uint32) {
 	t.Helper()
 	payload, _ := c[from].Pack(nil, ids, 1<<16)
@@ -40,7 +40,7 @@ func (c neighbours) send(t *testing.T, from, to int, ids []uint32) (size int, le
 	return len(payload), learn(t, c[to].Buckets, payload)
 }
 
-// exchange lets all nodes tell each other what is dirty, until nothing is. It returns the largest payload.
+// exchange lets all nodes send each other their changes, until none are left. It returns the largest payload.
 func (c neighbours) exchange(t *testing.T) (largest int) {
 	t.Helper()
 	for quiet := 0; quiet < len(c); {
@@ -66,7 +66,7 @@ func (c neighbours) level(i int) crdt.Milli {
 	return b.Level / crdt.Token
 }
 
-// However many take from a bucket, a take costs its peers one slot. What is no take brings all of it.
+// However many writers a bucket has, a take sends only one slot to the peers. Any other change sends the whole bucket.
 func TestATakeTellsOneSlot(t *testing.T) {
 	c := newNeighbours(t, 20)
 	c[0].n.Take("bench", "alice", 5)
@@ -84,7 +84,7 @@ func TestATakeTellsOneSlot(t *testing.T) {
 	}
 }
 
-// Behind a cut link somebody else passes the take on: not its own slot, but the one that it heard of.
+// If a link is cut, a third node relays the take. It must send the slot that it has received, not its own.
 func TestWhoPassesATakeOnTellsWhoseItIs(t *testing.T) {
 	c := newNeighbours(t, 12)
 	c[0].n.Take("bench", "alice", 5)
@@ -95,7 +95,7 @@ func TestWhoPassesATakeOnTellsWhoseItIs(t *testing.T) {
 	}
 }
 
-// A node that has forgotten the bucket does not need it before it takes from it. Then it hears what it lacks.
+// A node that has evicted a bucket ignores single slots of it. Once it takes from the bucket, its peers send it what it lacks.
 func TestWhoForgotABucketHearsOfItWithItsNextTake(t *testing.T) {
 	c := newNeighbours(t, 12)
 	n := c[3].n
@@ -114,7 +114,7 @@ func TestWhoForgotABucketHearsOfItWithItsNextTake(t *testing.T) {
 	}
 }
 
-// Before a new node has all buckets, a slot alone may come too early: it comes again.
+// A single slot can reach a new node before its bucket does. The node then has it sent again.
 func TestASlotWaitsForTheFirstSync(t *testing.T) {
 	c := newNeighbours(t, 12)
 	c[0].n.Take("bench", "alice", 5)
@@ -136,7 +136,7 @@ func TestASlotWaitsForTheFirstSync(t *testing.T) {
 	}
 }
 
-// A new slot that is told late, after a cut, is not new any more: some of it has come back.
+// If a partition has delayed a new slot, some of its takes have been refilled, so the whole bucket must be sent.
 func TestALateNewSlotComesWithItsBucket(t *testing.T) {
 	c := newNeighbours(t, 12)
 	late := asNeighbour(quietNode(t, 1000, "10", 1000))

@@ -2,7 +2,7 @@
 // window only changes which series are active.
 //
 // Other packages reach a bucket between Open and Close, or through Each and the takes. Open applies erasures and expired overrides, and resolves
-// the customer's numbers. Close finds out whether the bucket has changed, and then has it sent to peers and saved.
+// the customer's capacity and rate. Close finds out whether the bucket has changed, and then has it sent to peers and saved.
 package store
 
 import (
@@ -17,10 +17,10 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Limit selects a series, and has the numbers that its buckets are compared with.
+// Limit selects a series, and has the capacity and rate that apply to its buckets.
 type Limit = limit.Limit
 
-// Config is what a Store needs to know. limiter.Config describes the fields that both have.
+// Config configures a Store. Most fields are documented in limiter.Config.
 type Config struct {
 	Node                           string
 	Writer                         crdt.Writer
@@ -30,7 +30,7 @@ type Config struct {
 	Previous                       func() (last, before *crdt.Set)
 	UsesBackup                     func(*Limit) bool // whether an empty bucket is served from its backup bucket now
 
-	*limit.Registry // for its clocks and customers. New makes it ask the store for series
+	*limit.Registry // provides the clocks and the customers. New sets its SeriesOf and NewSlots
 }
 
 // Store is safe for concurrent use, except that calls of Activate and Roll must not overlap.
@@ -43,7 +43,7 @@ type Store struct {
 type table struct {
 	shards [Shards]shard // first, so that each begins a cache line
 	seed   maphash.Seed
-	serial atomic.Uint32 // of this process's new slots; see retireSlot
+	serial atomic.Uint32 // the serial of the slots that this node opens now; see retireSlot
 	force  atomic.Pointer[limit.InForce]
 	active atomic.Pointer[holders]
 	cfg    Config
@@ -53,13 +53,13 @@ type table struct {
 	editing  sync.Mutex               // held during an edit, which a sweep must not see half done
 	restart  atomic.Pointer[edit]     // see previousRun
 	earlier  atomic.Pointer[crdt.Set] // see noteEarlier
-	ahead    sync.Map                 // of aheadMark; see rewind
+	ahead    sync.Map                 // a set of aheadMark; see rewind
 	caughtUp atomic.Bool
 	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
 	hasCells atomic.Bool             // a bucket with cells has been in this run's memory or snapshots
-	aside    [2]atomic.Int64         // how many buckets have a note: token buckets and lockouts, and quotas
+	aside    [2]atomic.Int64         // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
 
-	invalid, noMemory atomic.Uint64 // buckets from peers and stores that were dropped
+	invalid, noMemory atomic.Uint64 // how many buckets from peers and stores were dropped for each reason
 }
 
 // New returns a Store without limits or buckets.

@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// isStrict reports whether a coordinator needs a bucket. That includes a quota's usage that is set aside, which a revert must not allow again.
+// isStrict reports whether a leader of strict limits needs a bucket. That includes a quota's usage that is set aside, which a revert must not allow again.
 func (s *Store) isStrict(b row, withAside bool) bool {
 	if l := s.holder(b); l != nil {
 		return l.Strict && !l.Stale(&b.Bucket)
@@ -16,7 +16,8 @@ func (s *Store) isStrict(b row, withAside bool) bool {
 	return withAside && s.isReplicated(&r) && (l == nil || l.Strict)
 }
 
-// PackStrict returns a batch of at most size bytes with strict buckets from one of so many parts of the table, from a cursor on. next is the
+// PackStrict returns a batch of at most size bytes with strict buckets from one part of the table, which is divided into parts. It starts at a
+// cursor. next is the
 // cursor for the rest, or 0.
 func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	c, withAside := Collection{store: s}, s.allKnow(asideSince)
@@ -52,7 +53,7 @@ func (s *Store) followMark(l *Limit, mark crdt.Instant) {
 }
 
 // refillTo returns the reading at which to merge a copy with this mark into mine, which may be nil. That is at, except for a strict limit: a node
-// that only stores its buckets must not refill them, as its clock may be ahead of the coordinator's, by a whole step for a short window.
+// that only stores its buckets must not refill them, as its clock may be ahead of the leader's, by a whole step for a short window.
 func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 	switch {
 	case !l.Strict || l.Window != crdt.NoWindow:

@@ -11,94 +11,124 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// SweepEvery paces the calls of Sweep: all shards in some 13 s.
+// SweepEvery is the interval between calls of Sweep. All shards are swept in about 13 s.
 const SweepEvery = 200 * time.Millisecond
 
-// reach says when this node has reached all members. Times are readings of refill.Clock.Local.
+// reach records when this node has reached all members. Times are readings of refill.Clock.Local.
 type reach struct {
-	allSince      atomic.Int64 // 0: still starting, or a member is not reached
-	apartSince    atomic.Int64 // 0: still starting, or all members are reached
+	allSince      atomic.Int64 // since when all members are reachable; 0 while starting, or while one is not
+	apartSince    atomic.Int64 // since when a member is unreachable; 0 while starting, or while all are reachable
 	partitionedAt atomic.Int64 // the last moment of a partition; 0: there was none
-	lastSeries    uint32       // the newest series when a sweep last reached all; guarded by Store.editing
+	lastSeries    uint32       // the newest series ID at the last sweep that reached all members; guarded by Store.editing
 }
 
-// Sweep goes over one shard. It evicts buckets that have expired or lapsed, reduces debts that are too large, and starts new generations of
-// buckets with too many dead slots. While a member is not reachable, no active bucket expires: that member may have taken from it. The windows
-// in which it went missing stay too, as this node's time may be wrong.
+// sweep is one call of Sweep.
+type sweep struct {
+	*Store
+	view        *gossip.View
+	reachesAll  bool
+	coordinates bool // this node is the leader of strict limits
+}
+
+// Sweep visits the buckets of one shard. It evicts those that have expired or lapsed, reduces debts that are too large, and compacts buckets with
+// too many slots of ended processes.
+//
+// While a member is unreachable, no active bucket expires, because that member may have taken from it. The windows in which it went missing
+// stay too, because this node's time may be wrong.
 func (s *Store) Sweep(i int, coordinates bool) {
 	if !s.CaughtUp() || !s.editing.TryLock() {
-		return // plans and limits may be yet to come
+		return // plans or limits are still changing
 	}
 	defer s.editing.Unlock()
-	v := s.cfg.View()
-	all := s.cfg.Refill.State.Load().ReachesAll(v)
+	w := sweep{Store: s, view: s.cfg.View(), coordinates: coordinates}
+	w.reachesAll = s.cfg.Refill.State.Load().ReachesAll(w.view)
 	if i == 0 {
-		if last := s.releaseSeries(); all {
+		last := s.releaseSeries()
+		if w.reachesAll {
 			s.reach.lastSeries = last
 		}
 	}
-	visit := func(b row) {
-		l := s.holder(b)
-		if l == nil {
-			if s.cfg.Time.Known() && (all || b.aside || b.series > s.reach.lastSeries) {
-				s.review(b)
-			}
-			return
-		}
-		l, r := s.resolve(b, l), l.Reading()
-		if b.customer.Flags&plan.WasErased != 0 && s.isErased(l.Erasure(b.key()), l, &b.Bucket) {
-			s.erase(b)
-			return
-		}
-		if all && s.hasExpired(l, &b.Bucket) {
-			s.evict(b, l.First, l.Counts)
-			b.shard.count(l, EvictedFull)
-			return
-		}
-		quiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(s.cfg.Quiet) // until then, concurrent credits may still leave a surplus
-		if (l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()) && quiet && s.mayDrop(l, &b.Bucket, r, 0) {
-			s.erase(b) // before memory runs out, as makeRoom searches one shard only. After a restart, a stored copy might be refilled at a lower rate
-			b.shard.count(l, EvictedMemory)
-			return
-		}
-		if b.Used() > l.Capacity && l.Window == crdt.NoWindow && !isLocks(l) {
-			b.Advance(&l.Definition, r)
-			if b.Forgive(s.maxUsedNow(l)) {
-				b.touch(dirtyBucket)
-			}
-		}
-		if len(b.Slots()) > fewSlots && s.cameToRest(r-b.Touched) && owner(s.cfg.Refill.State.Load().Expected(v), b.key()) == s.cfg.Node {
-			b.touch(dirtyBucket)
-		}
-		if len(b.Slots()) > maxDeadSlots && s.regenerates(v, l, b.entry, coordinates) && b.Regenerate(&l.Definition, r) {
-			b.touch(dirtyBucket)
-		}
-		if l.Backup == nil || s.backupLevel(b, l) >= l.Backup.Capacity {
-			delete(b.shard.backup, b.place)
-		}
-	}
 	for from, more := uint32(0), true; more; from += stride {
-		more = s.shards[i].walk(from, visit)
+		more = s.shards[i].walk(from, w.visit)
 	}
 }
 
-// cameToRest tells whether this is the first sweep after takes from a bucket have stopped. Until then, nodes sent single slots of it. Now the key's owner
-// sends the whole bucket once, so that all nodes have the same.
+func (w *sweep) visit(b row) {
+	l := w.holder(b)
+	if l == nil {
+		isSafe := w.reachesAll || b.aside || b.series > w.reach.lastSeries
+		if isSafe && w.cfg.Time.Known() {
+			w.review(b)
+		}
+		return
+	}
+	l = w.resolve(b, l)
+	r := l.Reading()
+	if !w.removes(b, l, r) {
+		w.maintain(b, l, r)
+	}
+}
+
+// removes removes an active bucket that is no longer needed, and reports whether it did.
+func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
+	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()
+	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // until then, concurrent credits may still leave a surplus
+	switch {
+	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
+		w.erase(b)
+	case w.reachesAll && w.hasExpired(l, &b.Bucket):
+		w.evict(b, l.First, l.Counts)
+		b.shard.count(l, EvictedFull)
+	case isCrowded && isQuiet && w.mayDrop(l, &b.Bucket, r, 0):
+		// Unused buckets go before the limit is full, because makeRoom searches only one shard. They also leave the snapshot: after a restart,
+		// a stored copy might be refilled at a lower rate, and not be unused.
+		w.erase(b)
+		b.shard.count(l, EvictedMemory)
+	default:
+		return false
+	}
+	return true
+}
+
+// maintain caps the debt of a bucket that stays, and compacts it or sends it to peers if that is due.
+func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
+	if b.Used() > l.Capacity && l.Window == crdt.NoWindow && !isLocks(l) {
+		b.Advance(&l.Definition, r)
+		if b.Forgive(w.maxUsedNow(l)) {
+			b.touch(dirtyBucket)
+		}
+	}
+	if len(b.Slots()) > fewSlots && w.cameToRest(r-b.Touched) && owner(w.cfg.Refill.State.Load().Expected(w.view), b.key()) == w.cfg.Node {
+		b.touch(dirtyBucket)
+	}
+	if len(b.Slots()) > maxDeadSlots && w.regenerates(w.view, l, b.entry, w.coordinates) && b.Regenerate(&l.Definition, r) {
+		b.touch(dirtyBucket)
+	}
+	if l.Backup == nil || w.backupLevel(b, l) >= l.Backup.Capacity {
+		delete(b.shard.backup, b.place)
+	}
+}
+
+// cameToRest reports whether this is the first sweep after the takes from a bucket have stopped. Until then, nodes have sent only single slots.
+// Now the key's owner sends the whole bucket once, so that all copies become equal.
 func (s *Store) cameToRest(untouched crdt.Instant) bool {
 	since := untouched - crdt.Instant(s.cfg.Quiet)
 	return since >= 0 && since <= crdt.Instant((Shards+1)*SweepEvery)
 }
 
-// forgiveFor is how long after a partition the debts that it made are forgiven.
+// forgiveFor is for how long after a partition the debts that it has caused are forgiven.
 const forgiveFor = int64(time.Minute)
 
-// maxUsedNow returns the most that may be used of a bucket now. Sweep forgives what is above it. Under open, each side of a partition
-// refilled in full. So when it is over, a hot key owes what the other sides took, for as long as the partition lasted. What is beyond a
-// lease of that is forgiven, and with it honest debts: nobody can tell them apart.
+// maxUsedNow returns the usage above which Sweep forgives the debt of a token bucket.
+//
+// Under on_partition: open, each side of a partition refills in full. When the sides meet, a busy key owes all that the other sides took, and
+// would be denied for as long as the partition lasted. So for a while, its debt is capped at one capacity and one lease of refill for each other
+// member. That also forgives debts from charges, which cannot be told apart.
 func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
-	now, whole, partitioned := s.cfg.Refill.Local.Load(), s.reach.allSince.Load(), s.reach.partitionedAt.Load()
-	switch healing := l.Policy == crdt.Open && partitioned != 0 && now-partitioned <= forgiveFor; {
-	case whole == 0 || !healing && now-whole < int64(s.cfg.Quiet):
+	now, allSince, partitionedAt := s.cfg.Refill.Local.Load(), s.reach.allSince.Load(), s.reach.partitionedAt.Load()
+	healing := l.Policy == crdt.Open && partitionedAt != 0 && now-partitionedAt <= forgiveFor
+	switch {
+	case allSince == 0 || !healing && now-allSince < int64(s.cfg.Quiet):
 		return math.MaxInt64 // another node may know of a larger plan
 	case !healing:
 		return l.MostUsed()
@@ -107,8 +137,8 @@ func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
 	return min(l.MostUsed(), l.Capacity+others*(l.Capacity+l.Rate.Fill(0, crdt.Instant(s.cfg.Lease))))
 }
 
-// NoteReach records since when this node has been restored and synced, and has reached every member. If it has not for a lease, that
-// counts as a partition. A start or a shorter gap leaves no debt that maxUsedNow would have to forgive.
+// NoteReach records since when this node has been restored and synced, and has reached every member. A member that is unreachable for a
+// lease counts as a partition. A start or a shorter gap leaves no debt that maxUsedNow would have to forgive.
 func (s *Store) NoteReach(v *gossip.View, a *refill.Authority, restored bool) {
 	now, started := max(1, s.cfg.Refill.Local.Load()), v.Phase == gossip.Synced && restored
 	if started && a.Reachable > 0 && a.ReachesAll(v) {

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A flood makes a node forget a key again and again, whose bucket its peer keeps: each time
-// it opens another slot. Slots that it has left behind are dead, though it lives.
+// A flood makes a node evict a bucket repeatedly, while its peer keeps it. The node opens another slot each time. Its earlier slots count as dead,
+// although it is still running.
 func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	flooded, peer := quietNode(t, 100, "10", 1000), quietNode(t, 100, "10", 1000)
 	flooded.store.SetCaughtUp(true)
@@ -44,14 +44,14 @@ func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	theNextWaits(t, flooded, v, e)
 }
 
-// A generation hides what its node has not heard of. So none starts before the node has finished
-// its start and has reached every member for two leases; and again after each cut.
+// A new generation discards the takes that its node has not received. So a node starts one only after it has caught up, and has reached every
+// member for the last two leases.
 func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	t.Helper()
 	all, lease := &refill.Authority{Reachable: 1}, int64(n.cfg.Lease)
 	for _, c := range []struct {
 		why   string
-		wrong func() // what is not as it should be
+		wrong func() // breaks one condition of a compaction
 		mend  func()
 	}{
 		{"a member is not reached", func() { all.Reachable = 0 }, func() { all.Reachable = 1 }},
@@ -93,15 +93,14 @@ func TestAFloodDoesNotUseUpTheSerials(t *testing.T) {
 	}
 }
 
-// A limit that is nearly full of buckets makes room of the full ones, wherever they lie: the
-// next stranger gets a bucket of its own.
+// When a limit is near max_buckets, the sweep evicts its unused buckets in all shards, so the next new key gets a bucket of its own.
 func TestTheSweepMakesRoom(t *testing.T) {
 	n := quietNode(t, 100, "10", 100)
 	for i := range 100 {
 		n.Take("bench", fmt.Sprint("old-", i), 1)
 	}
 	n.Begin()
-	n.refill.Shown[crdt.Quorum].Store(int64(time.Minute)) // all are full again
+	n.refill.Shown[crdt.Quorum].Store(int64(time.Minute)) // all buckets have refilled
 	for i := range store.Shards {
 		n.store.Sweep(i, false)
 	}
@@ -113,7 +112,7 @@ func TestTheSweepMakesRoom(t *testing.T) {
 	}
 }
 
-// During an upgrade, nodes of the first release and newer ones have to choose the same owner.
+// During an upgrade, nodes of the first release and newer ones must choose the same node to compact a bucket.
 func TestTheOwnerIsThatOfTheFirstRelease(t *testing.T) {
 	v, owners := &gossip.View{Members: []gossip.Member{{Node: "ap-1"}, {Node: "eu-1"}, {Node: "us-1"}}}, ""
 	for _, key := range []string{"alice", "bob", "kim", "203.0.113.7", "tenant-7", "a", "b", "c"} {

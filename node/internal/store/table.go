@@ -13,38 +13,39 @@ import (
 )
 
 const (
-	shardBits = 6 // more would push each other out of the caches: five lines are read of each
+	shardBits = 6 // more shards would push each other out of the CPU's caches
 	Shards    = 1 << shardBits
-	localBits = 30 - shardBits // of an id: the place within its shard
-	chunkSize = 256            // entries allocated at once
-	evictTry  = 16             // buckets of a limit looked at for one that may go, when it is full
-	evictWalk = 512            // and of all limits, to find those
+	localBits = 30 - shardBits // the bits of an ID below the shard's number
+	chunkSize = 256            // entries that are allocated at once
+	evictTry  = 16             // how many buckets of a full limit makeRoom considers for eviction
+	evictWalk = 512            // how many places it reads to find those, because they also hold other limits' buckets
 )
 
-// An ID names a place in the table: the shard in the upper bits, and the place in the shard, from 1, in the lower. IDs are reused after an
-// eviction, which harms nobody: an ID noted earlier then merely sends another bucket along.
+// The table is a hash table in 64 shards. A place is the position of an entry in its shard, counted from 1. An ID has the shard's number in its
+// upper bits and the place in the lower ones. Places are reused after an eviction. That is harmless, because an old ID then only makes gossip send
+// another bucket.
 //
-// A shard's index is open addressing over words of (tag, place), and its entries lie in chunks that never move. A bucket with a 16-byte key and
-// one writer costs some 160 bytes.
+// A shard's index uses open addressing, and its entries lie in chunks that never move. A bucket with a 16-byte key and one writer takes about
+// 160 bytes.
 
-// A shard is four cache lines. A take of a known key needs the first only, and the second
-// when it is the first since the last round to change the bucket.
+// A shard fills four cache lines. A take from an existing bucket needs only the first. It also needs the second if it is the bucket's first change
+// since the last gossip round.
 type shard struct {
-	mu     refusal.Lock // guards everything below but the last refusal; never held across I/O or a channel
+	mu     refusal.Lock // guards all fields except refused; never held across I/O or a channel
 	recent recent
 	index  []uint64 // tag<<32 | place; 0: free
 	chunks []*[chunkSize]entry
 
-	dirty  []uint32   // places changed here since the last drain, each once
+	dirty  []uint32   // the places that this node has changed since the last Drain, without duplicates
 	limits []perLimit // by Limit.Index
-	next   uint32     // places below were used before
-	number uint32     // in the table
+	next   uint32     // the lowest place that has never been used
+	number uint32     // the index in table.shards
 	live   int
 
 	backup map[uint32]allowance
 	free   []uint32        // places to reuse
 	echoes map[uint32]bool // places whose buckets a peer lacks something of; see Store.echo
-	notes  map[uint32]note // of the places that are set aside
+	notes  map[uint32]note // the notes of the buckets that are set aside, by place
 	_      [16]byte
 
 	refused refusal.Last
@@ -60,7 +61,7 @@ type entry struct {
 	dirty   dirty
 	aside   bool // the bucket is set aside, and has a note in shard.notes
 	crdt.Bucket
-	room [1]crdt.Slot // of the bucket, while it knows one writer only: most never know another
+	room [1]crdt.Slot // holds the bucket's slot while it has only one, which saves most buckets an allocation
 
 	customer limit.Customer
 }
@@ -74,7 +75,7 @@ func (e *entry) key() string { return unsafe.String(e.keyData, e.keyLen) }
 
 func (e *entry) live() bool { return e.segment != 0 }
 
-// row is an entry in its place, while the shard's lock is held. The entry is nil where there is no bucket.
+// row is an entry with its location. It is valid while the shard's lock is held. Its entry is nil if a lookup has found no bucket.
 type row struct {
 	*entry
 	shard *shard
@@ -90,7 +91,7 @@ func (b row) id() uint32 {
 
 func (b row) unlock() { b.shard.mu.Unlock() }
 
-// touch notes that this node changed the bucket, so that the next round tells it.
+// touch records that this node has changed the bucket, so that the next gossip round sends it.
 func (b row) touch(what dirty) {
 	if b.dirty == clean {
 		b.shard.dirty = append(b.shard.dirty, b.place)
@@ -98,24 +99,24 @@ func (b row) touch(what dirty) {
 	b.dirty = max(b.dirty, what)
 }
 
-// hash is seeded: a stranger cannot aim at one shard. It is the same for all limits: one lock does for those of a request
-// that have one key.
+// hash is seeded, so that an attacker cannot choose keys of one shard. It does not depend on the limit, so a request needs only one lock for all
+// limits with the same key.
 func (s *Store) hash(key string) uint64 { return maphash.String(s.seed, key) }
 
-// tag is what a shard's index knows of a bucket. Upper bits of the hash choose the shard.
+// tag returns the value that identifies a bucket in its shard's index. It uses the lower half of the hash, because the upper bits choose the shard.
 func tag(hash uint64, series uint32) uint32 { return uint32(hash) ^ series*0x9e3779b9 }
 
 func (s *Store) shard(hash uint64) *shard { return &s.shards[shardNumber(hash)] }
 
 func shardNumber(hash uint64) int { return int(hash >> (64 - shardBits)) }
 
-// at is the entry at a place, which must have been used before.
+// at returns the entry at a place below s.next.
 func (s *shard) at(place uint32) *entry { return &s.chunks[place/chunkSize][place%chunkSize] }
 
-// row is what lives at a place, which must have been used before.
+// row returns the row at a place below s.next. Its entry may be free.
 func (s *shard) row(place uint32) row { return row{s.at(place), s, place} }
 
-// find looks a key up. Caller holds the lock.
+// find returns the row of a key in a series. Caller holds the lock.
 func (s *shard) find(hash uint64, series uint32, key string) row {
 	tag, index := tag(hash, series), s.index
 	for i := int(tag); ; i++ {
@@ -132,8 +133,7 @@ func (s *shard) find(hash uint64, series uint32, key string) row {
 	}
 }
 
-// insert adds an entry whose key is not there. There is no entry when the
-// shard is full, at 4 million buckets.
+// insert adds an entry whose key is not there. The row has no entry if the shard is full, at 4 million buckets.
 func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 	var place uint32
 	if n := len(s.free); n > 0 {
@@ -181,7 +181,7 @@ func (s *shard) grow() {
 	}
 }
 
-// remove forgets the bucket at a place. Its dirty mark stays with the place.
+// remove forgets the bucket at a place. The entry keeps its dirty value, because the place may still be on the dirty list.
 func (s *shard) remove(hash uint64, place uint32) {
 	e := s.at(place)
 	mask := uint32(len(s.index) - 1)
@@ -189,7 +189,7 @@ func (s *shard) remove(hash uint64, place uint32) {
 	for uint32(s.index[i]) != place {
 		i = (i + 1) & mask
 	}
-	// Close the gap: move back every later word of the run that may stand here.
+	// Close the gap in the index: move each later word of the probe sequence back, unless that would put it before its home position.
 	for j := (i + 1) & mask; s.index[j] != 0; j = (j + 1) & mask {
 		home := uint32(s.index[j]>>32) & mask
 		if (j-home)&mask >= (j-i)&mask {
@@ -208,15 +208,13 @@ func (s *shard) remove(hash uint64, place uint32) {
 	s.live--
 }
 
-// stride is how many places a walk looks at between taking a lock and giving it back: so few
-// that a take that waits for it need not be put to sleep.
+// stride is how many places a walk visits each time it locks a shard. They are so few that a waiting take spins instead of being put to sleep.
 const stride = 64
 
-// walk calls f for every live bucket, under its shard's lock. It goes from shard to shard
-// after each stride: a take that waits for one gets it long before the walk is back. What comes
-// or goes meanwhile f may miss.
+// walk calls f for every bucket, under its shard's lock. It moves to the next shard after each stride, so a waiting take gets the lock long before
+// the walk returns. It may miss buckets that are created or evicted meanwhile.
 //
-// One of the 64 locks is always held during a walk, so one take in 64 would have to wait. One that has time rests half of it.
+// A walk always holds one of the 64 locks, so one take in 64 has to wait. If rests is true, it sleeps half of the time.
 func (s *Store) walk(rests bool, f func(b row)) {
 	began, strides := time.Now(), 0
 	s.walkStrides(f, func() bool {
@@ -242,7 +240,7 @@ func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 	}
 }
 
-// walk is one stride from a place on. It tells whether there are places behind it.
+// walk visits one stride of places, starting at from. It reports whether more places follow.
 func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -254,7 +252,8 @@ func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	return from+stride < s.next
 }
 
-// scan visits the buckets in the order of their IDs, from one on and below a shard, until visit returns false. It returns that bucket's ID, or 0.
+// scan visits the buckets in the order of their IDs, from the ID from up to the shard endShard, until visit returns false.
+// It returns that bucket's ID, or 0.
 func (s *Store) scan(from, endShard uint32, visit func(b row) bool) (next uint32) {
 	for i, place := from>>localBits, from&placeMask; i < endShard && next == 0; i, place = i+1, 0 {
 		for more := true; more && next == 0; place += stride {
@@ -279,7 +278,7 @@ func (s *Store) lockRow(l *Limit, key string) row {
 	return s.lockShard(key).find(s.hash(key), l.Series, key)
 }
 
-// lock locks a set of shards. The order is that of the bits, for everybody: so nobody waits in a circle.
+// lock locks a set of shards, which has one bit for each. It always locks in ascending order, which rules out deadlocks.
 func (s *Store) lock(shards uint64) {
 	for ; shards != 0; shards &= shards - 1 {
 		s.shards[bits.TrailingZeros64(shards)].mu.Lock()

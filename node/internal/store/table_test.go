@@ -11,14 +11,14 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// The table against a map: inserts, removals and look-ups in any order.
+// The table must behave like a map under random inserts, removals and lookups.
 func TestTableIsAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tab := New(Config{Registry: new(limit.Registry)})
 		model := map[string]crdt.Milli{}
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
 			key := fmt.Sprint(rapid.IntRange(0, 80).Draw(t, "key"))
-			h := tab.hash(key) >> shardBits // everything in one shard, so that runs collide
+			h := tab.hash(key) >> shardBits // puts all keys into one shard, so that their probe sequences collide
 			h &= 0xffff0000000000ff
 			s := tab.shard(h)
 			e := s.find(h, 3, key)

@@ -5,37 +5,48 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// rememberEvery: a shard remembers one denial of so many, as that costs a third of a take. A client that hammers an empty bucket soon has its own.
+// rememberEvery is how many denials a shard counts for each one that it caches, because caching costs a third of a take. A client that keeps
+// retrying an empty bucket soon has its denial cached.
 const rememberEvery = 32
 
-// TryTake opens a bucket, takes from it, counts the outcome and closes it. It returns the limit with the customer's numbers, and what is left.
-// The outcome is NoRoom, and nothing has happened, if there is no memory for the bucket or the amount exceeds the customer's capacity.
-// A draft always returns that, because it cannot use the shard's last denial.
+// TryTake takes from one bucket under its shard's lock, and counts the outcome. It returns the limit with the capacity and rate of the key's
+// customer, and the level that is left.
+//
+// The outcome NoRoom means that nothing has happened, and the caller has to use OpenAll instead. That is the case if there is no memory for the
+// bucket, if the amount exceeds the capacity of the customer's plan or override, and always in a draft.
 func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left crdt.Milli, o Outcome) {
-	if s.draft != nil {
+	if s.draft != nil { // the cached denial describes the table, not the draft
 		return l, 0, NoRoom
 	}
 	r, hash := l.Reading(), s.hash(key)
 	sh := s.shard(hash)
+
+	// If the shard's cached denial is for this key, and neither the clock nor any bucket has changed since, repeat it without locking.
 	if sh.refused.Is(hash) {
 		if left, known := sh.refused.Left(&sh.mu, l, hash, r); known && left+l.Early < want {
 			l.Repeated.Add(1)
 			return l, left, Denied
 		}
 	}
-	sh.mu.LockToLook()
+
+	sh.mu.LockToLook() // unlike Lock, this keeps the cached denial valid
 	b := sh.find(hash, l.Series, key)
 	if b.entry == nil {
 		b = s.create(sh, l, key, Create)
 	}
-	own = l
-	if b.entry != nil && (b.customer.Asked != l.PlanChanges() || b.customer.Standing != limit.Customer{}.Standing || l.Window != crdt.NoWindow && b.ToppedUp() > 0 || l != l.Default()) {
-		own = s.resolve(b, l)
-	}
-	if b.entry == nil || own != l && !b.customer.Blocked && want > own.Capacity {
+	if b.entry == nil {
 		b.unlock()
 		return l, 0, NoRoom
 	}
+	own = l
+	if !b.hasDefaultCustomer(l) || b.hasTopUps(l) || l != l.Default() {
+		own = s.resolve(b, l)
+	}
+	if own != l && !b.customer.Blocked && want > own.Capacity {
+		b.unlock()
+		return l, 0, NoRoom
+	}
+
 	left, o, changed := s.take(b, own, r, want)
 	if o == Allowed {
 		b.touch(changed)
@@ -44,7 +55,7 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 		sh.count(l, o)
 	}
 	if o != Denied {
-		sh.mu.Forget()
+		sh.mu.Forget() // the bucket may have changed, which invalidates the cached denial
 	} else if sh.recent.denied%rememberEvery == 0 && own == l && l.Backup == nil {
 		sh.refused.Remember(&sh.mu, l, hash, r, b.customer.Asked, left)
 	}
@@ -52,18 +63,27 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	return own, left, o
 }
 
+// hasDefaultCustomer reports whether the customer data that the entry caches is up to date, and has no plan, override, top-up or block.
+func (e *entry) hasDefaultCustomer(l *Limit) bool {
+	return e.customer.Asked == l.PlanChanges() && e.customer.Standing == limit.Customer{}.Standing
+}
+
+// hasTopUps reports whether the bucket's own slots hold top-ups, as those of older releases do.
+func (e *entry) hasTopUps(l *Limit) bool { return l.Window != crdt.NoWindow && e.ToppedUp() > 0 }
+
 // take takes from a bucket at reading r, or from its backup bucket if it is empty. It also returns what has to be sent to peers.
 func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Milli, Outcome, dirty) {
 	if b.customer.Blocked {
 		return 0, Blocked, clean
 	}
-	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() {
+	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() { // duplicate credits must not pay for this take
 		b.touch(dirtyBucket)
 	}
-	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long
+	slots := len(b.Slots())
+	wasIdle := r-b.Touched > l.Idle/2
 	left, ok := b.Take(&l.Definition, r, want, s.slotIn(&b.Bucket))
 	switch {
-	case ok && rested:
+	case ok && wasIdle: // peers may have evicted their copies, so they need the whole bucket
 		return left, Allowed, dirtyBucket
 	case ok && len(b.Slots()) != slots:
 		return left, Allowed, dirtyNewSlot
@@ -81,16 +101,16 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 
 // Draw is one of the buckets that a request takes from together.
 type Draw struct {
-	Limit   *Limit // OpenAll gives it the numbers of the bucket's customer
-	Key     string // OpenAll replaces it by that of an overflow bucket, and sets Shared, if there is no memory
-	Wanted  bool   // it needs a bucket. OpenAll clears that if there is no memory, and the limit is strict
-	Shared  bool
+	Limit   *Limit  // OpenAll replaces it by the limit with the customer's capacity and rate
+	Key     string  // if there is no memory for its bucket, OpenAll replaces it by the key of an overflow bucket
+	Wanted  bool    // whether the draw needs a bucket. OpenAll clears it if a strict limit has no memory for one
+	Shared  bool    // set by OpenAll if Key is that of an overflow bucket
 	Outcome Outcome // what CloseAll counts
 
 	changed dirty
 	hash    uint64
 	row     row
-	touched crdt.Instant // before the take
+	touched crdt.Instant // the bucket's Touched before the take, for Undo
 }
 
 // OpenAll opens several buckets at once, and creates those that are missing. The caller must call CloseAll.
@@ -106,7 +126,8 @@ func (s *Store) OpenAll(draws []Draw) {
 	}
 }
 
-// tryOpenAll returns false if a key has to share an overflow bucket, whose shard is not locked. A new bucket may evict another one of the draws.
+// tryOpenAll locks the shards of all draws, and finds or creates their buckets. It returns false if it has moved a draw to an overflow bucket,
+// whose shard may not be locked. The caller then unlocks, and tries again.
 func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 	for i := range draws {
 		if d := &draws[i]; i > 0 && d.Key == draws[i-1].Key {
@@ -120,7 +141,8 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 	open := func(d *Draw, m Mode) {
 		d.row = s.shard(d.hash).find(d.hash, d.Limit.Series, d.Key)
 		if !d.IsOpen() {
-			d.row, created = s.create(d.row.shard, d.Limit, d.Key, m), true
+			d.row = s.create(d.row.shard, d.Limit, d.Key, m)
+			created = true
 		}
 	}
 	for i := range draws {
@@ -128,21 +150,37 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 			open(&draws[i], Create)
 		}
 	}
-	for i := 0; created && i < len(draws); i++ {
+	if !created {
+		return true
+	}
+	for i := range draws { // a creation may have failed, or evicted the bucket of another draw
 		switch d := &draws[i]; {
-		case !d.Wanted || d.Shared || d.IsOpen() && d.row.key() == d.Key && d.row.series == d.Limit.Series:
+		case !d.Wanted || d.Shared || d.hasOwnBucket():
 		case hasAccountRoom(d.Limit) && d.Limit.HasAccount(d.Key):
 			open(d, Admit)
 		case d.Limit.Strict && !d.Limit.Unlimited:
-			d.Wanted, d.row = false, row{}
+			d.Wanted = false
+			d.row = row{}
 		default:
-			d.Shared, d.Key, ok = true, limit.OverflowKey(d.Key), false
-			if d.Limit.Sized() { // its key has no rate, so peers and stores use the highest
-				d.Limit = d.Limit.Clamped(limit.Size{Capacity: d.Limit.Capacity})
-			}
+			d.overflow()
+			ok = false
 		}
 	}
 	return ok
+}
+
+// hasOwnBucket reports whether the draw's row still holds the bucket of its key.
+func (d *Draw) hasOwnBucket() bool {
+	return d.IsOpen() && d.row.key() == d.Key && d.row.series == d.Limit.Series
+}
+
+// overflow moves the draw to the overflow bucket of its key.
+func (d *Draw) overflow() {
+	d.Shared = true
+	d.Key = limit.OverflowKey(d.Key)
+	if d.Limit.Sized() { // the key of an overflow bucket has no rate, so peers and stores refill it at the highest one
+		d.Limit = d.Limit.Clamped(limit.Size{Capacity: d.Limit.Capacity})
+	}
 }
 
 func shardsOf(draws []Draw) (set uint64) {
@@ -165,7 +203,7 @@ func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli)
 	return left
 }
 
-// Undo reverts a draw that was allowed. Nobody has heard of it, as its shard has been locked since.
+// Undo reverts a draw that was allowed. No peer has seen the take, because the shard has been locked since.
 func (s *Store) Undo(d *Draw, want crdt.Milli) {
 	if d.Outcome == Backup {
 		s.addToBackup(d.row, d.Limit, want)

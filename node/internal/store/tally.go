@@ -40,7 +40,7 @@ func (s *shard) of(index int) *perLimit {
 	return &s.limits[index]
 }
 
-// recent counts the takes of the limit last taken from, which are not in its tally yet. It is in the cache line of the lock.
+// recent buffers the counts of the limit that the shard has served last. It is in the cache line of the lock, so a take does not touch the tally.
 type recent struct {
 	index           uint16
 	allowed, denied uint8
@@ -64,7 +64,7 @@ func (s *shard) counting(index int) *recent {
 	return &s.recent
 }
 
-// flush adds recent to its tally, and gives it to a limit.
+// flush adds the buffered counts to their tally, and starts buffering for the limit with an index.
 func (s *shard) flush(index int) {
 	all := s.of(int(s.recent.index))
 	all.Tally[Allowed] += uint64(s.recent.allowed)
@@ -100,11 +100,12 @@ func (s *Store) Tallies(f *limit.InForce) (all []Tally, invalid, noMemory uint64
 	return all, s.invalid.Load(), s.noMemory.Load()
 }
 
-// Census records how much has been taken from each bucket, in 16 bytes each. The result returns the millitokens that were taken from one since.
+// Census records how much has been taken from each bucket, in 16 bytes each. The returned function reports the
+// millitokens that have been taken from a bucket since.
 func (s *Store) Census() (since func(*Handle) int64) {
 	type count struct {
 		taken int64
-		tag   uint32 // tells a later bucket in the same place apart
+		tag   uint32 // distinguishes the bucket from a later one in the same place
 	}
 	countOf := func(b row) count {
 		c := count{tag: tag(s.hash(b.key()), b.series)}

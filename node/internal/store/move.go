@@ -1,0 +1,139 @@
+package store
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// The functions in this file move a bucket between an active and an inactive series. Callers hold the lock of the key's shard.
+
+// revive merges a copy of an inactive bucket into the series of its claimant. It returns the row if that has changed.
+func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row) {
+	b, own := r.Clone(), to.For(r.key)
+	switch owner := h.owners[r.name]; {
+	case r.isQuota():
+		if r.until > keptUntil(to) { // the claimant is a shorter window with the same start, and a revert needs the usage after its end
+			s.noteSeries(seriesKeyOf(to, nil), r.note)
+		}
+	case owner != nil: // a lockout
+		usage := sh.find(s.hash(r.key), owner.Series, r.key)
+		if usage.entry != nil && r.since != 0 && usage.ResetAt() > r.since {
+			return row{} // the key was reset while the limit had no lockout
+		}
+		if to.Policy != r.clock {
+			b = movedLock(to, r.Bucket, time.UnixMilli(r.until).Sub(s.now()))
+		}
+	case s.CaughtUp(): // a token bucket, whose capacity may have changed
+		formerCapacity := b.Used() // if it is unknown, none of the usage counts as debt
+		if r.capacity != 0 {
+			formerCapacity = crdt.Milli(r.capacity - 1)
+		}
+		limit.CarryDebt(own, &b, formerCapacity)
+		b.Mark = min(b.Mark, to.Reading()) // the clock of a former short window is ahead
+		b.Touched = min(b.Touched, to.Reading())
+	}
+	if merged, learned := s.mergeLocked(sh, own, r.key, &b, fromStore); learned {
+		return merged
+	}
+	return row{}
+}
+
+// movedLock converts a lockout to the refill clock of to. left is the time until the lockout has ended and its escalation steps are forgotten.
+func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
+	r := to.Reading()
+	moved := crdt.NewBucket(r)
+	steps, remembered := old.Steps(old.Mark)
+	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
+		moved.Lock(&to.Definition, r, locked)
+	}
+	if steps > 0 {
+		moved.SetSteps(r, steps, left)
+	}
+	return moved
+}
+
+// setAside merges a copy of a bucket into an inactive series. It returns the row if that has changed.
+func (s *Store) setAside(h *holders, sh *shard, r record) (changed row) {
+	b := s.findAside(h, sh, r.window, r.key, func(in *series) bool { return in.clock == r.clock && in.variant == r.variant })
+	if b.entry != nil && r.Touched < b.ErasedBefore() {
+		return row{}
+	}
+	if b.entry != nil && b.Touched < r.ErasedBefore() {
+		b = s.erase(b)
+	}
+	learned := true
+	if b.entry == nil {
+		if s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil { // a limit uses that series, so the bucket needs its parked twin
+			r.parked = true
+		}
+		in := s.update(r.seriesKey, nil)
+		b = sh.insert(s.hash(r.key), in.counts, newEntry(r.key, in.id, segmentOf(r.name, r.key), *r.Bucket))
+	} else {
+		known := s.recordOf(b)
+		r.parked = known.parked
+		r.merge(known.note)
+		learned, _ = b.Join(r.Bucket)
+	}
+	if b.entry == nil { // the shard is full
+		return row{}
+	}
+	s.annotate(b, &r)
+	if !learned {
+		return row{}
+	}
+	s.resave(b)
+	return b
+}
+
+// merge combines the notes of two copies of a bucket.
+func (n *note) merge(o note) {
+	n.until = max(n.until, o.until)
+	n.capacity = max(n.capacity, o.capacity)
+	n.keyNames = cmp.Or(n.keyNames, o.keyNames)
+	n.was = cmp.Or(n.was, o.was)
+	if n.since != 0 && (o.since == 0 || o.since > n.since) { // the later edit counts, and a copy without a note was in use most recently
+		n.since, n.stoppedAt = o.since, o.stoppedAt
+	}
+}
+
+// findAside returns a key's bucket in the first inactive series of window w that match accepts. A nil match accepts all.
+func (s *Store) findAside(h *holders, sh *shard, w window, key string, match func(*series) bool) (b row) {
+	b.shard = sh
+	s.catalog.has(w, func(in *series) bool {
+		if h.bySeries[in.id] == nil && (match == nil || match(in)) {
+			b = sh.find(s.hash(key), in.id, key)
+		}
+		return b.entry != nil
+	})
+	return b
+}
+
+// annotate marks a row as set aside, and stores the note of r for it.
+func (s *Store) annotate(b row, r *record) {
+	if !b.aside {
+		s.asideCount(r.Bucket).Add(1)
+		if b.shard.notes == nil {
+			b.shard.notes = map[uint32]note{}
+		}
+	}
+	if !b.aside || b.shard.notes[b.place] != r.note {
+		b.aside = true
+		b.shard.notes[b.place] = r.note
+		s.resave(b)
+		if r.isQuota() {
+			s.noteSeries(r.seriesKey, r.note)
+		}
+	}
+}
+
+// noteSeries sets the note of a series, unless its present note keeps its buckets for longer.
+func (s *Store) noteSeries(key seriesKey, n note) {
+	s.update(key, func(in *series) {
+		if n.until > in.note.until || n.until == in.note.until && n.since > in.note.since {
+			in.note = n
+		}
+	})
+}
