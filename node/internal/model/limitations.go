@@ -39,48 +39,37 @@ const (
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
 )
 
-// Citation is text on a page, whose path is relative to the manual.
-type Citation struct{ Page, Text string }
+// Citations has the ID under which the manual describes each limitation. An ID with L is inherent, and is in
+// reference/guarantees-and-limitations.md. One with D is a defect, and is in reference/known-defects.md: fixing it removes the tolerance.
+var Citations = map[Limitation]string{
+	RefillTicks:        "L5",
+	WholeSeconds:       "L6",
+	Downtime:           "L7",
+	RetrySpread:        "L8",
+	RetryRounding:      "L8",
+	RefundDelay:        "L6",
+	OverrideDebt:       "L28",
+	OldGrant:           "L29",
+	ShadowVerdict:      "L21",
+	Eviction:           "L35",
+	LockRoom:           "L36",
+	StepRoom:           "L36",
+	Burst:              "L1",
+	CrashLoss:          "L12",
+	OpenPartition:      "L13",
+	PartitionedAccount: "L20",
+	EditedLock:         "L18",
+	Lapsed:             "L18",
+	RestoreFull:        "L35",
 
-const (
-	limitationsPage = "reference/guarantees-and-limitations.md"
-	apiPage         = "reference/http-api.md"
-	limitsPage      = "guides/limits-and-quotas.md"
-	plansPage       = "guides/plans-and-blocks.md"
-	clusterPage     = "operations/cluster.md"
-	storagePage     = "operations/storage.md"
-	designPage      = "../../../node/EDGE-CASES.md" // the manual refers to it for rare cases
-)
-
-// Citations says where users are told of each limitation. Behavior that is not documented is a fault, and gets no entry.
-var Citations = map[Limitation]Citation{
-	RefillTicks:        {limitationsPage, "Refill advances in ticks, so it can be up to 250 ms early or late."},
-	WholeSeconds:       {limitationsPage, "Lockouts, blocks and overrides end within about a second of their time."},
-	Downtime:           {limitationsPage, "about a second of the downtime does not count as refill"},
-	RetrySpread:        {limitsPage, "`Retry-After` adds up to 30 seconds"},
-	RetryRounding:      {apiPage, "Seconds to wait after a 429, rounded up."},
-	RefundDelay:        {apiPage, "The estimate is refunded within 2 s after `ttl`."},
-	OverrideDebt:       {plansPage, "its usage above the new capacity is canceled"},
-	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
-	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
-	ShadowDebt:         {designPage, "can put a token bucket in shadow mode in debt, until the node's periodic pass over its buckets cancels that"},
-	Eviction:           {limitationsPage, "so that key gains up to one token. If no bucket qualifies, new keys share 4,096 overflow buckets."},
-	LockRoom:           {apiPage, "At most `max_buckets` keys of a limit can be locked at a time"},
-	StepRoom:           {apiPage, "Beyond that, some keys return to the first step."},
-	EvictedCredit:      {designPage, "A crash near `max_buckets` can undo a credit."},
-	Burst:              {limitationsPage, "Between gossip rounds, each node decides alone."},
-	ConcurrentCredits:  {designPage, "counts once even if several nodes receive it"},
-	CrashLoss:          {limitationsPage, "A crash [loses recent usage]"},
-	OpenPartition:      {"concepts.md", "Each side refills at the full rate."},
-	MissedErasure:      {designPage, "a node that misses the erasure keeps the usage of the last two windows"},
-	PartitionedAccount: {designPage, "Each side refills and forgives usage by the rates and capacities that it has seen"},
-	EditByRestart:      {limitationsPage, "refills the downtime at the new rate"},
-	EditedBucket:       {limitationsPage, "can give each key one additional capacity, once"},
-	EditedLock:         {apiPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
-	Lapsed:             {clusterPage, "Usage is *set aside* for 30 days"},
-	RekeyedErasure:     {designPage, "an erasure also covers a bucket that an edit of `key` gives to the erased customer"},
-	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},
-	RestoreFull:        {storagePage, "exits with code 1 if the node [dropped data]"},
+	ShadowDebt:        "D19",
+	EvictedCredit:     "D17",
+	ConcurrentCredits: "D16",
+	MissedErasure:     "D28",
+	EditByRestart:     "D10",
+	EditedBucket:      "D9",
+	RekeyedErasure:    "D23",
+	RekeyedPart:       "D24",
 }
 
 // Tolerates counts the use of a tolerance, and reports true unless it is in m.Without.

@@ -98,13 +98,17 @@ func (s *summary) check(t *testing.T) {
 }
 
 func TestTolerancesCiteTheManual(t *testing.T) {
-	for name, c := range model.Citations {
-		page, err := os.ReadFile(filepath.Join(nodeDir, "../cmd/openclaw-edge/docs", c.Page))
+	for name, id := range model.Citations {
+		page, entry := "guarantees-and-limitations.md", "- **"+id+". "
+		if strings.HasPrefix(id, "D") {
+			page, entry = "known-defects.md", "| "+id+" |"
+		}
+		text, err := os.ReadFile(filepath.Join(nodeDir, "../cmd/openclaw-edge/docs/reference", page))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Text == "" || !strings.Contains(strings.Join(strings.Fields(string(page)), " "), c.Text) {
-			t.Errorf("%s does not say %q: remove the tolerance %s, or update its citation", c.Page, c.Text, name)
+		if n := strings.Count(string(text), "\n"+entry); n != 1 {
+			t.Errorf("%s has %d entries with the ID %s; if that is fixed, remove the tolerance %s", page, n, id, name)
 		}
 	}
 }
