@@ -5,7 +5,7 @@ import "time"
 // Chain is the balance of quotas that are spent in order.
 type Chain struct {
 	Quotas    []string `json:"quotas"`
-	Left      int64    `json:"left"` // in all of them; a quota in debt adds nothing
+	Left      int64    `json:"left"` // the sum over all quotas; a quota in debt counts as 0
 	Unlimited bool     `json:"unlimited,omitempty"`
 }
 
@@ -13,7 +13,7 @@ type Chain struct {
 type TopUp struct {
 	ID      string    `json:"id"`
 	Tokens  int64     `json:"tokens"`
-	At      time.Time `json:"at"` // of the last request to add it
+	At      time.Time `json:"at"` // the time of the last request to add this top-up
 	Revoked bool      `json:"revoked"`
 	Expired bool      `json:"expired,omitempty"` // its window has ended
 }

@@ -19,7 +19,7 @@ func Counted(place, value string) (string, error) {
 	return value, nil
 }
 
-// InPath returns the key of the bucket that a URL path names. The parts of text are joined by |, as responses show them.
+// InPath returns the bucket key for text, a key as it appears in a URL path. The parts of text are joined by |, as in responses.
 func InPath(places []string, text string) string {
 	if len(places) == 0 {
 		return text
@@ -27,8 +27,8 @@ func InPath(places []string, text string) string {
 	return key.Rewrite(key.Parse(places), text)
 }
 
-// Stored returns the key that a stored bucket belongs to. Normalized parts stay as they are: 32 lower-case hex digits are a hash, and
-// 2001:db8::/64 is a network.
+// Stored returns the normalized key for text, the key of a stored bucket. Parts that are already normalized stay as they are: 32 lower-case hex digits
+// are read as a hash, and 2001:db8::/64 as a network.
 func Stored(places []string, text string) string { return key.FromStored(key.Parse(places), text) }
 
 // AsGiven reports whether InPath leaves every key as it is.

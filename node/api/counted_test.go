@@ -9,10 +9,10 @@ import (
 
 const secret = "header=X-API-Key,hash"
 
-// hashed is as `printf %s sk-1 | sha256sum | cut -c-32` prints it.
+// hashed is the output of `printf %s sk-1 | sha256sum | cut -c-32`.
 const hashed = "0f2c10bf3d128c719c6bfa4ecbae94b7"
 
-// Every caller comes to the same bucket, however it writes the key.
+// All spellings of a key map to the same bucket.
 func TestOneKeyForAllCallers(t *testing.T) {
 	for _, c := range []struct{ places, written, want string }{
 		{"ip", "203.0.113.7", "203.0.113.7"},
@@ -52,7 +52,7 @@ func TestOneKeyForAllCallers(t *testing.T) {
 	}
 }
 
-// What is counted already stays as it is: it is read again with each restart. And no API key is stored.
+// Stored must be idempotent, because stored keys pass through it again at each restart. It must also never keep a plain API key.
 func FuzzStored(f *testing.F) {
 	f.Add("acme|sk-1", "sk-1")
 	f.Add("2001:db8::1|%7C%25", "2001:db8::/64")

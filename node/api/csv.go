@@ -38,10 +38,13 @@ func needsEscape(text string) bool {
 	return isFormula(text) || strings.TrimSpace(text) != text
 }
 
-// isFormula skips what a spreadsheet may drop from the start of a cell. It also skips apostrophes, so that escaping does not change its result.
+// isFormula reports whether a spreadsheet may evaluate text as a formula. It skips the leading characters that a spreadsheet may drop. It also skips
+// apostrophes, so that escaping does not change the result.
 func isFormula(text string) bool {
 	text = strings.TrimLeftFunc(text, func(r rune) bool {
-		return r == '\'' || r == '"' || unicode.IsSpace(r) || unicode.IsControl(r) || r > unicode.MaxASCII && unicode.Is(unicode.Cf, r)
+		isQuote := r == '\'' || r == '"'
+		isInvisible := unicode.IsSpace(r) || unicode.IsControl(r) || r > unicode.MaxASCII && unicode.Is(unicode.Cf, r)
+		return isQuote || isInvisible
 	})
 	first, _ := utf8.DecodeRuneInString(text)
 	return strings.ContainsRune(formulaSigns, first)
@@ -70,5 +73,5 @@ func replaceInnerFormulas(text string, replace func(string) string) string {
 // UsageColumns returns the columns of a usage export in CSV that follow those of the keys.
 func UsageColumns() []string {
 	return []string{"limit", "plan", "used", "reserved", "remaining", "capacity", "topped_up", "window", "starts_at", "resets_at",
-		"is_unlimited", "is_blocked", "is_locked"} // an import would apply a column named blocked
+		"is_unlimited", "is_blocked", "is_locked"} // with the prefix is_, because an import would apply a column named blocked
 }

@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// ReasonNoKey appears only in the denial log: the request lacked a usable key for a limit, and got 400 unless that is in shadow mode.
+// ReasonNoKey appears only in the denial log. It means that the request had no usable key for a limit. Such a request gets 400, unless the limit is in
+// shadow mode.
 const ReasonNoKey Reason = "no_key"
 
 // Denials is the response of GET /v1/denials.
@@ -12,7 +13,7 @@ type Denials struct {
 	Missing []string `json:"missing"` // members whose denials are not included
 }
 
-// Denial is the recent denials of one limit, key and reason.
+// Denial summarizes the recent denials for one limit, key and reason.
 type Denial struct {
 	Limit   string         `json:"limit"`
 	Key     string         `json:"key"` // empty for ReasonNoKey
@@ -20,10 +21,10 @@ type Denial struct {
 	Shadow  bool           `json:"shadow"` // the requests were allowed, because the limit is in shadow mode
 	Locked  bool           `json:"locked"` // the key was locked out at the last denial
 	Count   uint64         `json:"count"`
-	Cost    int64          `json:"cost"` // of the last denial
+	Cost    int64          `json:"cost"` // the cost of the last denied request
 	FirstAt time.Time      `json:"first_at"`
 	LastAt  time.Time      `json:"last_at"`
-	Request *DeniedRequest `json:"request,omitempty"` // a recent one; nil if the caller has not described it
+	Request *DeniedRequest `json:"request,omitempty"` // a recent denied request; nil if the caller did not describe it
 }
 
 // DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if it is unknown.

@@ -20,7 +20,7 @@ import (
 // An attribute that the request lacks is sent with an empty value, and a repeated one is repeated.
 const (
 	HeaderRequest = "X-RateLimit-Request" // the description, form-encoded
-	HeaderNeeds   = "X-RateLimit-Needs"   // all attributes that the limits need, separated by commas
+	HeaderNeeds   = "X-RateLimit-Needs"   // the response header that lists all attributes that the limits need, separated by commas
 
 	// MaxDescription is the maximum length of HeaderRequest in bytes. It fits the default limits of common proxies.
 	MaxDescription = 8000
@@ -37,13 +37,13 @@ const (
 	AttrQuery  = "query."  // followed by a name
 	AttrCookie = "cookie." // followed by a name
 
-	// The view of the application's framework. A node never asks for these.
+	// These attributes describe the request as the application's framework sees it. A node never asks for them.
 	AttrClient  = "client"   // the client's IP address, if the application has proxy settings of its own
 	AttrAppHost = "app_host" // the host, if it differs from AttrHost
 	AttrAppPath = "app_path" // a path that a router sees, if it differs from AttrPath; may be repeated
 
-	// AttrRaw, followed by an attribute that starts with AttrQuery or AttrCookie, has the undecoded pairs that an application may read as that
-	// parameter. It is cut at 1024 bytes, and is omitted if they are spelled plainly. A node never asks for it.
+	// AttrRaw is a prefix for an attribute that starts with AttrQuery or AttrCookie. The value holds the undecoded name=value pairs that an application
+	// may read as that parameter. It is truncated to 1024 bytes, and omitted if the pairs have no unusual spelling. A node never asks for it.
 	AttrRaw = "raw_"
 )
 

@@ -61,7 +61,8 @@ func TestLowercaseAppliesToEverySpellingOfAKey(t *testing.T) {
 	} {
 		places := []string{c.place}
 		counted, err := Counted(c.place, c.value)
-		if err != nil || counted != c.want || InPath(places, c.value) != c.want || Stored(places, c.want) != c.want || AsGiven(places) != (c.value == c.want) {
+		sameKey := counted == c.want && InPath(places, c.value) == c.want && Stored(places, c.want) == c.want
+		if err != nil || !sameKey || AsGiven(places) != (c.value == c.want) {
 			t.Errorf("%+v: counted %q, in a path %q, stored %q, %v", c, counted, InPath(places, c.value), Stored(places, c.want), err)
 		}
 	}

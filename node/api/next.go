@@ -1,6 +1,6 @@
 package api
 
-// Next is the answer that a request for one token would get from one limit on this node, now.
+// Next is the decision that this node would now make on a request for one token from one limit.
 type Next struct {
 	Allowed      bool   `json:"allowed"`
 	Reason       Reason `json:"reason,omitempty"`

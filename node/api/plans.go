@@ -2,34 +2,34 @@ package api
 
 import "time"
 
-// Plan is what some customers have in the place of limits' own numbers.
+// Plan is a named set of capacities and refill rates that replace the defaults of limits for the customers who have the plan.
 type Plan struct {
 	Name   string       `json:"name"`
 	Limits []PlanNumber `json:"limits"`
 }
 
-// PlanNumber is what a plan makes of a limit.
+// PlanNumber is the capacity and refill rate that a plan or an override sets for one limit.
 type PlanNumber struct {
 	Limit      string  `json:"limit"`
 	Capacity   float64 `json:"capacity"`
 	RefillRate float64 `json:"refill_rate"`
 
 	Unlimited    bool `json:"unlimited,omitempty"`     // usage is counted and never denied
-	ZeroCapacity bool `json:"zero_capacity,omitempty"` // of an override: its capacity is 0, and not taken from the plan
+	ZeroCapacity bool `json:"zero_capacity,omitempty"` // overrides only: the capacity is really 0, and is not inherited from the plan
 
-	Until *time.Time `json:"until,omitempty"` // of an override: when it ends; nil: never
+	Until *time.Time `json:"until,omitempty"` // overrides only: the expiry time; nil if there is none
 }
 
-// Customer is a customer that has a plan, or is blocked.
+// Customer describes the plan, block and overrides of a customer.
 type Customer struct {
-	Customer  string     `json:"customer"`          // org=acme, as limits count it
-	Plan      string     `json:"plan"`              // "": the numbers that everybody has
-	Missing   bool       `json:"missing,omitempty"` // the config has no such plan any more: the customer has the numbers that everybody has
-	Blocked   string     `json:"blocked,omitempty"` // the reason
+	Customer  string     `json:"customer"`          // KEY=VALUE, such as org=acme, with the value normalized as in bucket keys
+	Plan      string     `json:"plan"`              // "" if the customer has the default limits
+	Missing   bool       `json:"missing,omitempty"` // the plan is no longer in the config, so the default limits apply
+	Blocked   string     `json:"blocked,omitempty"` // the reason for the block; "" if the customer is not blocked
 	Changed   *time.Time `json:"changed,omitempty"`
-	IgnoredBy []string   `json:"ignored_by,omitempty"` // nodes of a version that knows no plans: upgrade them
+	IgnoredBy []string   `json:"ignored_by,omitempty"` // nodes that are too old to support plans, and need an upgrade
 
-	Overrides []PlanNumber `json:"overrides,omitempty"` // numbers of its own; a field that is 0 is taken from the plan
+	Overrides []PlanNumber `json:"overrides,omitempty"` // the customer's own capacities and rates; a field that is 0 is taken from the plan
 	Orphaned  bool         `json:"orphaned,omitempty"`  // the config no longer has its key, its plan, or the limit of an override
 	Nodes     int          `json:"nodes,omitempty"`     // after a write: how many nodes have confirmed it
 
@@ -43,38 +43,38 @@ type Customer struct {
 	ReadAs string `json:"read_as,omitempty"` // "secret" if the request had 32 or 64 hex digits for a hashed key, and no customer was known by that secret or hash
 }
 
-// Customers is some of the customers that have a plan, or are blocked.
+// Customers is one page of the list of customers that have a plan, a block or an override.
 type Customers struct {
 	Customers []Customer `json:"customers"`
-	Next      uint32     `json:"next,omitempty"` // ask for ?from=NEXT to go on; 0: there are no more
+	Next      uint32     `json:"next,omitempty"` // the value of ?from= for the next page; 0 on the last page
 }
 
-// ToppedUp is the answer to a top-up.
+// ToppedUp is the response to a top-up.
 type ToppedUp struct {
 	Limit     string  `json:"limit"`
 	Key       string  `json:"key"`
-	Tokens    int64   `json:"tokens"`    // added by this call
-	ToppedUp  float64 `json:"topped_up"` // in this window
+	Tokens    int64   `json:"tokens"`    // the tokens that this call has added
+	ToppedUp  float64 `json:"topped_up"` // the sum of the top-ups in the current window
 	Remaining int64   `json:"remaining"`
 	Capacity  float64 `json:"capacity"` // without top-ups
 	Quota
 
-	ID         string `json:"id,omitempty"` // by which it can be revoked; none while older nodes are members
-	Again      bool   `json:"again"`        // nothing has changed, as the same was done before
+	ID         string `json:"id,omitempty"` // identifies the top-up for a revocation; empty while the cluster has older nodes
+	Again      bool   `json:"again"`        // the request repeats an earlier one, so nothing has changed
 	Idempotent bool   `json:"idempotent"`   // false: a retry would count again
 	Revoked    bool   `json:"revoked,omitempty"`
-	Nodes      int    `json:"nodes"` // that have confirmed it
+	Nodes      int    `json:"nodes"` // the number of nodes that have confirmed the top-up
 
 	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 
 	DebtPaid float64 `json:"debt_paid"` // the part of Tokens that has paid for earlier usage; 0 for a retry
 }
 
-// Erased is the answer to an erasure.
+// Erased is the response to an erasure.
 type Erased struct {
 	Customer  string `json:"customer"`
 	Unblocked bool   `json:"unblocked"` // the customer was blocked, and is not any more
-	Nodes     int    `json:"nodes"`     // that have confirmed it
+	Nodes     int    `json:"nodes"`     // the number of nodes that have confirmed the erasure
 
 	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 }
@@ -85,35 +85,35 @@ type Usage struct {
 	Limits    []Used     `json:"limits"`
 
 	Shared []Used `json:"shared,omitempty"` // limits with a global key, which all customers share
-	Why    string `json:"why,omitempty"`    // a sentence for each block and limit that denies requests; "": they are not
+	Why    string `json:"why,omitempty"`    // a sentence for each block and limit that denies requests; "" if requests are allowed
 
 	Chains []Chain            `json:"chains,omitempty"`
 	TopUps map[string][]TopUp `json:"latest_top_ups,omitempty"` // by limit, up to ten of the current window, newest first
 }
 
-// Used is what is used of one limit.
+// Used is the usage of one limit by one key.
 type Used struct {
 	Limit      string  `json:"limit"`
 	Key        string  `json:"key"`
-	Counts     string  `json:"counts,omitempty"` // the amount that it adds up; "": requests
-	Plan       string  `json:"plan,omitempty"`   // whose numbers hold
+	Counts     string  `json:"counts,omitempty"` // the name of the amount that the limit counts; "" for requests
+	Plan       string  `json:"plan,omitempty"`   // the plan whose capacity and rate apply
 	Used       float64 `json:"used"`
-	Reserved   float64 `json:"reserved"` // part of used: estimates that are not settled yet
+	Reserved   float64 `json:"reserved"` // the part of Used that consists of unsettled reservations
 	Remaining  int64   `json:"remaining"`
 	Capacity   float64 `json:"capacity"`
-	ToppedUp   float64 `json:"topped_up,omitempty"` // may be used beyond the capacity in this window
+	ToppedUp   float64 `json:"topped_up,omitempty"` // tokens that may be used beyond the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
-	StartsAt *time.Time `json:"starts_at,omitempty"` // of the window; none for a lifetime
+	StartsAt *time.Time `json:"starts_at,omitempty"` // the start of the window; nil for a lifetime quota
 
 	CapacityFrom string  `json:"capacity_from,omitempty"` // default, plan, override or caller
-	Debt         float64 `json:"debt,omitempty"`          // part of used: what exceeds the capacity and the top-ups
+	Debt         float64 `json:"debt,omitempty"`          // the part of Used that exceeds the capacity and the top-ups
 	LockedForMS  int64   `json:"locked_for_ms,omitempty"`
 	Blocked      bool    `json:"blocked,omitempty"`
 	Next         *Next   `json:"next,omitempty"` // nil for the previous window, and in an export
 
-	LockoutStep   int   `json:"lockout_step,omitempty"`    // of the last lockout in the limit's list, counted from 1
-	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // set with LockoutStep
+	LockoutStep   int   `json:"lockout_step,omitempty"`    // the position of the last lockout in the limit's list of lockouts, counted from 1
+	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // the length of the next lockout; set only with LockoutStep
 
 	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
 

@@ -32,14 +32,14 @@ type Paused struct {
 
 // Reported is the response to a report of a provider's remaining tokens.
 type Reported struct {
-	LoweredBy int64 `json:"lowered_by"` // tokens; 0 if the bucket held no more than that
+	LoweredBy int64 `json:"lowered_by"` // in tokens; 0 if the bucket held no more than the reported number
 }
 
 // QueueState says that a wait was denied because of the queue, before its time was up. The request may be repeated.
 type QueueState string
 
-// The states.
+// The values of QueueState.
 const (
-	QueueFull        QueueState = "full"        // there is no room, or a better claim has displaced the request
+	QueueFull        QueueState = "full"        // the queue has no room, or a request with precedence has displaced this one
 	QueueUnavailable QueueState = "unavailable" // the node is stopping or cannot refill the limit, so try another
 )

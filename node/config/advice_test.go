@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// adviceCases are configs with one error or warning. «…» marks where a snippet from the message goes, and what is deleted if the message says
-// "remove". ‹…› marks what is deleted, if that is something else.
+// adviceCases returns configs that each cause one error or warning. «…» marks the text that a snippet from the message replaces, or that is deleted if
+// the message says "remove". If other text must be deleted, ‹…› marks it.
 func adviceCases() (cases []string) {
 	for _, settings := range []string{
 		"capacity: 100, «»",

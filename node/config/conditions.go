@@ -137,7 +137,7 @@ func (r *reader) pathPattern(a at[string], path string) (string, error) {
 type namedField struct {
 	kind, plural       string
 	example, withValue string
-	canonical          func(at[string]) (string, error) // of a name
+	canonical          func(at[string]) (string, error) // validates and normalizes a name
 }
 
 var (

@@ -16,7 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/mistake"
 )
 
-// What a limit counts, in whose numbers, whom it lets pass, and when it warns.
+// This file reads the limit settings counts, in_flight, sized_by, exempt and warn_at.
 
 var amountName = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
 
@@ -33,7 +33,8 @@ func answers501(d *crdt.Definition) string {
 	return "Until this is fixed, every request to limit " + d.Name + " returns 501"
 }
 
-// inFlight reads whether the limit is a concurrency limit. It returns false if the limit has nothing but an unusable in_flight.
+// inFlight reads whether the limit is a concurrency limit. It returns false if in_flight is invalid or false, and the limit has no refill_rate or window
+// either.
 func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usable bool) {
 	path += ".in_flight"
 	if !l.InFlight.isSet() || l.RefillRate.set || l.Window.set {
@@ -87,15 +88,20 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 		r.ignore(mistake.Measure{Limit: d.Name}, p, "")
 	case !amountName.MatchString(c.value) || len(c.value) > maxAmountName:
 		r.fail(c.pos, "%s: invalid unit name %q; use 1 to %d letters, digits, '.', '_' or '-', starting with a letter, such as `tokens`", path, c.text, maxAmountName)
-	case key || c.value != "tokens" && slices.Contains(reserved, c.value) || c.value == "capacity" || c.value == "refill_rate":
+	case key || isParameterName(c.value):
 		r.fail(c.pos, "%s: %s is the name of a key or a request parameter; use another name, such as `%s_used`", path, c.value, c.value)
 	default:
 		d.Amount = c.value
 	}
 }
 
-// sizedBy reads who brings a limit's numbers. Those in the file are the most that a caller may ask for. The limit has no rate of its own: a node
-// that does not know the setting must not refill its buckets.
+// isParameterName reports whether a request parameter has this name, so that an amount cannot have it. The name tokens is allowed for both.
+func isParameterName(name string) bool {
+	return name != "tokens" && slices.Contains(reserved, name) || name == "capacity" || name == "refill_rate"
+}
+
+// sizedBy reads sized_by, which lets callers choose the capacity and the rate. The values in the file become the maximums that a caller may request. The
+// rate moves to MaxRate, because a node that does not know this setting must not refill the limit's buckets.
 func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	by := l.SizedBy
 	switch {
@@ -109,18 +115,18 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// exempt reads which addresses a limit lets pass. They are found in the keys of its buckets, so the limit has to count by address.
+// exempt reads the addresses that a limit does not apply to. They are matched against bucket keys, so the limit must be keyed by IP address.
 func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 	if len(l.Exempt) == 0 {
 		return
 	}
-	bits, bits4 := 0, 0 // of an IPv6 and an IPv4 address that count
+	bits, bits4 := 0, 0 // the IPv6 and IPv4 prefix lengths of the limit's key
 	for _, part := range keyParts(d) {
 		if part.Source == key.IP {
 			bits, bits4 = part.Width, part.Width4
 		}
 	}
-	if len(l.Key) > 0 && d.Key == "" { // it could not be read, which is told already
+	if len(l.Key) > 0 && d.Key == "" { // the key is invalid, which has been reported already
 		return
 	}
 	if l.inFlight {
@@ -140,7 +146,7 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		case net.Addr().Is4() && net.Bits() > bits4:
 			r.fail(a.pos, "%s.exempt: %s is only a part of a network of ipv4_prefix %d, which shares one bucket; use unless: {ip: ...} instead", path, a.value, bits4)
 		default:
-			if net.Addr().Is6() && net.Bits() > bits { // it counts together with its network
+			if net.Addr().Is6() && net.Bits() > bits { // widen to the key's prefix length, as the whole network shares one bucket
 				net = netip.PrefixFrom(net.Addr(), bits).Masked()
 			}
 			d.Exempt = append(d.Exempt, net)
@@ -157,16 +163,17 @@ type percent uint8
 func parsePercent(text string) (percent, error) {
 	n, err := strconv.ParseFloat(strings.TrimRight(text, "% "), 64)
 	clear := strings.HasSuffix(text, "%")
-	if !clear && n < 1 { // 1 may be all, or a hundredth
-		n, clear = math.Round(n*1e6)/1e4, true // 0.07 times 100 is more than 7
+	if !clear && n < 1 { // a bare 1 is ambiguous: it could mean 100% or 1%
+		n, clear = math.Round(n*1e6)/1e4, true // round, because 0.07 * 100 is slightly more than 7 in floating point
 	}
-	if err != nil || !clear || n != math.Trunc(n) || n < 1 || n > 100 {
+	isWholePercentage := n == math.Trunc(n) && n >= 1 && n <= 100
+	if err != nil || !clear || !isWholePercentage {
 		return 0, fmt.Errorf("invalid threshold %q; use a whole percentage from 1%% to 100%%, such as `80%%`, or a list for several thresholds", text)
 	}
 	return percent(n), nil
 }
 
-// warnAt reads of which shares of the capacity callers are warned.
+// warnAt reads the usage thresholds, as percentages of the capacity, at which callers get a warning.
 func (r *reader) warnAt(l *limitSchema, d *crdt.Definition, path string) {
 	var all []uint8
 	for _, share := range l.WarnAt {

@@ -39,7 +39,7 @@ func DataWarnings(before, after []crdt.Definition) (warnings []string) {
 	return warnings
 }
 
-// catalog has everything that customer data can refer to, sorted by name.
+// catalog lists the limits, keys and plans that customer data can refer to, each sorted by name.
 type catalog struct {
 	limits      []*crdt.Definition
 	keys, plans []string
@@ -74,7 +74,7 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	if !sameKeyValues(old, next) {
 		compare("key", keyOf, "usage, top-ups, plans, blocks and overrides stay with the old values, so a customer whose value changes starts without them")
 	}
-	if old.Unknown() != "" || next.Unknown() != "" { // not enforced, and its other settings may mean anything
+	if old.Unknown() != "" || next.Unknown() != "" { // a limit with an unknown setting is not enforced, so its other settings cannot be compared
 		return changes
 	}
 	switch {
@@ -120,7 +120,7 @@ func windowOf(d *crdt.Definition) string {
 	if day := d.Window.Starts(); day > 0 {
 		text += fmt.Sprintf(" (starts %d)", day)
 	}
-	if d.Window == crdt.Minute || d.Window == crdt.Lifetime || d.Interval().Length() > 0 { // the same in all time zones
+	if d.Window == crdt.Minute || d.Window == crdt.Lifetime || d.Interval().Length() > 0 { // these windows are the same in all time zones
 		return text
 	}
 	return text + " in " + cmp.Or(d.Zone, "UTC")

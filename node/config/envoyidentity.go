@@ -41,8 +41,8 @@ func (r *EnvoyRule) declaresClaimKey(d *crdt.Definition) bool {
 	return false
 }
 
-// positionalKeys returns the names of the parts of a limit's key that Envoy has to send. A limit with a claim finds that in the token, and the
-// address in remote_address.
+// positionalKeys returns the names of the parts of a limit's key that Envoy must send as descriptor entries. If the key has a claim, the claims come
+// from the token and the address from remote_address, so those parts are left out.
 func positionalKeys(d *crdt.Definition) (needed []string) {
 	names, _ := d.KeyNames()
 	if !hasClaimKey(d) {

@@ -80,7 +80,7 @@ func TestConfigsInTheRepositoryMatchTheSchema(t *testing.T) {
 func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 	schema := compiledSchema(t)
 	for _, c := range []struct {
-		form           string // with a ? for the value
+		form           string // a config in which ? stands for the value
 		valid, invalid []string
 	}{
 		{"limits: ?", nil, []string{"[]", "null", "{name: a}", "[{name: a, window: day}]"}},

@@ -12,17 +12,17 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// JWT says which JSON Web Tokens have claims that keys and conditions can use.
+// JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions.
 type JWT struct {
-	KeysURL  Secret   // of a JSON Web Key Set; it may contain a credential. "": none
-	KeysFile string   // path of such a set; "": none
-	Secrets  []Secret // for HMAC
+	KeysURL  Secret   // the URL of a JSON Web Key Set, which may contain a credential; "" if there is none
+	KeysFile string   // the path of a JSON Web Key Set; "" if there is none
+	Secrets  []Secret // the keys for HMAC signatures
 
 	Issuers   []string // accepted values of iss; none: any
 	Audiences []string // accepted values of aud; none: any
 
-	Header string // has the token; "": Authorization
-	Cookie string // has it instead
+	Header string // the header that carries the token; "" means Authorization
+	Cookie string // the cookie that carries the token, instead of a header
 
 	VerifiedByGateway bool // signatures are not checked, so no keys are needed
 }
@@ -120,7 +120,7 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 	if !name.good {
 		return nil
 	}
-	// A secret of letters and digits has the form of a name, so the messages do not repeat it.
+	// The messages do not quote the setting: a user may have written the secret itself there, and it can look like a variable name.
 	value := env(name.value)
 	if !variableName.MatchString(name.value) || value == "" {
 		r.fail(name.pos, "jwt.secret_env: this environment variable is empty or not set; name the one that holds the secret, and keep the secret itself out of the file")
@@ -135,7 +135,7 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 	return secrets
 }
 
-// accepted reads issuer or audience. An empty one would accept every token.
+// accepted reads the values of issuer or audience. An empty setting is an error, because it would accept every token.
 func (r *reader) accepted(list oneOrMore[at[string]], section position, path string) (values []string) {
 	for _, a := range list {
 		if a.good && a.value != "" {
@@ -184,7 +184,8 @@ func (j *JWT) carrier() string {
 	return "authorization"
 }
 
-// claimSpec returns the part of a key setting for a claim. Its name is escaped, because URLs have the separators of that setting.
+// claimSpec returns the part of a key setting that selects a claim. The name is escaped, because claim names may be URLs, which contain the separators
+// of a key setting.
 func (r *reader) claimSpec(name at[string], path string) string {
 	if err := crdt.CheckClaim(name.value); name.good && err != nil {
 		r.fail(name.pos, "%s.claim: invalid name %q; %v", path, name.value, err)

@@ -20,7 +20,7 @@ type expressionSchema struct {
 	Matches lenient[valueList] `yaml:"matches" required:"true" items:"1..64" doc:"Go regular expression of up to 512 bytes. It matches any part of the text, unless it is anchored with '^' and '$'."`
 }
 
-// matchers is values for a setting that also takes regular expressions.
+// matchers is like values, for a setting that also accepts regular expressions. It returns the literal values and the expressions, both sorted.
 func (r *reader) matchers(n ast.Node, path string, canonical func(at[string]) (string, error)) (values, expressions []string) {
 	if n == nil {
 		return nil, nil
@@ -77,7 +77,7 @@ func (r *reader) expressions(n ast.Node, path string) []string {
 }
 
 var (
-	// regexpSyntax finds what is common in regular expressions, and rare in values and paths.
+	// regexpSyntax matches syntax that is common in regular expressions, but rare in literal values and paths.
 	regexpSyntax = regexp.MustCompile(`^\^|^~\*? |\w\$$|[)*+]\$$|\(\?[a-z:]|\([^()]*\|[^()]*\)|\.\+|\\[.dwsb]|\[\^|\[[^\]]*(a-z|A-Z|a-f|0-9)[^\]]*\]|^matches:`)
 	alternation  = regexp.MustCompile(`^[A-Za-z -]+(\|[A-Za-z -]+)+$`)
 	braces       = regexp.MustCompile(`\{[^{}]*,[^{}]*\}`)
@@ -87,15 +87,17 @@ var (
 
 // valueLooksLikePattern reports whether the value of a header, query parameter or cookie was probably not meant literally.
 func valueLooksLikePattern(f namedField, name, value string) bool {
-	literalAsterisk := f.kind == "query" && value == "*" ||
-		f.kind == "header" && (name == "accept-encoding" || name == "accept-language" || name == "accept-charset" || strings.HasPrefix(name, "if-"))
+	headerAllowsAsterisk := name == "accept-encoding" || name == "accept-language" || name == "accept-charset" || strings.HasPrefix(name, "if-")
+	literalAsterisk := f.kind == "query" && value == "*" || f.kind == "header" && headerAllowsAsterisk
 	return !literalAsterisk && strings.Contains(mediaRange.ReplaceAllString(value, ""), "*") || regexpSyntax.MatchString(value) || alternation.MatchString(value)
 }
 
-// pathLooksLikeExpression reports whether a path pattern has syntax that it does not support. /login.* and /**/.* are plausible patterns.
+// pathLooksLikeExpression reports whether a path pattern contains regular expression syntax, which patterns do not support. It returns false for
+// /login.* and /**/.*, which are plausible patterns.
 func pathLooksLikeExpression(pattern string) bool {
-	dotStar := strings.Contains(strings.ReplaceAll(pattern, "/**/.*", "")+"/", "/.*/")
-	return dotStar || strings.Contains(pattern, "(.*)") || strings.Contains(pattern, "|") || braces.MatchString(pattern) || regexpSyntax.MatchString(pattern)
+	dotStar := strings.Contains(strings.ReplaceAll(pattern, "/**/.*", "")+"/", "/.*/") || strings.Contains(pattern, "(.*)")
+	hasAlternatives := strings.Contains(pattern, "|") || braces.MatchString(pattern)
+	return dotStar || hasAlternatives || regexpSyntax.MatchString(pattern)
 }
 
 func (r *reader) warnOfPattern(a at[string], path, suggestion string) {

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/mistake"
 )
 
-// plans reads the numbers that some customers have in the place of a limit's own. They travel as further definitions.
+// plans reads the plans section, which replaces the capacities and rates of limits for some customers. It returns each plan entry as an additional
+// definition, which is replicated together with the limits.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	r.ignoreIfEmpty("plans", mistake.PlanName{})
 	names, full := namesOf(limits), false
@@ -62,7 +63,7 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 	for _, numbers := range plan.Value {
 		i := slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == numbers.Name.value })
 		if i < 0 {
-			continue // reported by plans
+			continue // r.plans has reported the unknown limit
 		}
 		path := "plans." + name + "." + limits[i].Name
 		var d crdt.Definition
@@ -91,7 +92,7 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 	return defs
 }
 
-// planned is a limit with the numbers of a plan. What the plan leaves out stays.
+// planned returns d with the capacity and refill rate of a plan entry. A value that the entry omits stays unchanged.
 func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.Definition {
 	if d.Key == "global" {
 		r.fail(n.position, "%s: a plan cannot override a global limit, because all customers share its bucket; remove it", path)

@@ -123,7 +123,7 @@ func typeName(s setting, t reflect.Type) string {
 	return "list of " + length + item + "s"
 }
 
-// The tags repeat bounds that other packages define, and that the code enforces for lists.
+// The struct tags document bounds that other packages define, or that the code enforces for lists. The two must agree.
 func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 	const capacity = uint64(crdt.MaxCapacity / crdt.Token)
 	want := map[string][2]uint64{
@@ -173,13 +173,14 @@ envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 			t.Fatal(err)
 		}
 		c := mustStart(t, strings.ReplaceAll(string(text), "NAME", "name"), "")
-		c.GossipEncryption, c.Limits[0].Zone = cmp.Or(c.GossipEncryption, gossip.Require), cmp.Or(c.Limits[0].Zone, "UTC") // what "" stands for
+		// Spell out the defaults that "" stands for.
+		c.GossipEncryption, c.Limits[0].Zone = cmp.Or(c.GossipEncryption, gossip.Require), cmp.Or(c.Limits[0].Zone, "UTC")
 		return c
 	}
 	want := parse(decodeYAML(t, base))
 	for _, s := range allSettings() {
 		text, ok := s.Tag.Lookup("default")
-		if !ok || s.path == "keys.NAME.ip" || strings.HasPrefix(s.path, "limits[].key[]") { // a key needs one source
+		if !ok || s.path == "keys.NAME.ip" || strings.HasPrefix(s.path, "limits[].key[]") { // a key can have only one source
 			continue
 		}
 		doc := decodeYAML(t, base)

@@ -18,14 +18,14 @@ import (
 	"github.com/openclaw/edge/node/internal/ratetext"
 )
 
-// at is a scalar of the file, and where it stood.
+// at is a scalar value in the config file, with its position.
 type at[T any] struct {
 	value T
 	pos   position
-	tag   reflect.StructTag // of its setting, for the range and the enum
+	tag   reflect.StructTag // the tag of the setting, which holds its range and enum
 	text  string            // as written, with any white space around it
 	set   bool              // the file has the field
-	good  bool              // and its value could be read: what is not has been reported, and is not checked further
+	good  bool              // the value is valid; an invalid value has been reported already, and is not checked further
 }
 
 func (a at[T]) or(otherwise T) T {
@@ -35,7 +35,7 @@ func (a at[T]) or(otherwise T) T {
 	return otherwise
 }
 
-// scalar is a leaf of the schema: at[T] for the types of parse.
+// scalar is a leaf of the schema. It is implemented by at[T] for the types that at.parse supports.
 type scalar interface{ read(n ast.Node) error }
 
 func (a *at[T]) constrain(tag reflect.StructTag) { a.tag = tag }
@@ -46,7 +46,7 @@ func (a *at[T]) read(n ast.Node) error {
 	return err
 }
 
-// keyword is a word of ours, which people also write Like this.
+// keyword returns a with its value in lower case, because keywords are case-insensitive.
 func keyword(a at[string]) at[string] {
 	a.value = strings.ToLower(a.value)
 	return a
@@ -54,8 +54,8 @@ func keyword(a at[string]) at[string] {
 
 var errNotPlain = errors.New("expected a single value: a string, a number, true or false")
 
-// parse keeps a number's own text (a refill rate never becomes a float) and does not guess
-// at types: 42 is no name, "yes" no truth value.
+// parse sets a.value from a YAML node. It parses numbers from their original text, so that a refill rate is never rounded to a float. It does not
+// convert between types: an unquoted 42 is not a string, and "yes" is not a boolean.
 func (a *at[T]) parse(n ast.Node) (err error) {
 	text, quoted, number := n.GetToken().Value, false, false
 	switch n := n.(type) {
@@ -68,7 +68,7 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	case *ast.IntegerNode, *ast.FloatNode:
 		number = true
 	case *ast.BoolNode:
-	case *ast.MappingNode: // within {…}, the parser sees one in edge-1:7946, where YAML has a text
+	case *ast.MappingNode: // inside {…}, the parser reads edge-1:7946 as a mapping, although YAML defines it as a string
 		if len(n.Values) != 1 {
 			return errNotPlain
 		}
@@ -85,7 +85,10 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	case *string:
 		if valid := enumOf(a.tag); len(valid) > 0 {
 			*v, err = parseKeyword(text, valid)
-		} else if *v = text; !quoted {
+			break
+		}
+		*v = text
+		if !quoted {
 			err = fmt.Errorf("expected a string, got %s; quote it: `%q`", text, text)
 		}
 	case *bool:
@@ -179,8 +182,8 @@ func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	return d, nil
 }
 
-// thousands is what is a thousand times as much in German or Spanish as in English. Of whole numbers alone: rates such as
-// 1.500 are written by templates.
+// thousands matches numbers such as 1.500, whose dot is a thousands separator in German or Spanish and a decimal point in English. It is applied only to
+// integers, because templates do write rates such as 1.500.
 var thousands = regexp.MustCompile(`^[1-9]\d{0,2}\.\d\d0$`)
 
 // parseWhole reads a number as people and templates write it: 100, "100", 1_000_000, 5e+06, 10k.

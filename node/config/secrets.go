@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// Secret is a text that does not appear in logs and errors.
+// Secret is a string that is hidden in logs and errors.
 type Secret string
 
 func (s Secret) String() string {
@@ -22,13 +22,13 @@ func (s Secret) String() string {
 	return "[hidden]"
 }
 
-// GoString and LogValue are for %#v and slog.
+// GoString and LogValue hide the secret from the %#v verb and from slog.
 func (s Secret) GoString() string     { return s.String() }
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
 var variable = regexp.MustCompile(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}`)
 
-// env is a variable's value without what docker's --env-file leaves around it: quotes, and Windows' end of line.
+// env returns the value of an environment variable, without the surrounding quotes and the Windows line ending that docker's --env-file keeps.
 func env(name string) string {
 	value := strings.TrimRight(os.Getenv(name), "\r\n")
 	if n := len(value); n > 1 && value[0] == value[n-1] && strings.ContainsRune(`"'`, rune(value[0])) {
@@ -37,8 +37,8 @@ func env(name string) string {
 	return value
 }
 
-// expand puts the environment's values in the place of ${NAME}, so that a password need not
-// stand in the file: as they are where one is the whole text, else escaped as a URL needs it.
+// expand replaces each ${NAME} in text with the value of that environment variable, so that passwords need not be in the file. If the reference is the
+// whole text, the value is inserted unchanged. Otherwise it is escaped for use in a URL.
 func expand(text string) (string, error) {
 	var missing []string
 	out := variable.ReplaceAllStringFunc(text, func(ref string) string {
@@ -86,8 +86,8 @@ func (r *reader) exposed(f *fileSchema) {
 	}
 }
 
-// api reads the section api: who may call what. The tokens themselves are read when a node starts
-// (access.New): who checks a file need not have them.
+// api reads the api section, which configures authentication. The tokens themselves are read only when a node starts (see access.New), so that a file
+// can be validated without them.
 func (r *reader) api(f *fileSchema, c *Config) {
 	a := &f.API
 	if a.TokenEnv.good && a.TokenEnv.value == "" {

@@ -7,17 +7,17 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// How much a file may say. A running node reads it again whenever it changes, and what the parser needs grows with the square of
-// the depth and of the entries: 100 kB of [ took 5 GB, and 160 kB of empty lines k: a minute.
+// Limits on the complexity of a config file. A running node parses the file whenever it changes, and the parser's cost grows with the square of the
+// nesting depth and of the number of entries. Without these limits, 100 kB of "[" took 5 GB, and 160 kB of lines with only "k:" took a minute.
 const (
-	maxDepth   = 32      // the deepest setting, a rule of Envoy's, has seven
-	maxEntries = 4_000   // of one list or mapping. The longest are 1,000 limits, and 1,000 groups
-	maxSigns   = 200_000 // commas, colons, brackets and lines. 1,000 limits and 1,000 groups have 60,000
+	maxDepth   = 32      // the deepest real setting, an Envoy rule, has 7 levels
+	maxEntries = 4_000   // per list or mapping; the longest real ones have 1,000 limits or 1,000 groups
+	maxSigns   = 200_000 // commas, colons, brackets and lines; a file with 1,000 limits and 1,000 groups has 60,000
 )
 
-// tokenize splits a file into words and signs. If there is too much, it says what, and where.
+// tokenize splits a file into YAML tokens. If the file exceeds a complexity limit, it returns a message in tooMuch and the position in at.
 func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
-	signs, line := 0, 1 // counted first, as the lexer needs 250 bytes for each
+	signs, line := 0, 1 // count before lexing, because the lexer allocates 250 bytes for each sign
 	for i := range len(text) {
 		switch text[i] {
 		case '\n':
@@ -44,15 +44,15 @@ func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 	return tokens, "", position{}
 }
 
-// sizes counts while tokens go by.
+// sizes tracks the nesting depth and the number of entries over a sequence of tokens.
 type sizes struct {
 	line, dashes int
-	flow         []int       // entries of the brackets that are open
-	block        map[int]int // by column: lines that began there since one began further left
+	flow         []int       // the number of entries in each open bracket
+	block        map[int]int // for each column, the number of lines that began in it since a line began further left
 }
 
-// add returns how deep a token lies, by open brackets, dashes of one line, as in - - -, and steps of indentation, and how many
-// entries its list or mapping has so far.
+// add processes the next token. It returns the token's nesting depth, and the number of entries that its list or mapping has so far. The depth is the
+// sum of the open brackets, the dashes on the current line (as in "- - -"), and the indentation level.
 func (s *sizes) add(t *token.Token) (deep, entries int) {
 	column := t.Position.Column
 	if t.Position.Line != s.line && t.Type != token.CommentType {

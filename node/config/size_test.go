@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A running node reads a changed file, whatever it says, and has to live on. Memory is counted, as time depends on the machine:
-// what took a minute, or ended the node, allocated gigabytes.
+// A running node parses every change of its file, and must survive any content. The test measures allocations, because time depends on the machine. The
+// inputs that used to take a minute or crash the node allocated gigabytes.
 func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
 	seeds.SkipSlow(t)
 	repeat := func(text string) string { return strings.Repeat(text, maxFile/len(text)) }
@@ -23,7 +23,7 @@ func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
 		return b.String()
 	}
 	limits := "limits: [{name: a, capacity: 1, refill_rate: 1}]\n"
-	renamed, groups := "limits:\n", "groups:\n" // and the groups still have the old names
+	renamed, groups := "limits:\n", "groups:\n" // the limits are renamed, but the groups still refer to the old names
 	for i := range 1000 {
 		renamed += fmt.Sprintf("  - {name: orders-v2-customer-%d, capacity: 100, refill_rate: 10}\n", i)
 		groups += fmt.Sprintf("  g%d: [%s]\n", i, strings.Repeat(fmt.Sprintf("orders-customer-%d, ", i), 16))
@@ -46,7 +46,7 @@ func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
 		"Envoy's rules":        limits + "envoy: {domains: {e: [" + numbered("{match: [{key: a", "}], limit: a},"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, text := range []string{text, text[:len(text)/4]} { // the quarter is refused later
+			for _, text := range []string{text, text[:len(text)/4]} { // a quarter of the text gets further into the parser before it is rejected
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
 				_, _, err := Parse("edge.yaml", []byte(text))

@@ -23,7 +23,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// The longest of all settings that travel as words fit together.
+// The settings that are replicated as text fit into the wire format together, even with their longest values.
 func TestNewSettingsFitTogether(t *testing.T) {
 	for _, window := range []string{"window: 23h, time_zone: UTC", "window: month, starts: 28"} {
 		c, _, err := Parse("", fmt.Appendf(nil, "limits: [{name: u, capacity: 5000, counts: a_name_of_24_letters_xyz, warn_at: [96%%, 97%%, 98%%, 99%%, 100%%], %s}]", window))
@@ -36,7 +36,7 @@ func TestNewSettingsFitTogether(t *testing.T) {
 	}
 }
 
-// What has one meaning gives that result, however people, Windows and templates write it.
+// Unambiguous variants of a file, as people, Windows and templates write them, all parse to the same config.
 func TestFilesAsPeopleTypeThem(t *testing.T) {
 	clean, _, err := Parse("", []byte("legacy_headers: true\nlimits:\n  - {name: u, capacity: 5000, window: day, warn_at: 80%}\n  - {name: r, capacity: 100, refill_rate: 10, on_partition: open}\n"))
 	if err != nil {
@@ -78,7 +78,7 @@ func TestFilesAsPeopleTypeThem(t *testing.T) {
 	}
 }
 
-// One mistake is told once, with what to write.
+// One mistake causes a single error line, which says how to fix it.
 func TestOneMistakeIsOneLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"limits: [{name: a, capacity: Infinity, refill_rate: 1}]":                              `invalid value "Infinity"; use an integer`,
@@ -91,18 +91,20 @@ func TestOneMistakeIsOneLine(t *testing.T) {
 	}
 }
 
-// What is wrong with a long value is told before and after it, not within a megabyte of it.
+// An error shortens a very long value, so that the name of the setting and the advice stay readable.
 func TestALongValueDoesNotHideWhatToWrite(t *testing.T) {
 	long := strings.Repeat("ä", 100_000)
 	for _, text := range []string{"limits: [{name: " + long + ", capacity: 1, refill_rate: 1}]", "limits: [{name: a, capacity: " + long + ", refill_rate: 1}]"} {
 		_, _, err := Parse("", []byte(text))
-		if err == nil || len(err.Error()) > 1100 || !strings.Contains(err.Error(), "limits[0].") || !strings.Contains(err.Error(), "; use ") || !utf8.ValidString(err.Error()) {
+		message := fmt.Sprint(err)
+		hasSettingAndAdvice := strings.Contains(message, "limits[0].") && strings.Contains(message, "; use ")
+		if err == nil || len(message) > 1100 || !hasSettingAndAdvice || !utf8.ValidString(message) {
 			t.Errorf("%.2000v", err)
 		}
 	}
 }
 
-// Windows, old editors, web pages and `cat` change a file, and nobody sees it.
+// Invisible changes to a file, as made by Windows, old editors, web pages and `cat`, do not affect the result.
 func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	in16 := func(order binary.AppendByteOrder, mark string) func(string) string {
 		return func(text string) string {
@@ -153,7 +155,7 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	}
 }
 
-// Of a file with several certificates none is left out: its clients would be refused, and nobody would know why.
+// Every certificate in a file is loaded. If one were skipped, its clients would be rejected without any explanation.
 func TestEachCertificateOfAFileCounts(t *testing.T) {
 	one, key := selfSigned(t, "one")
 	other, _ := selfSigned(t, "other")
@@ -192,7 +194,7 @@ func TestKeysAreReadWithWhatPeopleWriteAroundThem(t *testing.T) {
 	for _, text := range []string{
 		"# of May\nMDEyMzQ1Njc4OWFiY2RlZg==\n\nZmVkY2JhOTg3NjU0MzIxMA== # the old one\n",
 		`"MDEyMzQ1Njc4OWFiY2RlZg==", 'ZmVkY2JhOTg3NjU0MzIxMA=='`,
-		"MDEyMzQ1Njc4OWFiY2RlZg\nZmVkY2JhOTg3NjU0MzIxMA", // a double click has not taken the ends
+		"MDEyMzQ1Njc4OWFiY2RlZg\nZmVkY2JhOTg3NjU0MzIxMA", // without padding, as when the key is selected with a double click
 	} {
 		if err := os.WriteFile(filepath.Join(dir, "gossip.key"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -215,7 +217,7 @@ func TestVariablesFromAnEnvFileOfDocker(t *testing.T) {
 	}
 }
 
-// authorities is how many clients' authorities a node with these files knows.
+// authorities returns the number of client certificate authorities that a node loads from these files.
 func authorities(t *testing.T, files *TLS) int {
 	t.Helper()
 	texts, err := files.Read()

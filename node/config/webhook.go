@@ -14,7 +14,7 @@ import (
 // Webhook says where a node sends usage events.
 type Webhook struct {
 	URL     Secret   // it may contain a credential
-	Keys    []Secret // the decoded signing secrets; each request has a signature from each
+	Keys    []Secret // the decoded signing secrets; every request is signed with each of them
 	MaxRate uint     // requests per second from this node; 0: DefaultWebhookRate
 }
 
