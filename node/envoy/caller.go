@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/audit"
 )
 
-// callerOf describes the sender of a request for the audit log. For POST /json, the HTTP API has done that.
+// callerOf describes the sender of a request for the audit log. For POST /json, the HTTP API has already put the caller into ctx.
 func (e *Service) callerOf(ctx context.Context) *audit.Caller {
 	if c := audit.FromContext(ctx); c != nil {
 		return c

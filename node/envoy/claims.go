@@ -11,13 +11,13 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A descriptor supplies a claim in one of two ways: as a token, in an entry named like its header, or as the value that Envoy has verified,
-// in an entry named like the key that the claim is the source of.
+// A descriptor supplies a claim in one of two ways. An entry that is named after the token's header may hold the token. Or an entry that is named after
+// the limit's key may hold the claim's value, which Envoy has verified.
 
 // tokenState is shared by the descriptors of a request, which tend to repeat its token.
 type tokenState struct {
 	verifier *token.Verifier
-	values   []string // of the last token that was verified
+	values   []string // the header or cookie values of the last token that was verified
 	token    token.Token
 }
 
@@ -56,7 +56,7 @@ func (p *part) token() token.Token {
 	return p.tokens.token
 }
 
-// verifiedValue returns the entries that are named like a key.
+// verifiedValue returns the non-empty values of the entries with the given key name, which Envoy has verified. It never returns the raw token.
 func (p *part) verifiedValue(name string) (values []string, known bool) {
 	if strings.EqualFold(name, p.tokenEntry()) {
 		return nil, false
@@ -113,7 +113,8 @@ func (p *part) claimValue(keyName, claim string) string {
 	return p.token().Key(claim)
 }
 
-// secretEntry returns the entry that must not become a part of a limit's key by its position, or "".
+// secretEntry returns the name of the entry that holds the token, which must not be used as a positional part of a limit's key. It returns "" if there
+// is no such entry, or if the limit is explicitly keyed by that header.
 func (p *part) secretEntry(l *limiter.Limit) string {
 	if p.tokens == nil {
 		return ""

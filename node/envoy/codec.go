@@ -10,8 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Codec is gRPC's protobuf codec, except that it accepts descriptor entries that are not UTF-8. Envoy copies header bytes into them, and
-// would let the request pass on an error. Only such requests are read by the code in this file: using it for all calls saves less than 10%.
+// Codec returns gRPC's protobuf codec, extended to accept descriptor entries that are not valid UTF-8. Envoy copies raw header bytes into entries, and
+// would let the request pass if decoding failed. The decoder in this file is only a fallback for such requests, because using it for all calls saves
+// less than 10%.
 func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2("proto")} }
 
 type codec struct{ encoding.CodecV2 }
@@ -62,7 +63,7 @@ func readRequest(b []byte, q *ratelimitv3.RateLimitRequest) bool {
 		}
 		d := new(commonv3.RateLimitDescriptor)
 		q.Descriptors = append(q.Descriptors, d)
-		return readDescriptor(text, d) // if it is damaged, protobuf rejects it too
+		return readDescriptor(text, d) // a damaged descriptor is passed on to protobuf, which also rejects it
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// protobuf's own codec is the judge: both read the same from the same bytes.
+// The standard protobuf decoder is the reference: Codec must decode the same message from the same bytes.
 func FuzzRequestsAreReadAsByProtobuf(f *testing.F) {
 	entry := &commonv3.RateLimitDescriptor_Entry{Key: "user", Value: "alice"}
 	for _, q := range []*ratelimitv3.RateLimitRequest{
@@ -23,8 +23,8 @@ func FuzzRequestsAreReadAsByProtobuf(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	f.Add([]byte("\x0a\x02\xff\xff"))           // no UTF-8
-	f.Add([]byte("\x0a\x01a\x0a\x01b\x18\x80")) // twice, and cut off
+	f.Add([]byte("\x0a\x02\xff\xff"))           // invalid UTF-8
+	f.Add([]byte("\x0a\x01a\x0a\x01b\x18\x80")) // a duplicate field, followed by a truncated one
 	c := Codec()
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var got, want, lenient ratelimitv3.RateLimitRequest

@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Negative hits empty no bucket but fill it, which strangers may not. Where gRPC listens counts,
-// not where HTTP does.
+// Negative hits add tokens to a bucket, so they need the same credential as a credit. The listen address of gRPC decides whether a token is needed, not
+// that of HTTP.
 func TestNegativeHitsNeedTheTokenOfACredit(t *testing.T) {
 	for _, c := range []struct {
 		listens         string

@@ -17,7 +17,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// chargeNode has a quota of 1,000 tokens, of which Envoy tells the usage when a response has ended.
+// chargeNode starts a node with a quota of 1,000 tokens, whose usage Envoy reports after each response has ended.
 func chargeNode(t testing.TB, log io.Writer) harness.Running {
 	c := fixture.Config(t)
 	c.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -39,7 +39,7 @@ func chargeNode(t testing.TB, log io.Writer) harness.Running {
 	return harness.StartNode(t, c)
 }
 
-// Before each call Envoy asks with 0 hits. After the response, it tells what the call has used, and ignores the answer.
+// Before each call, Envoy checks the quota with 0 hits. After the response, it reports the call's usage, and ignores the result.
 func TestAQuotaEndsThoughUsageIsToldAfterwards(t *testing.T) {
 	n := chargeNode(t, io.Discard)
 	a, passed := fixture.NewEnvoyClient(t, n.GRPCAddr), 0
@@ -58,7 +58,7 @@ func TestAQuotaEndsThoughUsageIsToldAfterwards(t *testing.T) {
 	}
 }
 
-// Usage counts, whatever the other descriptors of the call say. One without hits of its own takes 1, as everywhere.
+// Reported usage counts even if another descriptor of the call is denied. A descriptor without its own hits takes 1, as usual.
 func TestUsageCountsBesideARefusal(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, chargeNode(t, io.Discard).GRPCAddr)
 	a.Expect("OK: OK 0/10", a.Ask("ai", fixture.Hits(10, fixture.Descriptor("client", "bob"))))
@@ -86,7 +86,7 @@ func TestUsageReportStartsNoLockout(t *testing.T) {
 	}
 }
 
-// All addresses of one network share a bucket, and an API key is hashed, as for all who ask.
+// Envoy's keys are normalized like those of other callers: all addresses of a network share a bucket, and an API key is hashed.
 func TestEnvoysKeysAreThoseOfAllCallers(t *testing.T) {
 	n := chargeNode(t, io.Discard)
 	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
@@ -98,7 +98,7 @@ func TestEnvoysKeysAreThoseOfAllCallers(t *testing.T) {
 	}
 }
 
-// A limit that Envoy sends has no effect, and the log says so once for each rule.
+// A limit override that Envoy sends has no effect, and the log says so once for each rule.
 func TestAnOverrideIsNotIgnoredWithoutAWord(t *testing.T) {
 	var log program.Output
 	n := chargeNode(t, &log)
@@ -114,7 +114,7 @@ func TestAnOverrideIsNotIgnoredWithoutAWord(t *testing.T) {
 	}
 }
 
-// Where callers size the limit, a descriptor's own one counts.
+// For a limit with sized_by: caller, the limit override in a descriptor applies.
 func TestADescriptorBringsItsOwnLimit(t *testing.T) {
 	n := chargeNode(t, io.Discard)
 	a := fixture.NewEnvoyClient(t, n.GRPCAddr)

@@ -34,7 +34,7 @@ func TestADescriptorTakesFromTheBucketOfItsValue(t *testing.T) {
 	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("user", "alice", "route", "/login")))
 }
 
-// Statuses stand in the order of the descriptors. If one is over its limit, none takes anything.
+// Statuses are in the order of the descriptors. If one descriptor is over its limit, no descriptor consumes tokens.
 func TestAllDescriptorsAreOneDecision(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
 	login := fixture.Descriptor("route", "/login", "user", "alice")
@@ -78,7 +78,7 @@ func TestHitsAreAddedPerRequestAndPerDescriptor(t *testing.T) {
 	five := &ratelimitv3.RateLimitRequest{Domain: "edge", HitsAddend: 5, Descriptors: append([]*fixture.DescriptorPB{alice}, fixture.Hits(7, bob))}
 	a.Expect("OK: OK 95/100 OK 93/100", a.Request(five))
 
-	// An explicit 0 only looks: at least one token has to be left.
+	// An explicit 0 consumes nothing, and is allowed only if at least one token is left.
 	login := fixture.Descriptor("route", "/login", "user", "alice")
 	a.Expect("OK: OK 3/3", a.Ask("edge", fixture.Hits(0, fixture.Descriptor("route", "/login", "user", "alice"))))
 	a.Expect("OK: OK 0/3", a.Ask("edge", fixture.Hits(3, login)))
@@ -86,19 +86,19 @@ func TestHitsAreAddedPerRequestAndPerDescriptor(t *testing.T) {
 		a.Expect("OVER_LIMIT: OVER_LIMIT 0/3", a.Ask("edge", fixture.Hits(0, login)))
 	}
 
-	// What does not fit takes nothing, nor does what could never fit.
+	// A request for more than the remaining tokens, or for more than the capacity, consumes nothing.
 	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(96, alice)))
 	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(101, alice)))
 	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(1<<63, alice)))
 	a.Expect("OK: OK 0/100", a.Ask("edge", fixture.Hits(95, alice)))
 
-	// Negative hits give back, never more than there is room for, and are never over the limit.
+	// Negative hits return tokens, up to the capacity, and are never over the limit.
 	a.Expect("OK: OK 40/100", a.Ask("edge", fixture.GivenBack(40, alice)))
 	a.Expect("OK: OK 100/100", a.Ask("edge", fixture.GivenBack(1<<63, alice)))
 	a.Expect("OK: OK 100/100", a.Ask("edge", fixture.GivenBack(0, alice)))
 	negative := fixture.Descriptor("route", "/login", "user", "alice")
 	negative.IsNegativeHits = true
-	a.Expect("OK: OK 1/3", a.Ask("edge", negative)) // one, as nothing else is said
+	a.Expect("OK: OK 1/3", a.Ask("edge", negative)) // without a number of hits, one token is returned
 }
 
 func TestShadowModeCountsAndSaysOK(t *testing.T) {
@@ -130,7 +130,7 @@ func TestShadowModeCountsAndSaysOK(t *testing.T) {
 	}
 }
 
-// What Envoy would not send is refused; what a stranger can make it send is not.
+// Requests that Envoy never sends are errors. Requests that an end user can cause Envoy to send are not.
 func TestOnlyWhatEnvoyWouldNotSendIsAnError(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
 	many := &ratelimitv3.RateLimitRequest{Domain: "edge"}

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// reusedResponse takes header fields without allocating, as the fast path does.
+// reusedResponse is a ResponseWriter that accepts headers without allocating, as the fast path does.
 type reusedResponse struct {
 	status int
 	body   []byte

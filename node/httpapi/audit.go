@@ -36,7 +36,7 @@ func (s *API) record(r *http.Request, e audit.Event) { s.callerOf(r).Record(e) }
 
 // recordGrant records a top-up or a revocation, unless it was rejected. A retry has the amount 0, so that amounts can be added up.
 func (s *API) recordGrant(r *http.Request, e audit.Event, out *account.Granted, err error) {
-	if out.Nodes == 0 && out.ID == "" { // with only an ID, it may have been committed
+	if out.Nodes == 0 && out.ID == "" { // if there is an ID, the top-up may have been committed even without a confirmation
 		return
 	}
 	e.Amount, e.Details, e.Err = &out.Tokens, []any{"id", out.ID}, err

@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/backup"
 )
 
-// backup is GET /-/backup.
+// backup handles GET /-/backup.
 func (s *API) backup(t *transfer) (int, error) {
 	t.w.Header().Set("Content-Type", "application/octet-stream")
 	t.w.Header().Set("Cache-Control", "no-store")
@@ -17,7 +17,7 @@ func (s *API) backup(t *transfer) (int, error) {
 	}
 	_ = t.conn.Flush() // the first batch may take a while
 	if err := s.Backup(t.r.Context(), t); err != nil {
-		// The status has been sent. A deadline in the past breaks the response, so that no client takes it for complete.
+		// The status has already been sent. A deadline in the past aborts the response, so that no client mistakes it for a complete backup.
 		_ = t.conn.SetWriteDeadline(clockZero)
 		s.Logger.Error("operator: backup failed", "err", err, "peer", t.r.RemoteAddr)
 		s.recordBackup(t.r, err)
@@ -27,7 +27,7 @@ func (s *API) backup(t *transfer) (int, error) {
 	return http.StatusOK, nil
 }
 
-// restore is POST /-/restore with a backup as its body.
+// restore handles POST /-/restore, whose body is a backup.
 func (s *API) restore(t *transfer) (int, error) {
 	var file []byte
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {

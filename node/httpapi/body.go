@@ -25,7 +25,7 @@ func reply(w http.ResponseWriter, v any) (status int, err error) {
 func writeJSON(w http.ResponseWriter, status int, v any) int {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // our own types
+		panic(err) // v is one of this module's types, which always marshal
 	}
 	w.Header()["Content-Type"] = jsonType
 	w.WriteHeader(status)
@@ -33,10 +33,10 @@ func writeJSON(w http.ResponseWriter, status int, v any) int {
 	return status
 }
 
-// maxDetail is the longest detail, in bytes. Some quote the request.
+// maxDetail is the maximum length of the detail in an error response, in bytes. Some details quote the request, so they can be long.
 const maxDetail = 2000
 
-// refuse answers an error of the node, or of reading the request. Nothing was taken.
+// refuse writes the error response for err, which comes from the node or from reading the request, and returns its status. No tokens were taken.
 func (s *API) refuse(w http.ResponseWriter, err error) int {
 	p := api.Problem{Status: http.StatusInternalServerError, Detail: err.Error()}
 	var refusal *api.Refusal
@@ -63,7 +63,7 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 	return p.Status
 }
 
-// readJSON reads a body that is one JSON object, and has no field that v lacks. help is an example of one.
+// readJSON decodes a body that consists of one JSON object into v, and rejects unknown fields. help is added to error messages, and shows a valid body.
 func readJSON(body []byte, v any, help string) error {
 	if !utf8.Valid(body) {
 		return api.Refuse("the JSON body is not valid UTF-8")
@@ -82,14 +82,15 @@ func readJSON(body []byte, v any, help string) error {
 	return nil
 }
 
-// maxBody is how many bytes a body has at most.
+// maxBody is the maximum size of a request body, in bytes.
 const maxBody = 1 << 20
 
-// Bodies of more than smallBody are read eight at a time of each client, and the others wait: otherwise one with a
-// thousand connections could fill the memory. A slow one is cut off after callTimeout.
+// smallBody is the size in bytes from which a body counts as large. At most eight large bodies per client are read at a time, and the others wait.
+// Otherwise a client with a thousand connections could exhaust the memory. A slow upload is cut off after callTimeout.
 const smallBody = 64 << 10
 
-// largeBodies are places for them: clients share one by chance only.
+// largeBodies holds the semaphores that limit concurrent reads of large bodies. A hash of the client's address selects one, so clients share a semaphore
+// only by chance.
 var largeBodies = func() (places [64]chan struct{}) {
 	for i := range places {
 		places[i] = make(chan struct{}, 8)
@@ -132,8 +133,8 @@ type received struct {
 	err         error
 }
 
-// receive reads the body, if there is one. Handlers call it before they look up limits: a reload may come while they wait for the client.
-// The body may use the memory of room.
+// receive reads the body, if there is one. Handlers call it before they look up limits, because the config may be reloaded while they wait for the
+// client. The body is stored in room if it fits.
 func receive(w http.ResponseWriter, r *http.Request, room []byte) (body received) {
 	if r.ContentLength != 0 {
 		if types := r.Header["Content-Type"]; len(types) > 0 {

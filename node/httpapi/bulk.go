@@ -28,7 +28,7 @@ type transfer struct {
 // bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all data in memory.
 func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-		if r.URL.RawQuery != "" { // somebody who writes ?dry_run=true must not get the real thing
+		if r.URL.RawQuery != "" { // a caller who adds ?dry_run=true must not trigger the real operation
 			return 0, api.Refuse("%s does not accept parameters", r.URL.Path)
 		}
 		if err := s.requireCaughtUp(); err != nil {
@@ -39,7 +39,8 @@ func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 		}
 		defer s.transferring.Store(false)
 		t := &transfer{w: w, r: r, conn: http.NewResponseController(w), until: time.Now().Add(bulkTimeout)}
-		// Errors mean that the writer has no deadlines. An expired read deadline would cancel the request's context.
+		// The errors are ignored: they only mean that the writer does not support deadlines. The read deadline is extended too, because its expiry would
+		// cancel the request's context.
 		_ = t.conn.SetReadDeadline(t.until)
 		_ = t.conn.SetWriteDeadline(t.until)
 		return serve(t)

@@ -22,22 +22,22 @@ import (
 //	/v1/take/api/alice                     one key, for every limit of the group that has one
 //	/v1/take/chat?org=acme&user=ann        each limit's key, by the names that the config gives it
 
-// call is the memory that one request needs. It is pooled, as a take is too quick to allocate it.
+// call holds the working memory of one request. It is pooled, because allocating it would be a significant part of the cost of a take.
 type call struct {
 	req     decision.Request
 	res     decision.Result
 	source  inbound.Source
 	request *http.Request
 
-	described caller.Request  // see describe
-	args      [8]decision.Arg // room for those of the query
-	body      [128]byte       // room for an idempotency key
+	described caller.Request  // the request that a middleware has described; see API.describe
+	args      [8]decision.Arg // storage for the query parameters, to avoid an allocation
+	body      [128]byte       // storage for a small body, such as one with only an idempotency key
 	unusedKey string          // see api.Take
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}
 
-// call returns the handler of /v1/{op}/{limit}/{key}: it parses the request, has it decided, and leaves the response to encode.
+// call returns the handler of /v1/{op}/{limit}/{key}. The handler parses and decides the request, and then calls encode to write the response.
 func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return s.callWith(op, (*decision.Service).Do, op == decision.Credit || op == decision.Reset, encode)
 }
@@ -45,7 +45,7 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 // operation carries out a request.
 type operation func(*decision.Service, *decision.Request, *decision.Result) error
 
-// callWith is call with another operation on the parsed request. audited says whether that writes to the audit log.
+// callWith is like call, but runs do on the parsed request. audited must be true if do writes to the audit log.
 func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
@@ -60,7 +60,7 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 			if audited {
 				c.req.Caller = s.callerOf(r)
 			}
-			if audited && op == decision.Take { // a refund
+			if audited && op == decision.Take { // an audited take is a refund
 				if c.req.Age, err = ageOf(r); err != nil {
 					return 0, err
 				}
@@ -68,14 +68,15 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 			if err := s.decideCall(w, c, body, do); err != nil {
 				return 0, err
 			}
-			if status, err := encode(w, c); !errors.Is(err, account.ErrReloaded) { // only a top-up returns that
+			// Only a top-up returns ErrReloaded; it is then decided again with the new limits.
+			if status, err := encode(w, c); !errors.Is(err, account.ErrReloaded) {
 				return status, err
 			}
 		}
 	}
 }
 
-// decideCall completes a request that has its name and its key, and has it decided.
+// decideCall fills in c.req from the headers, the query and the body, and runs do on it. The caller must have set the name and the key.
 func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do operation) error {
 	r, takes := c.request, c.req.Op == decision.Take
 	if err := s.checkTimeout(w, r, &c.req); err != nil {
@@ -120,7 +121,7 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	r, req := c.request, &c.req
 	args, err := appendQueryArgs(c.args[:0], r)
 	switch {
-	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong
+	case req.Op == decision.Read && req.Key != "": // a read with a key in its path ignores invalid and unknown parameters
 		args, _ = paramsOf(r, body, "")
 		args, _ = splitKnown(args, s.decisions.ArgNames(req))
 	case err != nil:
@@ -156,8 +157,9 @@ func (s *API) amountArgs(req *decision.Request) (all [][]string) {
 	return all
 }
 
-// bucketPath splits {limit}/{key}. Without a key, the query names it. The split comes before the decoding, so that a key may
-// hold slashes, written %2F. A bare one is refused: ".../alice/" would quietly be another bucket than ".../alice".
+// bucketPath splits {limit}/{key} and decodes both parts. The key is empty if the path has none; the query then supplies it. Splitting comes before
+// decoding, so that a key may contain slashes encoded as %2F. An unencoded slash is an error, because ".../alice/" would silently be a different bucket
+// than ".../alice".
 func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	limit, key, found := strings.Cut(rest, "/")
 	switch {
@@ -174,7 +176,7 @@ func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	return limit, key, err
 }
 
-// pathText decodes a part of r's path. Without a RawPath, net/url has done it, and no slash was among what it decoded.
+// pathText decodes a part of r's path. If RawPath is empty, net/url has already decoded the path, and it contained no encoded slash.
 func pathText(r *http.Request, part string) (text string, err error) {
 	text = part
 	if r.URL.RawPath != "" {

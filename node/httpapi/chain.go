@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// appendChainTerms is rendered.terms for a spending chain, whose sums differ between customers.
+// appendChainTerms appends the equivalent of rendered.terms for a spending chain. It cannot be precomputed, because the sums differ between customers.
 func (s *API) appendChainTerms(b []byte, t decision.Terms) []byte {
 	b = strconv.AppendFloat(append(b, `,"capacity":`...), t.Base().Tokens(), 'f', -1, 64)
 	b = append(b, `,"refill_rate":0`...)

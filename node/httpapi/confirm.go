@@ -20,7 +20,7 @@ func (s *API) confirmable(next handler) handler {
 			return next(w, r, rest)
 		}
 		if !slices.Equal(values, []string{"majority"}) {
-			if r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, "/-/plans/") { // it has always ignored unknown parameters
+			if r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, "/-/plans/") { // this route has always ignored unknown parameters
 				return next(w, r, rest)
 			}
 			return 0, api.Refuse(`confirm must be given once, with the value "majority"; nothing was changed`)

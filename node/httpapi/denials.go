@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// listDenials is GET /v1/denials?limit=daily&key=ann&n=100.
+// listDenials handles GET /v1/denials?limit=daily&key=ann&n=100.
 func (s *API) listDenials(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	log, ok := s.Denials.(*denials.Service)
 	if !ok {

@@ -7,14 +7,15 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// NewDirect is an API without HTTP, for Direct alone. legacyHeaders is as in Config.
+// NewDirect returns an API that serves no HTTP and supports only the Direct method. legacyHeaders is as in Config.
 //
 // Deprecated: use node.Node.Decide or node.Node.Middleware.
 func NewDirect(l *limiter.Limiter, legacyHeaders bool) *API {
 	return &API{Config: Config{Limiter: l, LegacyHeaders: legacyHeaders}, decisions: decision.Service{Limiter: l}}
 }
 
-// Direct takes as POST /v1/take does, and sets the header fields of its response. refusedBy is the limit that denies; "": none does.
+// Direct takes tokens as POST /v1/take does, and sets the response headers in answer. refusedBy is the name of the limit that denied the take, or "" if
+// it was allowed.
 //
 // Deprecated: use node.Node.Decide or node.Node.Middleware.
 func (s *API) Direct(answer http.Header, limit, key string, keys map[string]string, cost int64) (refusedBy string, err error) {
@@ -37,7 +38,7 @@ func (s *API) Direct(answer http.Header, limit, key string, keys map[string]stri
 	return res.Tightest().Limit.Name, nil
 }
 
-// TakeWords is POST /v1/take, with the words of a Redis command.
+// TakeWords is like POST /v1/take, but reads the arguments of a Redis command.
 //
 // Deprecated: use node.Node.Decide.
 func (s *API) TakeWords(name string, words []string) (asks []limiter.Ask, ok bool, err error) {
@@ -45,7 +46,7 @@ func (s *API) TakeWords(name string, words []string) (asks []limiter.Ask, ok boo
 	return res.Asks(), res.Allowed, err
 }
 
-// ChargeWords is POST /v1/charge, with the words of a Redis command.
+// ChargeWords is like POST /v1/charge, but reads the arguments of a Redis command.
 //
 // Deprecated: use limiter.Limiter.ChargeTogether.
 func (s *API) ChargeWords(name string, words []string) ([]limiter.Ask, error) {
@@ -53,7 +54,7 @@ func (s *API) ChargeWords(name string, words []string) ([]limiter.Ask, error) {
 	return res.Asks(), err
 }
 
-// ReserveWords is POST /v1/reserve, with the words of a Redis command. Without an id, a limit denies.
+// ReserveWords is like POST /v1/reserve, but reads the arguments of a Redis command. id is empty if a limit denied the reservation.
 //
 // Deprecated: use reserve.Reservations.ReserveTogether.
 func (s *API) ReserveWords(name string, words []string) (id string, asks []limiter.Ask, err error) {
@@ -61,7 +62,7 @@ func (s *API) ReserveWords(name string, words []string) (id string, asks []limit
 	return res.ID, res.Asks(), err
 }
 
-// SettleWords is POST /v1/settle, with the words of a Redis command.
+// SettleWords is like POST /v1/settle, but reads the arguments of a Redis command.
 //
 // Deprecated: use reserve.Reservations.SettleTogether.
 func (s *API) SettleWords(id string, words []string) error {
@@ -72,7 +73,7 @@ func (s *API) SettleWords(id string, words []string) error {
 	return err
 }
 
-// RenewWords is POST /v1/renew, with the words of a Redis command. It returns the new id.
+// RenewWords is like POST /v1/renew, but reads the arguments of a Redis command. It returns the new id.
 //
 // Deprecated: use reserve.Reservations.Renew.
 func (s *API) RenewWords(id string, words []string) (string, error) {
@@ -92,7 +93,7 @@ func (s *API) decideWords(op decision.Op, name string, words []string) (*decisio
 	return s.decide(&req)
 }
 
-// decide returns an empty result with an error.
+// decide carries out req. On an error, the result is empty but not nil.
 func (s *API) decide(req *decision.Request) (*decision.Result, error) {
 	res := new(decision.Result)
 	err := s.decisions.Do(req, res)

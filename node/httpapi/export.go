@@ -15,10 +15,10 @@ import (
 // usagePageSize is how many buckets one page of an export covers.
 const usagePageSize = 10_000
 
-// processID marks cursors, which are places in the bucket table of one process.
+// processID is a part of each export cursor, because a cursor is an index into the bucket table of one process.
 var processID = rand.Text()[:8]
 
-// exportUsage is GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage, top-ups or a lockout.
+// exportUsage handles GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage, top-ups or a lockout.
 func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readQueryArgs(r)
 	if err == nil {
@@ -62,7 +62,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	return reply(w, page)
 }
 
-// exportedLimit returns a limit, and the limit that holds its buckets of a window.
+// exportedLimit returns the named limit as l, and as listed the limit that holds the buckets of the requested window: l itself or l.Previous().
 func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
 	set := s.Limiter.InForce()
 	switch l = set.Find(name); {

@@ -17,9 +17,9 @@ import (
 // field is a parameter in a query or a body.
 type field struct {
 	name, value string
-	raw         json.RawMessage // of a JSON field; valid during the visit
-	bare        bool            // it is only text, without = and a value
-	invalid     error           // why its value cannot be read
+	raw         json.RawMessage // the JSON text of the value, for a JSON field; valid only during the visit
+	bare        bool            // the field is plain text, without = and a value
+	invalid     error           // why the value cannot be read; nil if it can
 }
 
 const (
@@ -31,11 +31,11 @@ const (
 // Clients often send the wrong content type, so the body's first bytes decide.
 func eachBodyField(contentType string, body []byte, visit func(field) error) error {
 	mediaType, options, _ := mime.ParseMediaType(contentType)
-	if strings.HasPrefix(mediaType, "multipart/") && options["boundary"] != "" { // as PHP sends an array, and browsers a FormData
+	if strings.HasPrefix(mediaType, "multipart/") && options["boundary"] != "" { // PHP sends an array as a multipart form, and browsers do so for a FormData
 		return unreadable(eachPart(multipart.NewReader(bytes.NewReader(body), options["boundary"]), visit), badBody)
 	}
 	switch body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))); {
-	case len(body) == 0, string(body) == "[]", string(body) == "null": // as PHP and others write an object without fields
+	case len(body) == 0, string(body) == "[]", string(body) == "null": // PHP and other languages encode an empty object like this
 		return nil
 	case isUTF16Object(body):
 		return api.Refuse(badBody, "not valid UTF-8")
@@ -45,7 +45,7 @@ func eachBodyField(contentType string, body []byte, visit func(field) error) err
 	return eachFormField(string(body), visit)
 }
 
-// isUTF16Object recognizes JSON as Windows PowerShell saves it.
+// isUTF16Object reports whether body starts like a JSON object in UTF-16, the encoding in which Windows PowerShell saves files.
 func isUTF16Object(body []byte) bool {
 	for _, start := range []string{"\xff\xfe{\x00", "\xfe\xff\x00{", "{\x00", "\x00{"} {
 		if bytes.HasPrefix(body, []byte(start)) {
@@ -95,7 +95,7 @@ func eachPart(in *multipart.Reader, visit func(field) error) error {
 	}
 }
 
-// eachJSONField visits the fields one by one, as a map would lose all but the last of two with one name.
+// eachJSONField calls visit for each field of a JSON object, in order. It does not decode into a map, which would hide duplicate names.
 func eachJSONField(body []byte, visit func(field) error) error {
 	var raw json.RawMessage
 	if err := json.Unmarshal(body, &raw); err != nil {
@@ -105,14 +105,14 @@ func eachJSONField(body []byte, visit func(field) error) error {
 		return visit(field{bare: true, invalid: errors.New("not a JSON object")})
 	}
 	in := json.NewDecoder(bytes.NewReader(body))
-	_, _ = in.Token() // {; this and the next calls cannot fail, as the text is valid
+	_, _ = in.Token() // skip the opening brace; the decoder cannot fail, because the text was validated above
 	for in.More() {
 		name, _ := in.Token()
 		_ = in.Decode(&raw)
 		f := field{name: name.(string), raw: raw}
 		var value word
 		switch {
-		case string(raw) == "null": // JavaScript writes NaN so
+		case string(raw) == "null": // JavaScript encodes NaN as null
 			f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", api.Redact(f.name))
 		case !utf8.Valid(raw):
 			f.invalid = errors.New("not valid UTF-8")

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/plancsv"
 )
 
-// For a hashed key, 32 hex digits are the secret if neither they nor their hash name a known customer, as at a signup. The caller may have meant
-// a hash, so responses say how the value was read.
+// For a hashed key, a value of 32 hex digits is ambiguous: it may be a secret or the hash of one. If neither reading matches a known customer, as at a
+// signup, the value is read as a secret. The caller may have meant a hash, so responses say how the value was read.
 
 // readAs returns the response field read_as.
 func readAs(assumedSecret bool) string {
@@ -22,13 +22,15 @@ func readAs(assumedSecret bool) string {
 	return ""
 }
 
-// assumesSecret is account.AssumesSecret before a write. It waits for a starting node, which does not know all customers yet.
+// assumesSecret calls account.AssumesSecret before a write. It first waits until the node has started, because a starting node does not know all
+// customers yet.
 func (s *API) assumesSecret(ctx context.Context, name, value string) (bool, error) {
 	err := account.AwaitStart(ctx, s.accounts)
 	return account.AssumesSecret(s.accounts, name, value), err
 }
 
-// confirmSecret resolves the customer of a top-up again if that was unknown, as the node may have been starting.
+// confirmSecret resolves the customer of a top-up again if the first attempt found no known customer. It waits for the node to finish starting first, as
+// that attempt may have seen incomplete data.
 func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *decision.Result) error {
 	if !decision.AssumedSecret(res) {
 		return nil
@@ -39,8 +41,8 @@ func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *dec
 	return s.decisions.Do(req, res)
 }
 
-// resolveHashes decides the rows of an import that resemble a hash and match no known customer, and adds one warning for each reading. They have
-// a secret, except in a usage export, whose released format has hashes without a prefix.
+// resolveHashes interprets the values in an import that look like a hash but match no known customer. They are read as secrets, except in a usage
+// export, whose released format writes hashes without a prefix. It adds one warning for each of the two interpretations that it uses.
 func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 	if err := account.AwaitStart(ctx, s.accounts); err != nil {
 		return err

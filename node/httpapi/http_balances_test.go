@@ -88,7 +88,7 @@ func TestViewsShowAChainAsOneBalance(t *testing.T) {
 		for _, path := range []string{"/v1/limits", "/v1/buckets/daily/ann", "/v1/usage?org=ann", "/-/usage?limit=daily"} {
 			a.Want("GET "+path, `"then":"credits"`)
 		}
-		a.Want("GET /v1/usage?org=ann", `\],"chains":\[{"quotas":\["daily","credits"\],"left":600}\]`) // and no why
+		a.Want("GET /v1/usage?org=ann", `\],"chains":\[{"quotas":\["daily","credits"\],"left":600}\]`) // the response has no field "why"
 		a.Want("GET /v1/usage?org=bob", `"then":"credits".*\],"chains".*"left":30}`)
 		a.Want("GET /v1/buckets/daily/bob", `"tokens":0,.*"next":{"allowed":true`)
 		a.OK("POST /v1/take/credits/bob?cost=30")

@@ -18,9 +18,9 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// BenchmarkHTTPTakeShareOfBare is how many takes a second there are, in hundredths of what a bare net/http handler
-// answers with a body of the same size, over loopback. Clients cost next to nothing themselves. They ask in short turns,
-// so that other work on the machine slows all alike. %noise is the bare one against itself.
+// BenchmarkHTTPTakeShareOfBare reports the throughput of takes over loopback, as a percentage of the throughput of a bare net/http handler
+// with a body of the same size. The clients use almost no CPU. They alternate between the servers in short turns, so that other work on the
+// machine slows all servers equally. %noise compares two bare servers with each other.
 //
 //	go test -run - -bench HTTPTakeShare -benchtime 5s -count 6 ./node/httpapi
 func BenchmarkHTTPTakeShareOfBare(b *testing.B) {
@@ -29,7 +29,7 @@ func BenchmarkHTTPTakeShareOfBare(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		spent := make([]float64, len(servers))
 		for j := range servers {
-			which := (i + j) % len(servers) // which one goes first alternates, too
+			which := (i + j) % len(servers) // rotate the order of the servers, too
 			began := time.Now()
 			ask(b, servers[which], takeRequest, 10)
 			spent[which] = time.Since(began).Seconds()
@@ -76,7 +76,7 @@ func dial(b *testing.B, addr string) []net.Conn {
 
 const takeRequest = "POST /v1/take/per-user/alice HTTP/1.1\r\nHost: bench\r\nContent-Length: 0\r\n\r\n"
 
-// ask sends a request n times over each connection, one after the other.
+// ask sends a request n times in sequence on each connection. The connections run concurrently.
 func ask(b *testing.B, conns []net.Conn, text string, n int) {
 	request := []byte(text)
 	var done sync.WaitGroup
@@ -98,7 +98,7 @@ func ask(b *testing.B, conns []net.Conn, text string, n int) {
 	done.Wait()
 }
 
-// readResponse reads a response with a Content-Length and no more syntax than ours has.
+// readResponse reads a response that has a Content-Length. It supports only the HTTP syntax that the servers of this benchmark use.
 func readResponse(in *bufio.Reader) error {
 	length := -1
 	for first := true; ; first = false {

@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// slow is a node whose buckets hardly refill.
+// slow returns a config whose buckets refill too slowly to affect a test.
 func slow(t *testing.T) config.Config {
 	c := fixture.Config(t)
 	for i := range c.Limits {
@@ -22,7 +22,7 @@ func slow(t *testing.T) config.Config {
 	return c
 }
 
-// A body says the same as a query. What a call knows is read or refused, and never dropped.
+// Parameters in a body have the same effect as in the query. A known parameter is either applied or rejected, and never silently dropped.
 func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	for i, c := range []struct{ call, body, want string }{
@@ -61,7 +61,7 @@ func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 	}
 }
 
-// The body of a check belongs to the proxy's client.
+// A check ignores its body, which comes from the proxy's client.
 func TestTheBodyOfACheckIsNotLookedAt(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	if a := n.Call(t, "POST", "/v1/check/per-user", `{"cost":50}`, "X-User-ID", "ann"); a.Header.Get("RateLimit") != `"per-user";a=99;w=0;r=99;t=0` {
@@ -69,7 +69,7 @@ func TestTheBodyOfACheckIsNotLookedAt(t *testing.T) {
 	}
 }
 
-// Estimates do not look like spending.
+// A bucket reports reserved tokens separately, so that estimates are not mistaken for spending.
 func TestABucketShowsWhatIsReserved(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	n.Call(t, "POST", "/v1/take/per-user/ann?cost=10", "")
@@ -83,11 +83,11 @@ func TestABucketShowsWhatIsReserved(t *testing.T) {
 	}
 }
 
-// One API key has one bucket, by path, by name, in a batch and in a check, and no answer shows it.
+// An API key maps to the same bucket in a path, as a named parameter, in a batch and in a check. No response reveals the key.
 func TestAnAPIKeyHasOneBucket(t *testing.T) {
 	conf := slow(t)
 	n := harness.StartNode(t, conf)
-	const key = "0f2c10bf3d128c719c6bfa4ecbae94b7" // of sk-1
+	const key = "0f2c10bf3d128c719c6bfa4ecbae94b7" // the hash of sk-1
 	for _, c := range []struct{ call, body string }{
 		{"POST /v1/take/per-api-key/sk-1", ""},
 		{"POST /v1/take/per-api-key/" + key, ""},
@@ -110,7 +110,7 @@ func TestAnAPIKeyHasOneBucket(t *testing.T) {
 	}
 }
 
-// PHP sends an array so, and browsers a FormData.
+// PHP sends an array as a multipart form, and browsers do so for a FormData.
 func TestAMultipartFormIsRead(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	const form = "--x\r\nContent-Disposition: form-data; name=\"cost\"\r\n\r\n50\r\n--x--\r\n"
@@ -150,7 +150,8 @@ func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
 			bucket, named := fmt.Sprint("per-user/", op, i), strings.NewReplacer("N", amount).Replace
 			target := bucket
 			if op == "credit" || op == "settle" {
-				if id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").Text); op == "settle" {
+				id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").Text)
+				if op == "settle" {
 					target = id
 				}
 			}

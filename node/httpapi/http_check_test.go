@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// checkServer has a limit for every kind of key, on a node that does not run: time stands still.
+// checkServer returns a server with a limit for every kind of key. Its node does not run, so buckets do not refill.
 func checkServer(t testing.TB, adjust ...func(*config.Config)) *harness.Server {
 	t.Helper()
 	c := fixture.Config(t)
@@ -36,7 +36,7 @@ func checkServer(t testing.TB, adjust ...func(*config.Config)) *harness.Server {
 	return harness.IdleServer(t, c)
 }
 
-// askCheck sends a check from a proxy at 10.0.0.1; headers are name, value, name, value.
+// askCheck sends a check from a proxy at 10.0.0.1. headers alternates between names and values.
 func askCheck(s *harness.Server, path string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", path, nil)
 	r.RemoteAddr = "10.0.0.1:1234"
@@ -48,7 +48,7 @@ func askCheck(s *harness.Server, path string, headers ...string) *httptest.Respo
 	return w
 }
 
-// takenFrom is what Look finds taken from a key, in tokens.
+// takenFrom returns the number of tokens that have been taken from a key, summed over all slots of its bucket.
 func takenFrom(t testing.TB, s *harness.Server, limit, key string) (sum int) {
 	t.Helper()
 	b, err := s.Node.Look(limit, key)
@@ -101,7 +101,7 @@ func TestACheckTakesFromTheKeyThatTheLimitSays(t *testing.T) {
 	}
 }
 
-// The answer on the wire, and the same bucket as a take's.
+// A check has the headers of a take but no body, and consumes from the same bucket.
 func TestACheckAnswersAsATakeWithoutItsBody(t *testing.T) {
 	n := take100(t)
 	for _, method := range []string{"GET", "POST"} {
@@ -114,8 +114,9 @@ func TestACheckAnswersAsATakeWithoutItsBody(t *testing.T) {
 		t.Errorf("a take of what the checks left: %s", take.Text)
 	}
 	a := n.Call(t, "GET", "/v1/check/per-user", "", "X-User-ID", "alice")
-	if a.StatusCode != 429 || a.Text != "" || a.ContentLength != 0 || a.Header.Get("Retry-After") == "" ||
-		!strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=0;w=3`) || a.Header.Get("RateLimit-Policy") != `"per-user";q=100;w=3600` {
+	hasBody := a.Text != "" || a.ContentLength != 0
+	hasLimitHeaders := strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=0;w=3`) && a.Header.Get("RateLimit-Policy") == `"per-user";q=100;w=3600`
+	if a.StatusCode != 429 || hasBody || a.Header.Get("Retry-After") == "" || !hasLimitHeaders {
 		t.Errorf("%v %q", a.Response, a.Text)
 	}
 	refuses(t, n, refusal{"DELETE /v1/check/per-user", "", 405, "supports GET, POST"})
@@ -178,8 +179,7 @@ func TestTheCostOfACheckIsThatOfWhoConfiguredTheProxy(t *testing.T) {
 	}
 }
 
-// A secret is nowhere: not in the log at its most talkative, not in an answer, not in what is
-// gossiped and stored, which is the table's keys.
+// A secret key appears neither in the debug log, nor in a response, nor in the bucket keys, which are gossiped and stored.
 func TestAnAPIKeyIsHashedBeforeItGoesAnywhere(t *testing.T) {
 	var log bytes.Buffer
 	s := checkServer(t, func(c *config.Config) {
@@ -187,7 +187,7 @@ func TestAnAPIKeyIsHashedBeforeItGoesAnywhere(t *testing.T) {
 	})
 	const secret = "sk-live-51HxyzSECRET"
 	var said strings.Builder
-	for range 11 { // the last one is refused
+	for range 11 { // the last check is denied
 		w := askCheck(s, "/v1/check/api", "Authorization", "Bearer "+secret)
 		w.Result().Write(&said)
 	}
@@ -211,7 +211,7 @@ func TestLegacyHeadersAreThereWhenAskedFor(t *testing.T) {
 	for _, on := range []bool{false, true} {
 		s := checkServer(t, func(c *config.Config) { c.LegacyHeaders = on })
 		h := askCheck(s, "/v1/check/user?cost=4", "X-User-ID", "alice").Header()
-		var wire strings.Builder // the names are not spelt as Go would, so Get does not find them
+		var wire strings.Builder // the header names are not in Go's canonical form, so Get does not find them
 		h.Write(&wire)
 		want := "Cache-Control: no-store\r\nRateLimit: \"user\";a=6;w=0;r=6;t=0\r\nRateLimit-Policy: \"user\";q=10;w=10\r\n"
 		if on {
@@ -223,12 +223,11 @@ func TestLegacyHeadersAreThereWhenAskedFor(t *testing.T) {
 	}
 }
 
-// What a check costs above a take's handler is finding the key: no allocation, unless the key
-// has several parts or is longer than 32 bytes.
+// A check does the work of a take, and also extracts the key. That does not allocate, unless the key has several parts or is longer than 32 bytes.
 func TestACheckAllocatesNoMoreThanATake(t *testing.T) {
 	s := checkServer(t, func(c *config.Config) {
 		for i := range c.Limits {
-			c.Limits[i].Capacity = crdt.MaxCapacity // nothing is refused
+			c.Limits[i].Capacity = crdt.MaxCapacity // so that no request is denied
 		}
 	})
 	allocations := func(method, path string, headers ...string) float64 {

@@ -60,7 +60,7 @@ func TestUsageExportListsEachKeyOnce(t *testing.T) {
 			return cursor
 		}
 		cursor := check("limit=daily")
-		time.Sleep(61 * time.Second) // midnight
+		time.Sleep(61 * time.Second) // advance past midnight
 		if status, body := o.Try("GET /-/usage?limit=daily&from="+cursor, ""); status != 409 {
 			t.Errorf("a cursor of yesterday: %d %.200s", status, body)
 		}

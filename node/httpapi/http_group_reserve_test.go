@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// One call before and one after hold all limits of a language model's call. What stands for the id is the one of the first reservation.
+// One reservation before an LLM call and one settlement after it cover all limits of a group. The group's ID is based on that of its first reservation.
 func TestAGroupIsReservedAndSettled(t *testing.T) {
 	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(fixture.GatewayLimits))
@@ -25,7 +25,7 @@ func TestAGroupIsReservedAndSettled(t *testing.T) {
 	for i, c := range []struct {
 		path   string
 		status int
-		says   string // a pattern
+		says   string // a regular expression that the response must match
 	}{
 		{"/v1/settle/" + id + "?tokens=1152", 400, `usd_micros is missing; add usd_micros=N \(in JSON, a field of that name\), where N is the amount and can be 0`},
 		{"/v1/settle/" + alone + "?tokens=1152", 404, `send the complete id returned by POST /v1/reserve`},

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Support and billing give a customer a plan, look what he has used, sell him more, and block him.
+// Support and billing staff assign a plan to a customer, read the usage, add a top-up, and block the customer.
 func TestPlansOverHTTP(t *testing.T) {
 	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(fixture.GatewayLimits+`
@@ -26,7 +26,7 @@ plans:
 	for i, c := range []struct {
 		call, body string
 		status     int
-		says       string // a pattern
+		says       string // a regular expression that the response must match
 	}{
 		{"PUT /-/plans/org=acme", `{"plan":"sclae"}`, 400, `unknown plan .*did you mean scale\?`},
 		{"PUT /-/plans/og=acme", `{"plan":"scale"}`, 400, `no limit is keyed by og \(available keys: model, org, user\)`},
@@ -65,7 +65,7 @@ plans:
 	}
 }
 
-// The token for reading opens what can be looked at, and changes nothing.
+// The read token grants access to read-only routes, and allows no changes.
 func TestATokenForReading(t *testing.T) {
 	c := fixture.WithTokens(t)
 	t.Setenv("TEST_READ_TOKEN", "readers-0123456789")

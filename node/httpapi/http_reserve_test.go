@@ -75,7 +75,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	)
 }
 
-// idOfAnother is a reservation that another node of the cluster has made, by a wall clock of its own.
+// idOfAnother returns the ID of a reservation made by another node of the cluster, whose wall clock is ahead by the given duration.
 func idOfAnother(t testing.TB, c config.Config, ahead time.Duration) string {
 	t.Helper()
 	c.WallAhead = ahead

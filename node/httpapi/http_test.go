@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
-// take100 is a node with a limit of 100 tokens, so slow a refill that a test sees none.
+// take100 starts a node with a limit of 100 tokens that refills too slowly to affect a test.
 func take100(t testing.TB) harness.Running {
 	c := fixture.Config(t)
 	c.Limits[0].Rate = fixture.MustRate(t, "100/h")
@@ -49,9 +49,9 @@ func TestATakeAnswersExactlyAsTheContractSays(t *testing.T) {
 	}
 }
 
-// refusal is a request that takes nothing, and whose sender is told what to do.
+// refusal describes an invalid request, which must consume no tokens, and the status and advice that its response must have.
 type refusal struct {
-	call, body string // the method and the path
+	call, body string // call is the method and the path
 	status     int
 	says       string
 }
@@ -130,7 +130,7 @@ func TestARefusedRequestSaysWhatToDoAndTakesNothing(t *testing.T) {
 		refusal{"GET /v1/buckets/nope/alice", "", 404, "/v1/limits"},
 		refusal{"GET /v1/buckets/per-user/" + long, "", 400, "255"},
 	)
-	// A body whose length nobody says is bounded, too.
+	// The size limit also applies to a body without a Content-Length.
 	r, _ := http.NewRequest("POST", "http://"+n.HTTPAddr+"/v1/take/per-user/alice", io.LimitReader(endless{}, 1<<20+1))
 	resp, err := fixture.Client.Do(r)
 	if err != nil {
@@ -172,7 +172,7 @@ func TestOperatorsMistakesAreAnsweredWithWhatToWrite(t *testing.T) {
 	}
 }
 
-// Two spellings of a key are one bucket, and no spelling escapes into another.
+// Different encodings of a key map to the same bucket, and no encoding reaches the bucket of another key.
 func TestKeysAreWhatTheyDecodeTo(t *testing.T) {
 	n := take100(t)
 	for path, key := range map[string]string{
@@ -191,7 +191,7 @@ func TestKeysAreWhatTheyDecodeTo(t *testing.T) {
 	}
 }
 
-// Each take has its answer, in order. The header speaks of the tightest limit.
+// A batch returns one result per take, in order. The header describes the tightest limit.
 func TestABatchAnswersEachTake(t *testing.T) {
 	n := take100(t)
 	const two = `{"limit":"per-user","key":"alice","cost":60},{"limit":"per-user","key":"alice","cost":60},{"limit":"per-ip","key":"::1"}`
@@ -277,7 +277,7 @@ func TestAPanicOfAHandlerIsLoggedCountedAndAnswered(t *testing.T) {
 	}
 }
 
-// A client that does not read a long answer must not make the node hold all of it.
+// A batch response is written in small pieces, so that a client that does not read it cannot make the node buffer all of it.
 func TestABatchIsAnsweredInPieces(t *testing.T) {
 	s := checkServer(t)
 	one := fmt.Sprintf(`,{"limit":"user","key":%q}`, strings.Repeat("<", 255))
@@ -288,7 +288,7 @@ func TestABatchIsAnsweredInPieces(t *testing.T) {
 	}
 }
 
-// pieces notes the largest piece of an answer.
+// pieces records the size of the largest single write of a response.
 type pieces struct {
 	*httptest.ResponseRecorder
 	largest int

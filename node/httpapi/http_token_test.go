@@ -10,8 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Each token opens what it is for, and the operator's everything, wherever the node listens and
-// whatever it is called.
+// Each token grants access to its own routes, and the operator token to all routes, regardless of the listen address and the host name.
 func TestATokenOpensWhatItIsFor(t *testing.T) {
 	c := fixture.WithTokens(t)
 	for _, c.HTTP = range []string{"127.0.0.1:8080", "10.0.0.1:8080"} {
@@ -42,7 +41,7 @@ func TestATokenOpensWhatItIsFor(t *testing.T) {
 	}
 }
 
-// Without a data directory that can be written to the node serves, but no operator.
+// Without a writable data directory, the node still serves requests, but has no operator token.
 func TestWithoutADirectoryThereIsNoOperator(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

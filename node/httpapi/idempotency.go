@@ -13,7 +13,7 @@ import (
 // idempotencyHeader is read only by charges, credits and top-ups. Gateways forward their users' headers, and a replayed take would be free.
 const idempotencyHeader = "Idempotency-Key"
 
-// headerKey returns the value of idempotencyHeader, which the IETF draft has in quotes.
+// headerKey returns the value of idempotencyHeader, without the quotes that the IETF draft puts around it.
 func headerKey(r *http.Request) string {
 	if values := r.Header[idempotencyHeader]; len(values) > 0 {
 		return strings.Trim(values[0], `"`)
@@ -26,7 +26,7 @@ func (s *API) hasKey(req *decision.Request, args decision.Args) bool {
 	return req.IdempotencyKey != "" || args.Value(decision.IdempotencyArg) != "" && s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg)
 }
 
-// reportIgnoredKeys reports the idempotency keys of a decided call that had no effect.
+// reportIgnoredKeys names, in a response header, the idempotency keys of a call that the decision ignored.
 func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	op, ignored := c.req.Op, c.res.Key == decision.KeyIgnored
 	if op == decision.TopUp || op == decision.Read {

@@ -11,14 +11,14 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// The first release ignored the body of a take, a credit, a reservation and a settlement, so programs send anything in it. These routes read
-// the fields that they know and report the rest.
+// The first release ignored the body of a take, a credit, a reservation and a settlement, so existing programs may send arbitrary content in it. These
+// routes therefore read the fields that they know, and report the others as ignored.
 
 // bodyRules says what a route reads from a body.
 type bodyRules struct {
 	route   string
 	known   []string
-	amounts [][]string // the query gives the amount if it has one name of each list
+	amounts [][]string // the query supplies all amounts if it contains one name from each list
 	check   func(decision.Args) error
 	ignored ignoredNames // parameters of the query that have no effect
 
@@ -28,7 +28,7 @@ type bodyRules struct {
 // wholeBody stands for content without a name in X-RateLimit-Ignored.
 const wholeBody = "(body)"
 
-// ignoredNames is the first 16 different names of what had no effect.
+// ignoredNames collects up to 16 distinct names of parameters that had no effect.
 type ignoredNames []string
 
 func (names *ignoredNames) add(name string) {
@@ -46,7 +46,7 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 	args, ignored := slices.Clone(query), rules.ignored
 	ignore := ignored.add
 	var invalid error
-	var keyed decision.Args // apart, so that an invalid field does not cost the request its idempotency key
+	var keyed decision.Args // the idempotency fields are kept separately, so that another invalid field does not discard them
 	malformed := eachBodyField(body.contentType, body.data, func(f field) error {
 		_, inQuery := query.Get(f.name)
 		switch known := decision.HasName(rules.known, f.name); {
@@ -87,7 +87,7 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 		if all := slices.Concat(args, keyed); s.hasKey(rules.idempotent, all) {
 			args = all
 		} else {
-			ignore(keyed[0].Name) // ttl
+			ignore(keyed[0].Name) // a ttl without an idempotency key has no effect
 		}
 	}
 	s.reportIgnored(w, rules.route, ignored)

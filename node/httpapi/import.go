@@ -17,10 +17,10 @@ import (
 // maxImport is the size of the largest import, in bytes.
 const maxImport = 256 << 20
 
-// maxRepeated is how many customers with several rows an import warns of.
+// maxRepeated is the maximum number of warnings about customers that appear in several rows of an import.
 const maxRepeated = 10
 
-// importPlans is POST /-/plans with CSV as its body. It applies all rows or none.
+// importPlans handles POST /-/plans, whose body is CSV. It applies all rows or none.
 func (s *API) importPlans(t *transfer) (int, error) {
 	set := s.Limiter.InForce()
 	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now()}

@@ -40,7 +40,7 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 	return readParamsWith(w, r, "")
 }
 
-// readParamsWith is readParams for a call that has one parameter whose value is JSON text.
+// readParamsWith is like readParams, but keeps the value of the body field named nested as raw JSON text.
 func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
 	return paramsOf(r, receive(w, r, nil), nested)
 }
@@ -78,7 +78,7 @@ func splitKnown(args decision.Args, names []string) (known decision.Args, others
 	return known, others
 }
 
-// word is a text or a number of JSON.
+// word is a JSON string or number, decoded to its text.
 type word string
 
 func (w *word) UnmarshalJSON(b []byte) error {
@@ -93,7 +93,7 @@ func (w *word) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// readQuery reads a query, such as the example.
+// readQuery parses the query string. example shows a valid query in the error message.
 func readQuery(r *http.Request, example string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	return query, unreadable(err, "invalid query string (%v); expected parameters such as "+example)
@@ -105,14 +105,14 @@ func readBool(r *http.Request, name string) (value, given bool, err error) {
 	if err != nil || !query.Has(name) {
 		return false, false, err
 	}
-	text := strings.Join(query[name], ",") // of several, none counts
+	text := strings.Join(query[name], ",") // a repeated parameter becomes invalid
 	if text != "true" && text != "false" {
 		err = api.Refuse("invalid boolean; use ?%s=true or ?%s=false", name, name)
 	}
 	return text == "true", true, err
 }
 
-// readCount reads a number from 1 to most from the query.
+// readCount reads an integer from 1 to most from the query. It returns without if the parameter is absent.
 func readCount(r *http.Request, name string, without, most int) (int, error) {
 	query, err := readQuery(r, "?"+name+"="+strconv.Itoa(without))
 	if err != nil || !query.Has(name) {
@@ -125,7 +125,8 @@ func readCount(r *http.Request, name string, without, most int) (int, error) {
 	return n, nil
 }
 
-// unreadable says what is wrong with a text, unless the error does.
+// unreadable turns a parsing error into a 400 response, with err formatted by format. It returns nil, an *api.Refusal and an *http.MaxBytesError
+// unchanged.
 func unreadable(err error, format string) error {
 	if err == nil || errors.As(err, new(*api.Refusal)) || errors.As(err, new(*http.MaxBytesError)) {
 		return err
@@ -133,7 +134,7 @@ func unreadable(err error, format string) error {
 	return api.Refuse(format, err)
 }
 
-// plainNumber writes a whole number as digits. Programs that know no whole numbers write 50.0 and 5e+06.
+// plainNumber rewrites a whole number as plain digits, and returns any other text unchanged. Languages without an integer type send 50.0 or 5e+06.
 func plainNumber(text string) string {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return strconv.FormatFloat(f, 'f', -1, 64)

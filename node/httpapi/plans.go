@@ -29,12 +29,13 @@ func plansOf(set *limit.InForce) (all []api.Plan) {
 	return all
 }
 
-// customerPath reads {customer}: a key's name and its value.
+// customerPath parses the path segment {customer}, such as org=acme, into the name of a key and its value.
 func (s *API) customerPath(r *http.Request, rest string) (key, value string, err error) {
 	text, err := pathText(r, rest)
 	key, value, _ = strings.Cut(text, "=")
 	key = strings.TrimSpace(key)
-	if trimmed := strings.TrimSpace(value); trimmed != value && !s.knows(key, value) { // usually a typing error, but a query can have such a key
+	if trimmed := strings.TrimSpace(value); trimmed != value && !s.knows(key, value) {
+		// Surrounding spaces are usually a typo, but a key from a query can contain them.
 		value = trimmed
 	}
 	if err != nil || key == "" || value == "" {
@@ -45,11 +46,11 @@ func (s *API) customerPath(r *http.Request, rest string) (key, value string, err
 
 // knows reports whether the cluster has data of a customer.
 func (s *API) knows(key, value string) bool {
-	values, _ := s.Limiter.Counted(key, value) // none if it is invalid
+	values, _ := s.Limiter.Counted(key, value) // an invalid value gives an empty list
 	return slices.ContainsFunc(values, func(v string) bool { return s.Limiter.KnowsCustomer(key, v) })
 }
 
-// customer is GET /-/plans/{customer}.
+// customer handles GET /-/plans/{customer}.
 func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	key, value, err := s.customerPath(r, rest)
 	if err != nil {
@@ -62,8 +63,8 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 	return reply(w, body)
 }
 
-// setCustomer is PUT /-/plans/{customer} with any of {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. What is not named stays.
-// A block may have blocked_for or blocked_until.
+// setCustomer handles PUT /-/plans/{customer} with any of {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. Omitted fields stay
+// unchanged. A block may have blocked_for or blocked_until.
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	p, err := readParamsWith(w, r, "overrides")
 	if err == nil {
@@ -85,8 +86,8 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 	return s.change(w, r, rest, c)
 }
 
-// readOverrides reads numbers in the shape of a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}.
-// An object may also have "for" or "until".
+// readOverrides parses overrides, which have the same form as a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}. An
+// object may also have "for" or "until".
 func readOverrides(text string) (map[string]*account.Override, error) {
 	const help = `expected {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m","for":"7d"}}, or {"LIMIT":null} to remove an override`
 	all := map[string]*account.Override{}
@@ -127,7 +128,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 	})
 }
 
-// clearCustomer is DELETE /-/plans/{customer}: no plan, no block and no overrides.
+// clearCustomer handles DELETE /-/plans/{customer}, which removes the plan, the block and all overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	if r.URL.Query().Has("overrides") {
 		return 0, api.Refuse(`DELETE does not accept overrides, because it also removes the plan and the block; to remove one override, PUT {"overrides":{"LIMIT":null}}`)
@@ -153,7 +154,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 		return 0, err
 	}
 	receipt, err := s.accounts.Apply(r.Context(), []account.Change{c})
-	if receipt.Nodes > 0 { // it is in effect, even with an error
+	if receipt.Nodes > 0 { // the change is in effect, even if there is an error
 		s.recordChange(r, &c, err)
 	}
 	if err != nil {
@@ -184,7 +185,7 @@ func (s *API) otherEntries(key, value string) (names []string) {
 	return names
 }
 
-// erase is POST /-/erase/{customer}.
+// erase handles POST /-/erase/{customer}.
 func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	key, value, err := s.customerPath(r, rest)
 	if err == nil {
@@ -207,7 +208,7 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes, ReadAs: was.ReadAs})
 }
 
-// customerOf is accountOf for a customer that can have usage.
+// customerOf is like accountOf, but rejects an IPv4 network of several clients, because usage is counted for each address.
 func (s *API) customerOf(key, value string) (api.Customer, error) {
 	if err := s.accounts.CheckClient(key, value); err != nil {
 		return api.Customer{}, err
@@ -257,10 +258,10 @@ func overrideBody(o ledger.Override) api.PlanNumber {
 	return body
 }
 
-// maxCustomers is how many one answer has.
+// maxCustomers is the maximum number of customers in one response.
 const maxCustomers = 10_000
 
-// customers is GET /-/plans?from=0&orphaned=true.
+// customers handles GET /-/plans?from=0&orphaned=true.
 func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	from, err := strconv.ParseUint("0"+r.URL.Query().Get("from"), 10, 32)
 	if err != nil {

@@ -13,16 +13,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// rendered is what never changes about a limit in force in its answers.
+// rendered holds the JSON fragments of a take's response that are constant for a limit, so that they are formatted only once.
 type rendered struct {
-	limit  string // of a take's body: from "limit" up to the key
-	terms  string // of a take's body: capacity and refill rate
-	window string // the end of terms, for a quota
+	limit  string // from the field "limit" up to the value of "key"
+	terms  string // the capacity, the refill rate and related fields
+	window string // the suffix of terms that describes the window of a quota
 }
 
 func render(l *limiter.Limit) rendered {
 	f := rendered{
-		limit: `"limit":"` + l.Name + `","key":`, // no quote needs escaping: see limitName
+		limit: `"limit":"` + l.Name + `","key":`, // a valid limit name needs no JSON escaping; see limitName
 		terms: fmt.Sprintf(`,"capacity":%s,"refill_rate":%s`,
 			strconv.FormatFloat(l.Base().Tokens(), 'f', -1, 64), strconv.FormatFloat(l.RefillRate().PerSecond(), 'f', -1, 64)),
 	}
@@ -39,7 +39,7 @@ func render(l *limiter.Limit) rendered {
 	if l.Sliding > 0 {
 		f.terms += fmt.Sprintf(`,"window":"%s","sliding":true`, view.Quota(l).Window)
 	}
-	if l.Steps() { // appendLimit adds the time, which changes while the limit stays
+	if l.Steps() { // appendLimit adds the reset time of a short window, which is not constant
 		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"`, l.Quota())
 	}
 	return f
@@ -50,7 +50,8 @@ func (s *API) setRateLimit(h http.Header, res *decision.Result) {
 	headers.Set(h, res, headers.Options{Legacy: s.LegacyHeaders})
 }
 
-// fixedField is a header field that never changes, in the two forms that responses take. Neither is ever written to.
+// fixedField is a constant response header, in both forms that a response may need: values for http.Header, and text for headers.Adder. Both are shared,
+// and must not be modified.
 type fixedField struct {
 	name   string
 	values []string

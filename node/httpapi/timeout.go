@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// strictTimeout is how long a client must wait for a strict limit, in milliseconds: a second more than a node takes to give up.
+// strictTimeout is how long a client must be willing to wait for a strict limit, in milliseconds. It is one second longer than the node's own timeout.
 const strictTimeout = 4000
 
 var timeoutHeader = http.CanonicalHeaderKey(api.HeaderTimeout)

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// All who ask within a second share one measurement, and each sees as many keys as they asked for.
+// Requests within the same second share one measurement, and each gets as many keys as it asked for.
 func TestTopIsMeasuredOnceASecond(t *testing.T) {
 	c := fixture.Config(t)
 	s, authorization := harness.IdleServer(t, c), fixture.OperatorBearer(t, &c)
@@ -33,7 +33,9 @@ func TestTopIsMeasuredOnceASecond(t *testing.T) {
 				time.Sleep(time.Duration(i) * 90 * time.Millisecond)
 				w := fixture.Serve(s, "GET /v1/top"+query, "localhost", "Authorization", authorization)
 				var top api.Top
-				if err := json.Unmarshal(w.Body.Bytes(), &top); err != nil || top.WindowMS != 1000 || top.Live != 30 || top.Dry != 30 || len(top.DryKeys) != want {
+				err := json.Unmarshal(w.Body.Bytes(), &top)
+				countsAllKeys := top.Live == 30 && top.Dry == 30
+				if err != nil || top.WindowMS != 1000 || !countsAllKeys || len(top.DryKeys) != want {
 					t.Errorf("%d %v %s", w.Code, err, w.Body)
 				}
 			})

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/view"
 )
 
-// topUp is POST /v1/topup/{limit}/{key}?tokens=50: the key may use so much more of a quota, until its window ends.
+// topUp handles POST /v1/topup/{limit}/{key}?tokens=50, which adds tokens to the key's quota until its window ends.
 func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 	if err := s.confirmSecret(c.request.Context(), &c.req, &c.res); err != nil {
 		return 0, err
@@ -28,7 +28,7 @@ func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 	return s.writeGranted(w, &c.res, &out)
 }
 
-// revoke is DELETE /v1/topup/{limit}/{key}?id=ID.
+// revoke handles DELETE /v1/topup/{limit}/{key}?id=ID.
 func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	req := decision.Request{Op: decision.TopUp, Missing: decision.MissingIsZero, Example: pathExample}
 	var res decision.Result
@@ -74,7 +74,7 @@ func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *acc
 	})
 }
 
-// listTopUps is GET /v1/topup/{limit}/{key}?after=ID.
+// listTopUps handles GET /v1/topup/{limit}/{key}?after=ID.
 func (s *API) listTopUps(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	req := decision.Request{Op: decision.TopUp, Missing: decision.MissingIsZero, Example: pathExample}
 	args, err := readParams(w, r)
@@ -88,7 +88,7 @@ func (s *API) listTopUps(w http.ResponseWriter, r *http.Request, rest string) (i
 		return 0, err
 	}
 	var after string
-	if !decision.HasName(s.decisions.ArgNames(&req), "after") { // a configured key keeps its name
+	if !decision.HasName(s.decisions.ArgNames(&req), "after") { // a configured key named "after" takes precedence over the cursor
 		after = args.Value("after")
 		args = slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "after") })
 	}

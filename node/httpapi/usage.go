@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// bucket is GET /v1/buckets/{limit}/{key}: a look that takes nothing. Of a group it shows the bucket of each limit.
+// bucket handles GET /v1/buckets/{limit}/{key}, which reads a bucket without consuming tokens. For a group, it returns the bucket of each limit that is
+// not in shadow mode.
 func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	s.setRateLimit(w.Header(), &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
@@ -29,9 +30,10 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, all)
 }
 
-// reset is POST /v1/reset/{limit}/{key}. It returns the buckets that it has reset, as they are afterwards.
+// reset handles POST /v1/reset/{limit}/{key}. It responds with the state of the buckets after the reset.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
-	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)} // clients reject null
+	// Limits must not be nil, as clients reject null.
+	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)}
 	for i, a := range c.res.Asks() {
 		all.Limits = append(all.Limits, s.bucketBody(&c.res, i))
 		if all.Again != nil {
@@ -49,7 +51,7 @@ func (s *API) bucketBody(res *decision.Result, i int) api.Bucket {
 	return body
 }
 
-// usage is GET /v1/usage?org=acme&window=previous: each limit whose keys are all given.
+// usage handles GET /v1/usage?org=acme&window=previous. It reports each limit whose keys are all in the query.
 func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readParams(w, r)
 	if err != nil {
@@ -86,7 +88,8 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 	limits, _ := s.Limiter.Limits()
 	for _, l := range limits {
 		missing := func(key string) bool { return p.Value(key) == "" }
-		if l.Shadow || l.Sized() || slices.ContainsFunc(l.Keys, missing) || previous && l.Previous() == nil {
+		lacksWindow := previous && l.Previous() == nil
+		if l.Shadow || l.Sized() || slices.ContainsFunc(l.Keys, missing) || lacksWindow {
 			continue
 		}
 		key, list := limit.GlobalKey, &body.Shared

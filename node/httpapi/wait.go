@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/node/listen"
 )
 
-// answerTimeout is the time for writing a response, from the end of its wait.
+// answerTimeout is the time allowed for writing the response after a wait has ended.
 const answerTimeout = 10 * time.Second
 
 // errCallerGone has the status that nginx logs for a closed connection. It appears in the metrics, where it must not look like a fault of the node.
@@ -34,12 +34,13 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 			o.Bytes = headerBytes(r) + body.bytes
 			o.Source, _, _ = net.SplitHostPort(r.RemoteAddr)
 			o.Hold = func() (func(), bool) { return listen.Hold(r.Context()) }
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(max(0, o.Wait) + answerTimeout)) // not every server has one
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(max(0, o.Wait) + answerTimeout)) // not every server supports write deadlines
 			state, err = s.waits.Wait(r.Context(), req, o, res)
 			if err != nil && r.Context().Err() != nil {
 				return errCallerGone
 			}
-			if err == nil && op == decision.Reserve && res.Allowed && s.decisions.MayBeStrict(req) { // no 428 has told the client
+			if err == nil && op == decision.Reserve && res.Allowed && s.decisions.MayBeStrict(req) {
+				// No 428 response has told the client which timeout the settlement needs.
 				w.Header()[api.HeaderTimeout] = []string{strconv.Itoa(strictTimeout)}
 			}
 			return err
@@ -48,7 +49,7 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 			if state == "" {
 				return encode(w, c)
 			}
-			if state == api.QueueFull && r.ProtoMajor == 1 { // its address may need the connection for a settlement
+			if state == api.QueueFull && r.ProtoMajor == 1 { // free the connection, as the client's address may need one for a settlement
 				w.Header().Set("Connection", "close")
 			}
 			return s.writeTake(w, []byte(`"queue":"`+state+`",`), &c.res), nil
@@ -79,7 +80,7 @@ func headerBytes(r *http.Request) int {
 	return size
 }
 
-// pause is POST /v1/wait/pause/{limit}/{key}.
+// pause handles POST /v1/wait/pause/{limit}/{key}.
 func (s *API) pause(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	o, err := s.waitOptions(r)
 	if err != nil {
@@ -96,7 +97,7 @@ func (s *API) pause(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Paused{PausedForMS: api.Millis(left)})
 }
 
-// report is POST /v1/wait/report/{limit}/{key}.
+// report handles POST /v1/wait/report/{limit}/{key}.
 func (s *API) report(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	o, err := s.waitOptions(r)
 	if err != nil {
@@ -147,6 +148,6 @@ func (s *API) waitOptions(r *http.Request) (o waiting.Options, err error) {
 		return r.Header.Get(name)
 	}
 	o.Queue = api.Queue{Limit: value(api.HeaderQueue), Tenant: value(api.HeaderTenant), Priority: api.Priority(value(api.HeaderPriority))}
-	o.Wait, _ = time.ParseDuration(value(api.HeaderWait)) // 0 is out of range
+	o.Wait, _ = time.ParseDuration(value(api.HeaderWait)) // an invalid duration gives 0, which package waiting rejects
 	return o, err
 }

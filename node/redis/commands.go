@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// command is what a session needs to know to run a command.
+// command describes a command: its name, the access level that it needs, its minimum number of arguments, and its handler.
 type command struct {
 	name    string
 	who     access.Who

@@ -35,16 +35,16 @@ func (t *session) replyPing(args [][]byte) {
 	t.text(view(args[0]))
 }
 
-// replyHello is HELLO [VERSION [AUTH USER TOKEN] [SETNAME NAME]]. The protocol changes only if it succeeds.
+// replyHello handles HELLO [VERSION [AUTH USER TOKEN] [SETNAME NAME]]. The protocol changes only if the command succeeds.
 func (t *session) replyHello(args [][]byte) {
-	third, name := t.third, t.clientName
+	resp3, name := t.resp3, t.clientName
 	if len(args) > 0 {
 		version := view(args[0])
 		if version != "2" && version != "3" {
 			t.failWith("NOPROTO", "unsupported protocol version")
 			return
 		}
-		third = version == "3"
+		resp3 = version == "3"
 	}
 	for i := 1; i < len(args); i++ {
 		switch {
@@ -57,9 +57,9 @@ func (t *session) replyHello(args [][]byte) {
 			name = string(args[i])
 		}
 	}
-	t.third, t.clientName = third, name
+	t.resp3, t.clientName = resp3, name
 	proto := int64(2)
-	if third {
+	if resp3 {
 		proto = 3
 	}
 	// Some clients read the fields by position, so the order is that of Redis.
@@ -72,7 +72,7 @@ func (t *session) replyHello(args [][]byte) {
 	t.head('*', 0)
 }
 
-// replyAuth is AUTH [USER] TOKEN. The user is ignored.
+// replyAuth handles AUTH [USER] TOKEN. The user is ignored.
 func (t *session) replyAuth(args [][]byte) {
 	if t.authenticate(args[len(args)-1]) {
 		t.say("OK")
@@ -130,7 +130,7 @@ func (t *session) replyInfo([][]byte) {
 		"# Cluster\r\ncluster_enabled:0\r\n")
 }
 
-// replyCommand describes no commands, in the type that each subcommand has in Redis.
+// replyCommand handles COMMAND. The reply lists no commands, but has the type that Redis uses for each subcommand.
 func (t *session) replyCommand(args [][]byte) {
 	switch {
 	case len(args) > 0 && is(args[0], "DOCS"):
@@ -150,7 +150,7 @@ func (t *session) replyCommand(args [][]byte) {
 // configParameters are those that clients and redis-benchmark read when they connect.
 var configParameters = [][2]string{{"databases", "1"}, {"timeout", "0"}, {"save", ""}, {"appendonly", "no"}}
 
-// replyConfig is CONFIG GET PATTERN...
+// replyConfig handles CONFIG GET PATTERN...
 func (t *session) replyConfig(args [][]byte) {
 	if !is(args[0], "GET") {
 		t.fail("unknown subcommand " + quoted(args[0]) + ": CONFIG supports only GET; change settings in the node's config file")
@@ -172,7 +172,7 @@ func (t *session) replyConfig(args [][]byte) {
 // tieBreakerKey is read by StackExchange.Redis on every connect, to choose among several primaries.
 const tieBreakerKey = "__Booksleeve_TieBreak"
 
-// replyGet fails for all other keys: a null would hide that a cache client was pointed at the wrong port.
+// replyGet returns null for tieBreakerKey, and an error for any other key. A null would hide that a cache client was pointed at the wrong port.
 func (t *session) replyGet(args [][]byte) {
 	if view(args[0]) == tieBreakerKey {
 		t.null()

@@ -64,10 +64,10 @@ func (s *Server) decisions() decision.Service {
 	return decision.Service{Limiter: s.Limiter, Reservations: s.Reservations}
 }
 
-// throttled is the limit that CL.THROTTLE counts on.
+// throttled is the name of the limit that CL.THROTTLE uses.
 const throttled = "throttle"
 
-// take is TAKE limit key [cost], or TAKE chat org=acme user=ann tokens=900.
+// take handles TAKE limit key [cost], or TAKE chat org=acme user=ann tokens=900.
 func (t *session) take(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) < 2 {
@@ -78,7 +78,7 @@ func (t *session) take(words [][]byte) {
 	}
 }
 
-// describe is DECIDE: a TAKE whose reply has names, the reason for a denial, and warnings.
+// describe handles DECIDE, a TAKE whose reply is a map that also has the reason for a denial, and warnings.
 func (t *session) describe(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) < 2 {
@@ -121,7 +121,7 @@ func (t *session) describe(words [][]byte) {
 	}
 }
 
-// reserve is RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
+// reserve handles RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
 func (t *session) reserve(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
@@ -133,7 +133,7 @@ func (t *session) reserve(words [][]byte) {
 	}
 }
 
-// charge is CHARGE tokens org=acme tokens=900.
+// charge handles CHARGE tokens org=acme tokens=900.
 func (t *session) charge(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
@@ -144,7 +144,7 @@ func (t *session) charge(words [][]byte) {
 	}
 }
 
-// refund is REFUND with the words of the TAKE that it undoes.
+// refund handles REFUND, which has the same arguments as the TAKE that it undoes.
 func (t *session) refund(words [][]byte) {
 	if len(words) < 2 {
 		t.fail("usage: REFUND LIMIT KEY cost=5 idempotency_key=ID, with the arguments of the take")
@@ -162,7 +162,8 @@ func (t *session) refund(words [][]byte) {
 	t.givenBack("tokens")
 }
 
-// givenBack replies to a reset or a refund: OK, or with an idempotency key, the amount for each limit under the given name.
+// givenBack appends the reply to a reset or a refund. Without an idempotency key, the reply is OK. With one, it is a map whose field name holds the
+// amount that was returned to each limit.
 func (t *session) givenBack(name string) {
 	if t.res.Key == decision.NoKey {
 		t.say("OK")
@@ -183,8 +184,8 @@ func (t *session) givenBack(name string) {
 	}
 }
 
-// cutWithApplied removes the option WITHAPPLIED, which adds applied to a reply. It precedes the limit or the ID, because any later word can be
-// a customer's key. It is in upper case, and the names of limits are not.
+// cutWithApplied removes a leading WITHAPPLIED, the option that adds the field applied to a reply. The option precedes the limit or the ID, because any
+// later word could be a customer's key. It cannot be mistaken for a limit, as limit names are never in upper case.
 func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
 	if len(words) > 0 && view(words[0]) == "WITHAPPLIED" {
 		return words[1:], true
@@ -203,7 +204,7 @@ func appliedNumber(applied *bool) int64 {
 	return 0
 }
 
-// replyLength adds the optional elements to the length of a reply: again if the command has an idempotency key, and applied.
+// replyLength returns length plus the number of optional elements: "again" if the command has an idempotency key, and "applied" if it was requested.
 func (t *session) replyLength(length int, withApplied bool) int {
 	if t.res.Key != decision.NoKey {
 		length++
@@ -223,7 +224,7 @@ func (t *session) caller() *audit.Caller {
 	return &audit.Caller{Log: t.Audit, Via: "redis", Credential: t.Gate.Credential(t.token), Peer: t.peer, Actor: t.clientName}
 }
 
-// resetKey is RESET login alice, or RESET login alice only=lockout.
+// resetKey handles RESET login alice, or RESET login alice only=lockout.
 func (t *session) resetKey(words [][]byte) {
 	if len(words) == 0 {
 		t.fail("usage: RESET LIMIT KEY, or RESET GROUP org=acme user=ann; add only=lockout to keep the usage")
@@ -246,7 +247,8 @@ func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 	words = words[1:]
 	var err error
 	switch hasCost := len(words) == 2 && isNumber(words[1]); {
-	case (len(words) == 1 || hasCost && op == decision.Take) && bytes.IndexByte(words[0], '=') < 0: // nothing has a name, so nothing is copied
+	case (len(words) == 1 || hasCost && op == decision.Take) && bytes.IndexByte(words[0], '=') < 0:
+		// Fast path: there are no NAME=VALUE arguments, so the words need not be copied.
 		t.req.Key, t.req.HasCost = view(words[0]), hasCost
 		if hasCost {
 			t.req.Cost, err = decision.ParseTokens("cost", strings.TrimPrefix(view(words[1]), "+"), 1)
@@ -266,7 +268,7 @@ func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 	return true
 }
 
-// isNumber also accepts negative numbers and fractions, so that the error is about the cost.
+// isNumber reports whether a word looks like a number. It includes negative numbers and fractions, so that these get an error about an invalid cost.
 func isNumber(word []byte) bool { return len(word) > 0 && len(bytes.Trim(word, "0123456789+-.")) == 0 }
 
 // example is decision.Request.Example for commands.
@@ -274,7 +276,7 @@ func example(op decision.Op, name string, keys []string) string {
 	return strings.ToUpper(op.String()) + " " + name + " " + strings.Join(keys, "=… ") + "=…"
 }
 
-// decide decides t.req. It returns false if it has replied with an error. A denial is never one: clients fail open on errors.
+// decide decides t.req. It returns false if it has replied with an error. A denial is never sent as an error, because clients fail open on errors.
 func (t *session) decide() bool {
 	service := t.decisions()
 	err := service.Do(&t.req, &t.res)
@@ -284,7 +286,7 @@ func (t *session) decide() bool {
 	return err == nil
 }
 
-// throttle is CL.THROTTLE key max_burst count period [quantity], as the module redis-cell has it.
+// throttle handles CL.THROTTLE key max_burst count period [quantity], as defined by the redis-cell module.
 func (t *session) throttle(words [][]byte) {
 	if len(words) != 4 && len(words) != 5 {
 		t.fail("Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>]")
@@ -314,7 +316,7 @@ func (t *session) throttle(words [][]byte) {
 	case key == "":
 		t.fail("the key is empty")
 		return
-	case len(key) > crdt.MaxKey: // Redis keys have no such bound
+	case len(key) > crdt.MaxKey: // Redis allows longer keys than a bucket does, so hash them
 		t.req.Key = string(api.AppendHash(nil, key))
 	}
 	if n[3] == 0 {
@@ -323,10 +325,10 @@ func (t *session) throttle(words [][]byte) {
 	if !t.decide() {
 		return
 	}
-	if t.req.Op == decision.Read && t.res.Customer != "" { // a caller may go by a read alone, so it shows the block
+	if t.req.Op == decision.Read && t.res.Customer != "" { // a caller may rely on a read alone, so the reply shows that the customer is blocked
 		t.res.Allowed, t.res.Tightest().Blocked, t.res.Tightest().RetryAfter = false, true, api.Never
 	}
-	if t.req.Op == decision.Read && t.res.Buckets[0].LockedFor > 0 { // and that nothing can be taken during a lockout
+	if t.req.Op == decision.Read && t.res.Buckets[0].LockedFor > 0 { // likewise, a read during a lockout shows no remaining tokens
 		d := t.res.Tightest()
 		d.Level, d.LockedFor = 0, t.res.Buckets[0].LockedFor
 		d.ResetAfter = max(d.ResetAfter, d.LockedFor)
@@ -335,7 +337,7 @@ func (t *session) throttle(words [][]byte) {
 	t.numbers(false)
 }
 
-// settle is SETTLE id tokens=1152.
+// settle handles SETTLE id tokens=1152.
 func (t *session) settle(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
@@ -359,7 +361,7 @@ func (t *session) settle(words [][]byte) {
 	}
 }
 
-// renew is RENEW id tokens=230 ttl=60s.
+// renew handles RENEW id tokens=230 ttl=60s.
 func (t *session) renew(words [][]byte) {
 	if len(words) == 0 {
 		t.fail("usage: RENEW ID tokens=230 ttl=60s")
@@ -378,8 +380,8 @@ func (t *session) renew(words [][]byte) {
 	t.text(out.ID)
 }
 
-// numbers is a decision: limited (0 or 1), capacity, remaining, seconds to wait or -1, seconds until nothing is used any more.
-// The optional elements of replyLength follow.
+// numbers appends the five integers of a decision: limited (0 or 1), capacity, remaining tokens, seconds to wait or -1, and seconds until the bucket is
+// full again. The optional elements that replyLength counts follow.
 func (t *session) numbers(withApplied bool) {
 	d, limited, wait := t.res.Tightest(), int64(0), int64(-1)
 	if !t.res.Allowed {

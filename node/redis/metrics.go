@@ -101,8 +101,8 @@ func (m *metrics) counter(s series) prometheus.Counter {
 	return m.requests.WithLabelValues(strings.ToLower(s.command), resultLabels[s.result])
 }
 
-// tally is a run of commands in the same series that has not been added to its counter yet. A pipeline of takes so touches the
-// counter, which all connections share, once and not once per command.
+// tally counts consecutive commands of one series that have not been added to its counter yet. All connections share the counter, so a pipeline of takes
+// updates it once instead of once per command.
 type tally struct {
 	series
 	n int

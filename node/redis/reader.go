@@ -8,25 +8,25 @@ import (
 	"unsafe"
 )
 
-// A command is an array of strings. People may type one in a line instead:
+// A command is a RESP array of bulk strings, or an inline command as people type it:
 //
 //	*3\r\n $4\r\nTAKE\r\n $3\r\napi\r\n $5\r\nalice\r\n      TAKE api alice\r\n
 const (
 	maxWords   = 24
-	maxCommand = 8 << 10 // bytes: so much memory has a connection, and no more
+	maxCommand = 8 << 10 // the maximum size of a command in bytes, which is also the size of a connection's read buffer
 )
 
 var errCommand = errors.New("malformed or oversized command; the maximum is 24 arguments and 8 KiB")
 
-// reader reads commands. They are part of its memory, and valid until the next fill.
+// reader parses commands from src. The words that it returns point into its buffer, and are valid until the next call of fill.
 type reader struct {
 	src      io.Reader
 	buf      [maxCommand]byte
-	from, to int // what has come and was not read yet
+	from, to int // buf[from:to] has been received but not parsed yet
 	words    [maxWords][]byte
 }
 
-// next is the next command that has come whole; nil: there is none.
+// next returns the words of the next complete command in the buffer, or nil if there is none.
 func (r *reader) next() ([][]byte, error) {
 	for r.from < r.to {
 		b := r.buf[r.from:r.to]
@@ -50,14 +50,14 @@ func (r *reader) next() ([][]byte, error) {
 			}
 			words = append(words, word)
 		}
-		if len(words) > 0 { // people press Enter
+		if len(words) > 0 { // skip empty lines
 			return words, nil
 		}
 	}
 	return nil, nil
 }
 
-// array reads a command and tells how many bytes it has; 0: it has not come whole.
+// array parses a RESP array at the start of b, and returns its words and its size in bytes. The size is 0 if the array is incomplete.
 func (r *reader) array(b []byte) (words [][]byte, size int, err error) {
 	count, at, err := number(b, 0, '*', maxWords)
 	if at == 0 || err != nil {
@@ -79,7 +79,7 @@ func (r *reader) array(b []byte) (words [][]byte, size int, err error) {
 	return r.words[:count], at, nil
 }
 
-// number reads a line such as $4, and tells where the next one begins; 0: it has not come whole.
+// number parses a line such as "$4" at offset at, and returns its value and the offset of the next line. next is 0 if the line is incomplete.
 func number(b []byte, at int, kind byte, most int) (n, next int, err error) {
 	if at >= len(b) {
 		return 0, 0, nil
@@ -106,10 +106,10 @@ func number(b []byte, at int, kind byte, most int) (n, next int, err error) {
 	return 0, 0, nil
 }
 
-// waiting tells whether a part of a command has come.
+// waiting reports whether the buffer holds an incomplete command.
 func (r *reader) waiting() bool { return r.from < r.to }
 
-// fill waits for more.
+// fill blocks until more input has been read into the buffer. It returns errCommand if one command has filled the whole buffer.
 func (r *reader) fill() error {
 	if r.from > 0 {
 		r.to = copy(r.buf[:], r.buf[r.from:r.to])

@@ -26,7 +26,7 @@ func commands(src io.Reader) (all []string, err error) {
 	}
 }
 
-// Commands are the same however they are cut into packets.
+// The parsed commands do not depend on how the stream is split into packets.
 func TestCommandsAreRead(t *testing.T) {
 	const stream = "*2\r\n$4\r\nTAKE\r\n$5\r\na\r\nbc\r\n*0\r\n\r\nTAKE api  alice\r\nPING\n*1\r\n$0\r\n\r\n*2\r\n$3\r\nGET"
 	want := []string{"TAKE|a\r\nbc", "TAKE|api|alice", "PING", ""}
@@ -37,7 +37,7 @@ func TestCommandsAreRead(t *testing.T) {
 	}
 }
 
-// What is too long, or no command, ends the connection at once.
+// Oversized or malformed input ends the connection immediately.
 func TestWhatIsNoCommandIsRefused(t *testing.T) {
 	for name, stream := range map[string]string{
 		"too many words":     "*25\r\n",
@@ -57,7 +57,7 @@ func TestWhatIsNoCommandIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzReader: nothing panics, and a stream says the same byte by byte.
+// FuzzReader checks that the reader does not panic, and parses the same commands when the stream arrives byte by byte.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("*2\r\n$4\r\nTAKE\r\n$5\r\nalice\r\nTAKE api alice\r\n"))
 	f.Add([]byte("*1\r\n$0\r\n\r\n*0\r\n"))

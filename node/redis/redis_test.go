@@ -22,7 +22,7 @@ const redisLimits = fixture.GatewayLimits + `
 plans: {pro: {tokens: 5000000}}
 `
 
-// redisNode is a node with a port for clients of Redis, and what stops it.
+// redisNode starts a node with a Redis port, and returns the node and the address of that port.
 func redisNode(t testing.TB, change func(c *config.Config)) (harness.Running, string) {
 	t.Helper()
 	c := fixture.Config(t)
@@ -38,7 +38,7 @@ func redisNode(t testing.TB, change func(c *config.Config)) (harness.Running, st
 	return n, n.RedisAddr
 }
 
-// The commands of the protocol, in the words of HTTP. CL.THROTTLE answers as the module redis-cell does.
+// The Redis commands mirror the HTTP API. CL.THROTTLE replies as the redis-cell module does.
 func TestCommandsOfTheRedisPort(t *testing.T) {
 	_, address := redisNode(t, nil)
 	for _, c := range [][2]string{
@@ -73,7 +73,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 	}
 }
 
-// A library's client reserves and settles, with both versions of the protocol, in pipelines, and through a restart of the node.
+// A go-redis client reserves and settles, with both versions of the protocol and in pipelines.
 func TestAClientOfRedis(t *testing.T) {
 	for _, protocol := range []int{2, 3} {
 		n, address := redisNode(t, nil)
@@ -112,7 +112,7 @@ func TestAClientOfRedis(t *testing.T) {
 	}
 }
 
-// Takes are open, and the rest needs the API's token.
+// Takes need no token unless require_token is set. Commands such as CHARGE need the API token.
 func TestTheRedisPortAsksForTheToken(t *testing.T) {
 	t.Setenv("TEST_API_TOKEN", fixture.ClientsToken)
 	for require, take := range map[bool]string{false: "*5 ", true: "-NOAUTH authentication required: send AUTH TOKEN"} {
@@ -151,7 +151,7 @@ func TestHalfACommandIsCutOff(t *testing.T) {
 	}
 }
 
-// A node that stops answers what has come, and then its clients go on elsewhere.
+// A stopping node replies to the commands that it has received, and then closes the connection, so that clients move to another node.
 func TestAStopAnswersWhatHasCome(t *testing.T) {
 	c := fixture.Config(t)
 	c.Redis = "127.0.0.1:0"
@@ -166,7 +166,7 @@ func TestAStopAnswersWhatHasCome(t *testing.T) {
 	if line, err := in.ReadString('\n'); err != nil {
 		t.Fatal(line, err)
 	}
-	stop() // an idle client does not keep it
+	stop() // an idle client must not delay the stop
 	if _, err := in.ReadByte(); err != io.EOF {
 		t.Errorf("the connection ends with %v", err)
 	}

@@ -30,17 +30,17 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Server answers one port.
+// Server serves the Redis protocol on one port.
 type Server struct {
 	Limiter      *limiter.Limiter
 	Reservations *reserve.Reservations
 
-	// Deprecated: set Reservations. It is all that is read from the API.
+	// Deprecated: set Reservations instead. The server uses only that field of the API.
 	API *httpapi.API
 
 	Gate    *access.Gate
-	Address string        // that it listens on
-	Timeout time.Duration // for a command that has begun, and for an answer that is not read
+	Address string        // the address that the server listens on
+	Timeout time.Duration // bounds the wait for the rest of a partial command, and for the client to read a reply
 	Log     *slog.Logger
 	Audit   *audit.Log // nil: there is no audit log
 
@@ -80,7 +80,8 @@ func (s *Server) handle(ctx context.Context, t *session) {
 			s.reportPanic(fault, "", t.peer)
 		}
 	}()
-	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })() // it answers what it has read, and ends
+	// On shutdown, interrupt the read; the session answers what it has received, and ends.
+	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })()
 	if secure, ok := c.(*tls.Conn); ok {
 		if c.SetDeadline(time.Now().Add(s.Timeout)) != nil || secure.HandshakeContext(ctx) != nil {
 			return

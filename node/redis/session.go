@@ -19,9 +19,9 @@ type session struct {
 	peer       string
 	clientID   int64
 	clientName string
-	token      string     // as in HTTP: Bearer TOKEN
+	token      string     // in the form of an Authorization header: "Bearer TOKEN"
 	level      access.Who // commands up to this level need no further check
-	third      bool       // the client speaks RESP3
+	resp3      bool       // the client speaks RESP3
 	quit       bool       // the connection ends after the current command
 	tx         transaction
 
@@ -30,7 +30,7 @@ type session struct {
 
 	metrics *metrics
 	pending tally
-	began   time.Duration // since clockOrigin: when work on the replies in out began
+	began   time.Duration // when work on the replies in out began, relative to clockOrigin
 
 	scratch
 }
@@ -73,7 +73,7 @@ func (t *session) receive(ctx context.Context, r *reader) error {
 	if err := t.conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil { // checked second: the line above may have replaced the deadline of a shutdown
+	if err := ctx.Err(); err != nil { // check ctx after setting the deadline, which may have overwritten the one set by a shutdown
 		return err
 	}
 	err := r.fill()
@@ -87,11 +87,11 @@ func (t *session) flush() {
 	if len(t.out) > 0 && !t.broken {
 		now := time.Now()
 		t.metrics.duration.Observe((now.Sub(clockOrigin) - t.began).Seconds())
-		_ = t.conn.SetWriteDeadline(now.Add(t.Timeout)) // on a closed connection the write fails, too
+		_ = t.conn.SetWriteDeadline(now.Add(t.Timeout)) // if this fails, the connection is closed and the write fails too
 		if _, err := t.conn.Write(t.out); err != nil {
 			t.broken, t.quit = true, true
 		}
-		if len(t.out) >= maxReplies { // more commands follow without a read
+		if len(t.out) >= maxReplies { // more commands follow without a read, so their timing starts now
 			t.began = time.Since(clockOrigin)
 		}
 	}

@@ -63,7 +63,7 @@ func newPort(t *testing.T) *port {
 	return p
 }
 
-// stream is a connection that reads from one place and writes to another.
+// stream is a net.Conn that reads from in and writes to out.
 type stream struct {
 	net.Conn
 	in  io.Reader
@@ -155,7 +155,7 @@ func TestATransactionBeyondTheBoundRunsNothing(t *testing.T) {
 	}
 }
 
-// hangsUp fails from the first write that holds the reply to EXEC.
+// hangsUp is a writer that fails on the reply to EXEC, like a client that has disconnected.
 type hangsUp struct{}
 
 func (hangsUp) Write(b []byte) (int, error) {
@@ -201,8 +201,8 @@ func TestReplyShapesOfBothProtocols(t *testing.T) {
 	}
 }
 
-// The commands are those of ServerEndPoint.HandshakeAsync and AutoConfigureAsync in that library. It accepts errors for its probes,
-// except NOAUTH, and needs the echo of its tracer.
+// The commands are those of ServerEndPoint.HandshakeAsync and AutoConfigureAsync in StackExchange.Redis. The library accepts any error except NOAUTH for
+// its probes, and requires its tracer message to be echoed.
 func TestHandshakeOfStackExchangeRedis(t *testing.T) {
 	steps := [][2]string{
 		{"CLIENT SETNAME web", "+OK"},
@@ -257,7 +257,7 @@ func TestHTTPRequestsEndBeforeTheirBody(t *testing.T) {
 func TestAPanicFailsOnlyItsCommand(t *testing.T) {
 	const failed = "-ERR internal error; see the node's log for details"
 	p := newPort(t)
-	if got, want := p.send(t, "COUNT; PANIC secret; COUNT"), ":1 "+failed+" :2"; got != want { // without a counter
+	if got, want := p.send(t, "COUNT; PANIC secret; COUNT"), ":1 "+failed+" :2"; got != want { // p.Panics is still nil here
 		t.Errorf("%s\nwant %s", got, want)
 	}
 	if log := p.log.String(); !matches(strings.TrimSpace(log), `…level=ERROR…panic="on purpose" command=PANIC…session_test.go…`) || strings.Contains(log, "secret") {

@@ -50,7 +50,7 @@ func (t *session) bulkStrings(all ...string) {
 
 // mapHead starts a map of n pairs.
 func (t *session) mapHead(n int) {
-	if t.third {
+	if t.resp3 {
 		t.head('%', n)
 	} else {
 		t.head('*', 2*n)
@@ -58,7 +58,7 @@ func (t *session) mapHead(n int) {
 }
 
 func (t *session) null() {
-	if t.third {
+	if t.resp3 {
 		t.out = append(t.out, "_\r\n"...)
 	} else {
 		t.head('$', -1)
@@ -67,7 +67,7 @@ func (t *session) null() {
 
 // verbatim appends text that is meant to be shown as it is.
 func (t *session) verbatim(s string) {
-	if !t.third {
+	if !t.resp3 {
 		t.text(s)
 		return
 	}
