@@ -24,7 +24,7 @@ func withSubcommands(c *cli.Command) []*cli.Command {
 	return all
 }
 
-// typedPath is what a user types for a command. The exporter is a program of its own, and has no parent.
+// typedPath returns the words that a user types to run a command. The exporter is a separate program, so its path lacks "openclaw-edge".
 func typedPath(c *cli.Command) string {
 	return strings.TrimSpace("openclaw-edge " + strings.TrimSpace(strings.TrimPrefix(c.Path(), "openclaw-edge")))
 }

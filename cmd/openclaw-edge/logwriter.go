@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	logPatience = 50 * time.Millisecond // how long a caller waits for its line, unless the output is behind already
+	logPatience = 50 * time.Millisecond // how long Write waits for its line to be written, unless the output has already fallen behind
 	maxLogQueue = 1 << 20               // bytes; further lines are dropped
-	logLastWait = 2 * time.Second       // for the queue, when the node stops
+	logLastWait = 2 * time.Second       // how long a stopping node waits for the queue to be written
 )
 
-// logWriter keeps a hung disk or a full pipe from blocking those who log, among them refill and gossip. While the output keeps up, a line is
-// written when Write returns, so a crash loses none.
+// logWriter keeps a hung disk or a full pipe from blocking the goroutines that log, which include refill and gossip. As long as the output keeps up, a
+// line has been written when Write returns, so a crash loses no lines.
 type logWriter struct {
 	out     io.Writer
-	dropped func(lines int) // called when the output works again; it may log
+	dropped func(lines int) // reports the number of dropped lines once the output works again; it may log
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	queue  bytes.Buffer
-	lost   int           // lines since the last call of dropped
+	lost   int           // lines dropped since the last call of dropped
 	idle   chan struct{} // closed when the queue has been written; nil: no goroutine is writing
-	behind bool          // a caller has stopped waiting for idle
+	behind bool          // a caller has timed out waiting for idle, so Write no longer waits
 }
 
-// Write never fails: there is nowhere to report that.
+// Write queues a line for the output. It never returns an error, because a failure of the log cannot be reported anywhere.
 func (w *logWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	if w.queue.Len() < maxLogQueue {

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
-// applications are the commands that start a guide's web application, and the port that it listens on, as written.
+// applications maps each command that starts a guide's web application to the port that the guide gives for it.
 var applications = map[string]string{"node app.mjs": "3000", ".venv/bin/python -m uvicorn main:app": "8000"}
 
 // programs writes the JavaScript and Python files of a page, each named in its first line, and provides the packages that they import.

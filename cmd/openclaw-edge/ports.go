@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// withFreePorts adds to the error of a node that has ended all of its ports that other programs use, with the next free ones:
-// the error itself knows only the first. A second node on a machine starts at the second try.
+// withFreePorts extends the error of a node that has exited. It lists all of the node's addresses that other programs use, and suggests flags with the
+// next free ports. The original error names only the first conflict; with the full list, a second node on the same machine starts at the second attempt.
 func withFreePorts(err error, c *config.Config) error {
 	if err == nil {
 		return nil
@@ -44,7 +44,7 @@ func withFreePorts(err error, c *config.Config) error {
 	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
 }
 
-// nextFree is the address with the next port that is free and not one of ours, of which it becomes one.
+// nextFree returns address with the next higher port that is free and not in ours. It adds that port to ours.
 func nextFree(address string, ours map[string]bool) string {
 	host, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)
@@ -55,10 +55,10 @@ func nextFree(address string, ours map[string]bool) string {
 			return next
 		}
 	}
-	return net.JoinHostPort(host, "0") // any
+	return net.JoinHostPort(host, "0") // port 0 lets the system choose
 }
 
-// inUse tells whether another program listens there: by TCP, or by UDP, as gossip needs both.
+// inUse reports whether another program listens on address. It tries TCP and UDP, because gossip needs both.
 func inUse(address string) bool {
 	var try net.ListenConfig
 	l, err := try.Listen(context.Background(), "tcp", address)

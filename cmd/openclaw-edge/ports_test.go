@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// A second node on one machine: one error names all ports that are in use, and flags that start it.
+// When a second node starts on the same machine, a single error names all busy ports and suggests flags that work.
 func TestAllBusyPortsAreNamedAtOnce(t *testing.T) {
 	for range 10 { // another program may take a port that was just free
 		if namesAllBusyPorts(t) {
@@ -34,8 +34,8 @@ func namesAllBusyPorts(t *testing.T) bool {
 	}
 	_, port, _ := net.SplitHostPort(c.HTTP)
 	next, _ := strconv.Atoi(port)
-	c.GRPC = "127.0.0.1:" + strconv.Itoa(next+1) // free, and yet not for --http
-	c.MetricsPort = 0                            // any: never in use
+	c.GRPC = "127.0.0.1:" + strconv.Itoa(next+1) // a free port that must not be suggested for --http, as --grpc has it
+	c.MetricsPort = 0                            // port 0 is never in use
 
 	err := withFreePorts(failed, &c)
 	if !errors.Is(err, failed) || !strings.Contains(err.Error(), c.HTTP) || !strings.Contains(err.Error(), c.Gossip) {

@@ -22,19 +22,19 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// redisClient runs the example that the page about the Redis port has for a language. Its program reads lines such as
-// "ann 300", and prints how many of so many calls were allowed, or the error that one of them raised.
+// redisClient describes how to run the example for one language from the Redis documentation page. The program reads lines such as "ann 300", makes that
+// many calls for the user, and prints how many were allowed, or the error that a call raised.
 type redisClient struct {
-	language string   // of the block
+	language string   // the language of the code block in the page
 	has      []string // a command that succeeds where the library is installed
 	run      string   // the program and its file
-	text     string   // of the file, with the example in the place of EXAMPLE
+	text     string   // the content of the file, in which the example replaces EXAMPLE
 }
 
 func redisClients() []redisClient {
 	python := "python3"
 	if exec.Command(python, "-c", "import redis").Run() != nil {
-		python = "/usr/bin/python3" // Debian's packages are for this one
+		python = "/usr/bin/python3" // Debian's Python packages are installed for this interpreter
 	}
 	return []redisClient{
 		{"python", []string{python, "-c", "import redis"}, python + " ask.py", `EXAMPLE
@@ -120,10 +120,10 @@ func allowed(ctx context.Context, user string) (bool, error) {
 	return err == nil && reply[0] == 0, err
 }
 
-// example calls an example so many times for a user.
+// example calls a documentation example repeatedly for a user, and returns how many calls were allowed.
 type example func(user string, calls int) (passed int, err error)
 
-// startExample starts an example with the port at this address, and with a token unless it is empty.
+// startExample starts an example that connects to the Redis port at address. It uses token unless that is empty.
 type startExample func(t *testing.T, address, token string) example
 
 // forEachExample runs a test with the example of each language whose library is installed.
@@ -205,7 +205,7 @@ func startRedisPort(t *testing.T, config string) (*process.Node, string) {
 	return process.Start(t, process.Options{Config: config, Env: []string{"OPENCLAW_REDIS=" + address, "TOKEN_OF_THE_NODE=" + apiToken}}), address
 }
 
-// The examples limit. They let requests pass when the node hangs or is down, and go on when it is back.
+// The examples enforce the limit, fail open while the node hangs or is down, and enforce the limit again when it is back.
 func TestExamplesForRedisClients(t *testing.T) {
 	seeds.SkipSlow(t)
 	forEachExample(t, func(t *testing.T, start startExample) {
@@ -244,7 +244,7 @@ func TestExamplesForRedisClients(t *testing.T) {
 	})
 }
 
-// An example that took a wrong token or limit name for an outage would let every request pass, unnoticed.
+// An example that mistook a wrong token or limit name for an outage would silently let every request pass.
 func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 	seeds.SkipSlow(t)
 	const withToken = "\napi: {token_env: TOKEN_OF_THE_NODE, require_token: true}"
@@ -311,8 +311,8 @@ edge.disconnect();
 	}
 }
 
-// asker starts the program of a redisClient. It fails the test when an answer takes longer than our patience: with
-// the time-outs of the examples, five calls to a node that hangs take a twentieth of that.
+// asker starts the program of a redisClient, and returns a function that calls it. The test fails if a response takes longer than patience. With the
+// examples' timeouts, five calls to a hung node take a twentieth of that time.
 func asker(t *testing.T, cmd *exec.Cmd) example {
 	var log program.Output
 	cmd.Stderr = &log

@@ -37,7 +37,7 @@ func TestReleasedCommandLines(t *testing.T) {
 		var stdout, stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
 		cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &stdout, &stderr
-		if err := cmd.Run(); cmd.ProcessState == nil {
+		if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 			t.Fatal(err)
 		}
 		output := stdout.String() + stderr.String()

@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// The first command that a newcomer copies works wherever the node listens.
+// The example command in the startup greeting works for any listen address.
 func TestTheGreetingHasAnAddressToCall(t *testing.T) {
 	c := config.Default()
 	for bound, want := range map[string]string{
@@ -23,7 +23,7 @@ func TestTheGreetingHasAnAddressToCall(t *testing.T) {
 	}
 }
 
-// A limit by address is tried with an address.
+// For a limit that is keyed by IP address, the greeting uses an address as the example key.
 func TestTheGreetingHasAKeyOfItsLimit(t *testing.T) {
 	for i, want := range []string{"/per-user/alice\n", "/per-ip/203.0.113.7\n", "/per-api-key/alice\n"} {
 		c := config.Default()

@@ -8,10 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stopPreempting gives the process the policy SCHED_BATCH, unless the operator has chosen a policy or a nice value. It keeps its share of the CPU,
-// but does not interrupt a proxy on the same core for each request. The proxy finishes its events first, and the node answers them together.
+// stopPreempting sets the scheduling policy of the process to SCHED_BATCH, unless the operator has chosen a policy or a nice value. The node keeps its
+// share of the CPU, but no longer preempts a proxy on the same core for each request. The proxy finishes its pending events first, and the node then
+// answers their requests in one batch.
 func stopPreempting() error {
-	for range 3 { // a thread that starts meanwhile may inherit the old policy
+	for range 3 { // repeat, because a thread that starts during a pass may inherit the old policy
 		threads, err := os.ReadDir("/proc/self/task")
 		if err != nil {
 			return err

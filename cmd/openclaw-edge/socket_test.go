@@ -18,7 +18,7 @@ func TestSocketFlags(t *testing.T) {
 	const free = "127.0.0.1:0"
 	for _, c := range []struct {
 		path, mode string
-		want       os.FileMode // 0: an error
+		want       os.FileMode // 0 if an error is expected
 	}{{"s", "", 0o660}, {"s", "0600", 0o600}, {"s", "666", 0o666}, {"s", "1777", 0}, {"s", "rw", 0}, {"@s", "", 0}} {
 		got, _, err := (&flags{HTTP: free, GRPC: free, Gossip: free, HTTPSocket: c.path, SocketMode: c.mode}).config()
 		if (err != nil) != (c.want == 0) || err == nil && (got.HTTPSocketMode != c.want || got.HTTPSocket != c.path) {

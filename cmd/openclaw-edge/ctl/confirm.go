@@ -2,7 +2,7 @@ package ctl
 
 import "strings"
 
-// confirmFlag is a part of the commands that change an account.
+// confirmFlag adds --confirm to the commands that change an account.
 type confirmFlag struct {
 	Confirm bool `help:"Fail unless a majority of the nodes, and the leader of strict limits, have the change."`
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// credentials are in the order of their strength.
+// credentials lists the tokens from weakest to strongest.
 var credentials = []struct{ name, env, token string }{
 	{"no", "", ""},
 	{"read", readEnv, "readers-0123456789"},
@@ -26,8 +26,8 @@ var credentials = []struct{ name, env, token string }{
 	{"operator", adminEnv, "operators-0123456789"},
 }
 
-// The weakest token with which a node accepts a command is the one that the help and the guides state. This covers the route, and the
-// command's choice of a token.
+// For each command, the help and the guides state the weakest token that a node accepts. The test covers both the route's requirement and the command's
+// choice of a token.
 func TestStatedCredentialsAreTrue(t *testing.T) {
 	seeds.SkipSlow(t)
 	guides, err := filepath.Glob("../docs/guides/*.md")
@@ -74,7 +74,8 @@ func argsOf(line string) []string {
 	return args
 }
 
-// statedInHelp returns a statement for each example of a command and its commands. What a flag's help requires takes precedence.
+// statedInHelp returns a statement for each example of a command and its subcommands. A requirement in a flag's help takes precedence over the
+// command's.
 func statedInHelp(t *testing.T, c *cli.Command) (all []statement) {
 	for _, sub := range c.Commands {
 		all = append(all, statedInHelp(t, sub)...)

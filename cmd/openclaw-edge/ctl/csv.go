@@ -28,8 +28,8 @@ func writePlansCSV(s *session, all []api.Customer) error {
 	return plan.WriteCSV(s.out, all)
 }
 
-// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns. A quota with
-// `then` has that as a last column.
+// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, followed by api.UsageColumns. If the quota has a `then`
+// setting, a last column holds it.
 func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 	out := csv.NewWriter(w)
 	if len(keys) == 0 { // a global limit
@@ -42,13 +42,13 @@ func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 		for i, text := range texts {
 			texts[i] = api.EscapeCell(text)
 		}
-		_ = out.Write(append(texts, others...)) // Error reports it
+		_ = out.Write(append(texts, others...)) // out.Error reports a failed write below
 	}
 	write(slices.Clone(keys), "then", api.UsageColumns()...)
 	for _, row := range rows {
 		u := row.used
 		texts := api.Values(u.Key, len(keys))
-		if texts == nil { // hashed as a whole
+		if texts == nil { // the key was hashed as a whole, so it cannot be split
 			texts = append([]string{u.Key}, make([]string, len(keys)-1)...)
 		}
 		if u.Window == "lifetime" {

@@ -88,8 +88,9 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 			}
 		}
 		fields, named := all[limit]
+		invalidCapacity := !isRate && !remove && err != nil
 		switch {
-		case limit == "" || text == "" || !isRate && !remove && err != nil:
+		case limit == "" || text == "" || invalidCapacity:
 			return nil, fmt.Errorf("invalid override %q: expected LIMIT=CAPACITY, LIMIT.refill_rate=RATE, or LIMIT=none to remove an override", api.Redact(word))
 		case named && (remove || fields == nil || fields[field] != nil):
 			return nil, fmt.Errorf("%s is given twice", name(limit))

@@ -35,7 +35,7 @@ openclaw-edge plan block org=acme "card declined"
 openclaw-edge plan override org=acme daily=250000`
 }
 
-// customerArg is who a plan is for.
+// customerArg is the argument that names the customer of a plan command.
 type customerArg struct {
 	Customer string `arg:"" help:"Customer as KEY=VALUE, such as org=acme."`
 }
@@ -50,7 +50,7 @@ func (c *customerArg) put(s *session, method string, params url.Values) error {
 	return c.send(s, request{method: method, path: path})
 }
 
-// send makes a request about the customer, and shows what they have afterwards.
+// send sends a request about the customer, and prints the resulting plan, block and overrides.
 func (c *customerArg) send(s *session, r request) error {
 	var got api.Customer
 	status, body, err := s.do(r)
@@ -240,7 +240,7 @@ func (c *planListCmd) Run(s *session) error {
 	return nil
 }
 
-// customerTable has columns for expiries and overrides only if there are any.
+// customerTable writes a table of customers. It has the columns for expiries and overrides only if a customer has any.
 func customerTable(w io.Writer, all []api.Customer) {
 	header := "CUSTOMER|PLAN|CHANGED|BLOCKED"
 	withExpiries := slices.ContainsFunc(all, func(c api.Customer) bool { return c.BlockedUntil != nil })

@@ -14,7 +14,7 @@ import (
 
 const histogramWidth = 40
 
-// showReplay writes the result to standard output, and what qualifies it to standard error.
+// showReplay writes the report to standard output, and skipped lines and warnings to standard error.
 func (s *session) showReplay(r *replay.Report) error {
 	if s.json {
 		body, err := json.Marshal(r)

@@ -16,11 +16,11 @@ import (
 // resetPlan is what "reset --all" does to one limit. It is also the command's output in JSON.
 type resetPlan struct {
 	Limit   string `json:"limit"`
-	Keys    int    `json:"keys"`    // that have usage or a lockout to clear
-	Prepaid int    `json:"prepaid"` // balances that keep their usage
+	Keys    int    `json:"keys"`    // the number of keys that have usage or a lockout to clear
+	Prepaid int    `json:"prepaid"` // the number of prepaid balances, which are skipped
 	Done    int    `json:"reset"`
 
-	names, places []string // of the parts of each key, such as org and header=X-Org
+	names, places []string // the name and the source of each key part, such as org and header=X-Org
 	steps         []resetStep
 }
 
@@ -29,8 +29,8 @@ type resetStep struct {
 	lockoutOnly bool
 }
 
-// resetAll lists the keys with the usage export, and resets them one by one. Strict limits, the audit log and older nodes therefore need
-// nothing new.
+// resetAll lists the keys through the usage export, and resets them one by one. Because it uses only existing routes, it works with strict limits, the
+// audit log and older nodes.
 func (c *resetCmd) resetAll(s *session) error {
 	switch {
 	case len(c.Key) > 0:
@@ -123,7 +123,7 @@ func placesOf(key string) []string {
 	return places
 }
 
-// isPrepaid is the rule by which the reset of a group skips a limit.
+// isPrepaid reports whether a balance consists only of purchased top-ups. The reset of a group skips limits by the same rule.
 func isPrepaid(u *api.Used) bool { return u.Window == "lifetime" && u.Capacity == 0 && u.ToppedUp > 0 }
 
 func (p *resetPlan) execute(s *session) error {
@@ -159,8 +159,8 @@ func (p *resetPlan) reset(s *session, step resetStep) error {
 
 func isPathPlace(place string) bool { return strings.HasPrefix(place, "path") }
 
-// spellOut returns the parts of a key by name, as a request would spell them. The export shows a URL path decoded, so that the node would
-// take a question mark in it for the start of a query.
+// spellOut returns the parts of a key as query parameters, encoded as in an original request. The export shows URL paths decoded. If such a path were
+// sent back unchanged, the node would read a question mark in it as the start of a query.
 func (p *resetPlan) spellOut(key string) url.Values {
 	query := url.Values{}
 	for i, value := range api.Values(key, len(p.names)) {

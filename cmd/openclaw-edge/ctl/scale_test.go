@@ -54,7 +54,7 @@ func median(rounds []map[string]seconds, command string) seconds {
 	return all[len(all)/2]
 }
 
-// seconds is what a command took. CPU time, of node and command together, depends less on what else the machine does.
+// seconds is the wall time and the CPU time of a command. The CPU time covers both node and command, and depends less on the machine's other load.
 type seconds struct{ wall, cpu float64 }
 
 func cpuSeconds() float64 {
@@ -104,7 +104,7 @@ func timeBulkCommands(t *testing.T, customers int) map[string]seconds {
 			t.Fatal(err)
 		}
 	}
-	if err := n.Snapshot(t.Context()); err != nil { // so that none runs during the measurements
+	if err := n.Snapshot(t.Context()); err != nil { // take a snapshot now, so that none runs during the measurements
 		t.Fatal(err)
 	}
 	want := timed("export", export...)

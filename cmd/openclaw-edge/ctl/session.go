@@ -18,20 +18,20 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// maxAnswer bounds what is read of an answer: a hundred members, limits or keys are some kilobytes.
+// maxAnswer is the maximum number of bytes that are read from a response. A hundred members, limits or keys take only a few kilobytes.
 const maxAnswer = 64 << 20
 
-// session is one run of the program, which asks one node.
+// session holds the state of one run of the program, which talks to one node.
 type session struct {
-	ctx  context.Context // ends with Ctrl-C
+	ctx  context.Context // canceled by Ctrl-C
 	out  io.Writer
 	errs io.Writer
 	json bool
 	csv  bool
-	live bool // out is a terminal: lines may be written over
+	live bool // out is a terminal, so lines can be overwritten
 
 	liveErrs bool        // errs is a terminal, and shows progress
-	header   http.Header // for every request
+	header   http.Header // added to every request
 	confirm  bool        // see confirmFlag
 	actor    string
 
@@ -58,7 +58,7 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = config
 	t.Proxy = func(r *http.Request) (*url.URL, error) {
-		if r.URL.Scheme == "http" { // a proxy would read the token
+		if r.URL.Scheme == "http" { // bypass proxies for plain HTTP, because a proxy could read the token
 			return nil, nil
 		}
 		return http.ProxyFromEnvironment(r)
@@ -77,14 +77,15 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
-// trustThisMachine accepts any certificate from loopback: the node's has the name by which others call it.
+// trustThisMachine disables certificate verification if the node's address is on this machine. The node's certificate is issued for the name that other
+// hosts use, so it would not match a loopback address.
 func (s *session) trustThisMachine() {
 	if onThisMachine(s.base) {
 		s.http.Transport.(*http.Transport).TLSClientConfig.InsecureSkipVerify = true
 	}
 }
 
-// baseURL takes a URL, or HOST:PORT or :PORT of the scheme.
+// baseURL returns the base URL for addr, which is a URL, HOST:PORT or :PORT. The last two forms get the given scheme.
 func baseURL(addr, scheme string) (string, error) {
 	full := addr
 	if !strings.Contains(addr, "://") {
@@ -98,18 +99,19 @@ func baseURL(addr, scheme string) (string, error) {
 		full = scheme + net.JoinHostPort(host, port)
 	}
 	u, err := url.Parse(full)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" || u.RawQuery != "" {
 		return "", usageError{fmt.Errorf("--addr %q: expected HOST:PORT or a URL, such as 127.0.0.1:8080 or https://edge-1.example", addr)}
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil
 }
 
-// problem is an answer that is an error.
+// problem is an error response from the node.
 type problem struct {
 	status int
 	body   []byte
-	detail string // the node's words
-	advice string // ours
+	detail string // the node's error message
+	advice string // advice that this program adds
 }
 
 func (p *problem) Error() string {
@@ -131,7 +133,8 @@ func (s *session) call(method, path string) (status int, body []byte, err error)
 	return s.do(request{method: method, path: path})
 }
 
-// do asks the node. Everything but success and a refused take is an error that says what to do.
+// do sends a request to the node and reads the response. A success and a denied take return a nil error. Any other outcome is an error that says what to
+// do.
 func (s *session) do(r request) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
@@ -173,9 +176,9 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	if err != nil {
 		return 0, nil, s.unreachable(err)
 	}
-	// An answer means that the server has accepted who we are.
+	// A response means that the server has accepted the client's TLS identity.
 	s.who.asked.Store(false)
-	if strings.HasPrefix(string(body), "Client sent an HTTP request to an HTTPS server") { // net/http's own words
+	if strings.HasPrefix(string(body), "Client sent an HTTP request to an HTTPS server") { // the message of net/http's server
 		return 0, nil, fmt.Errorf("%s requires TLS\nUse --addr %s", s.base, strings.Replace(s.base, "http://", "https://", 1))
 	}
 	if resp.StatusCode == http.StatusNoContent && strings.HasPrefix(r.path, "/v1/refund/") {

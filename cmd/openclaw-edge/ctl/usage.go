@@ -105,7 +105,7 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|", rows)
 }
 
-// standing returns what the figures of a key do not show, each after a comma.
+// standing returns notes on a key that its figures do not show, such as an override, a debt or a lockout. Each note starts with a comma.
 func standing(u *api.Used) (text string) {
 	if u.CapacityFrom == "override" {
 		text += ", capacity overridden"
@@ -136,7 +136,7 @@ func standing(u *api.Used) (text string) {
 	return text
 }
 
-// usageRow is small, so that a million are quick to append and to sort.
+// usageRow is one row of a usage export. It is kept small, so that a million rows are quick to append and to sort.
 type usageRow struct {
 	key  string
 	used *api.Used

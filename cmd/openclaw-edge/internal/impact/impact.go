@@ -79,7 +79,8 @@ func reductions(subject string, old, next *crdt.Definition) (warnings []string) 
 		warnings = append(warnings, fmt.Sprintf("%s: capacity falls from %s to %s", subject, capacityText(old), capacityText(next)))
 	}
 	from, to := rateOf(old), rateOf(next)
-	sameWindow := old.Window != crdt.NoWindow && old.Interval() == next.Interval() || old.Sliding > 0 && old.Sliding == next.Sliding // then the capacity says it all
+	// For the same window, the capacity warning already covers the lower rate.
+	sameWindow := old.Window != crdt.NoWindow && old.Interval() == next.Interval() || old.Sliding > 0 && old.Sliding == next.Sliding
 	if to != (crdt.Rate{}) && from.Above(to) && !sameWindow {
 		warnings = append(warnings, fmt.Sprintf("%s: rate falls from %s to %s", subject, rateText(from), rateText(to)))
 	}
@@ -124,7 +125,7 @@ func chainWarnings(subject string, old, next []string) []string {
 	return nil
 }
 
-// groupWarnings reports the chains that a group now enters at another quota.
+// groupWarnings returns warnings for the spending chains that a group now enters at a different quota.
 func groupWarnings(group string, was, now catalog) (warnings []string) {
 	for _, removed := range without(was.groups[group], now.groups[group]) {
 		for _, added := range without(now.groups[group], was.groups[group]) {
