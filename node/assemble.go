@@ -49,7 +49,7 @@ import (
 //	waits           queues for shared limits
 //	denials         who is denied
 //
-// The first two must exist before the data that they work on, and get it in the last step.
+// Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
 func New(cfg config.Config) (*Node, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
@@ -92,7 +92,7 @@ func New(cfg config.Config) (*Node, error) {
 	return n, nil
 }
 
-// withDefaults fills in what a Go program may leave unset.
+// withDefaults fills in the settings that a program which embeds a node may leave unset.
 func withDefaults(cfg config.Config) config.Config {
 	defaults := config.Default()
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
@@ -132,7 +132,7 @@ func newWriter(cfg *config.Config) crdt.Writer {
 // isolated reports whether the node has no gossip port, so that no other node can find it.
 func (n *Node) isolated() bool { return n.cfg.Gossip == "" && n.cfg.Transport == nil }
 
-// newGossip creates the gossip layer, which reads state and handlers only once it runs.
+// newGossip creates the gossip layer. The caller may fill in state and handlers afterwards, because gossip reads them only once it runs.
 func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]gossip.Handler) (err error) {
 	cfg := &n.cfg
 	transport := cfg.Transport
@@ -153,8 +153,8 @@ func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]goss
 
 // newCollections creates the replicated data.
 //
-// Some functions refer to a part that is created later. Released APIs fix that: the limiter owns the time of day, which customers need,
-// and its Config asks for what only the reservations know.
+// Some callbacks refer to a part that is created later. Released APIs force these cycles: the customers need the time of day, which the limiter owns,
+// and the limiter's Config needs information that only the reservations have.
 func (n *Node) newCollections() (err error) {
 	now := func() time.Time { return n.Limiter.Now() }
 	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
@@ -163,13 +163,13 @@ func (n *Node) newCollections() (err error) {
 	eachRunning := func(visit func(string, string, int64)) { n.Reservations.EachRunningKey(visit) }
 
 	cfg := &n.cfg
-	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
+	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // the time that a change needs to reach every node
 	n.customers = plan.New(plan.Config{
 		Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
 		Steady: func(least crdt.Instant) crdt.Instant {
 			n.refill.SetSteady(least)
 			n.refill.SteadyNow()
-			return crdt.Instant(n.refill.Steady.Load()) // which stands still while refill is paused
+			return crdt.Instant(n.refill.Steady.Load()) // unlike the result of SteadyNow, this value stands still while refill is paused
 		},
 		OnlyHashed: func(key string) bool { return account.OnlyHashed(n.accounts, key) },
 	})
@@ -200,7 +200,7 @@ func (n *Node) newCollections() (err error) {
 // limitsApplied is called with each set of limits that the limiter applies.
 func (n *Node) limitsApplied(set *crdt.Set) {
 	n.history.Applied(set)
-	plan.RequestPurge(n.customers) // a limit's key may name an erased customer again
+	plan.RequestPurge(n.customers) // a changed key setting may map existing buckets to an erased customer again
 	n.strict.Wake()
 }
 
@@ -212,7 +212,7 @@ func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string)
 	return err
 }
 
-// handlers returns the calls that this node answers for other members.
+// handlers returns the handlers for the gossip calls that this node answers.
 func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	maps.Copy(all, n.copier.Handlers())

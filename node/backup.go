@@ -19,7 +19,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The replica.Kind.ID of what a backup holds. Kind 3 is only a view of the customers' records for older nodes.
+// The replica.Kind.ID of each collection in a backup. Kind 3 is left out, because it is only a view of the customers' records for older nodes.
 const (
 	reservationsKind = account.ReservationsKind
 	bucketsKind      = account.BucketsKind
@@ -28,13 +28,14 @@ const (
 	recordsKind      = account.RecordsKind
 )
 
-// restoreOrder has plans before the buckets whose refill they decide, and buckets before the reservations that give tokens back to them.
+// restoreOrder is the order in which the kinds of a backup are merged. Plans precede buckets, because they determine the refill. Buckets precede
+// reservations, which return tokens to them.
 var restoreOrder = []uint8{recordsKind, bucketsKind, slidingKind, ratingsKind, reservationsKind, account.KeysKind}
 
 const backupBatchSize = 256 << 10
 
-// writeBackup writes all that this node holds. Changes of reservations are tracked while it is packed, so packing must not wait for a slow reader: batches
-// queue up in memory instead.
+// writeBackup writes a backup of all data of this node to out. Changes to reservations are tracked for as long as packing takes, so packing must not
+// wait for a slow reader. Batches are queued in memory instead.
 func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
 	if err != nil {
@@ -60,10 +61,11 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	return w.Finish()
 }
 
-// packBackup packs in the order of snapshots, and then the records that have changed meanwhile: see reserve.Cut.
+// packBackup sends the batches of a backup to queue, in the same order as a snapshot. It ends with the reservation records that changed during packing;
+// see reserve.Cut.
 func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
 	n.accounts.FinishErasures() // so that no erased name is in the file
-	all := n.replicated()       // collections of its own, which share no buffers with gossip and snapshots
+	all := n.replicated()       // new collection values, which share no buffers with gossip and snapshots
 	cut := reserve.BeginCut(n.Reservations, backupBatchSize)
 	defer cut.End()
 	add := func(kind uint8, batch []byte) error {
@@ -97,8 +99,8 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 	return nil
 }
 
-// restoreBackup verifies a backup, merges it, and stores the result. Gossip sends the peers what was new.
-// With an error, the result is zero unless something may have been merged.
+// restoreBackup verifies a backup, merges it, and stores the result. Gossip then replicates the changes to the peers. If it returns an error, the result
+// is the zero value unless some data may have been merged.
 func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, error) {
 	h, batches, err := backup.Decode(file)
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
@@ -108,7 +110,7 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 	if err != nil {
 		return api.Restored{}, api.Refuse("%v; nothing was changed", err)
 	}
-	if err := account.AwaitStart(ctx, n.accounts); err != nil { // what is added to a bucket depends on what it has
+	if err := account.AwaitStart(ctx, n.accounts); err != nil { // the usage added to a bucket depends on its current state, which must be loaded first
 		return api.Restored{}, err
 	}
 	before := n.dropped.Total()
@@ -184,5 +186,5 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	return nil
 }
 
-// isRecorded reports whether a kind belongs to node/reserve.
+// isRecorded reports whether a kind holds records of package reserve: reservations or idempotency keys.
 func isRecorded(kind uint8) bool { return kind == reservationsKind || kind == account.KeysKind }

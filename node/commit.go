@@ -16,12 +16,13 @@ import (
 
 const (
 	journalDir = "journal" // under the data directory
-	logDir     = "log"     // beside it
+	logDir     = "log"     // also under the data directory
 
-	earlySnapshotPause = 5 * time.Second // between snapshots that a large journal or log asks for
+	earlySnapshotPause = 5 * time.Second // the minimum pause between snapshots that are triggered by a large journal or log
 )
 
-// newCommitter also creates the journal, if the node has a data directory and takes snapshots: nothing else would ever truncate it.
+// newCommitter creates the committer. It also creates the journal, if the node has a data directory and takes snapshots. Without snapshots, nothing
+// would ever truncate the journal.
 func (n *Node) newCommitter() *durable.Committer {
 	log, p := n.log.With("part", "persist"), &n.cfg.Persist
 	persists := p.Backend == config.BackendLocal || p.Backend == config.BackendCloudflare || p.RedisURL != ""
@@ -47,14 +48,14 @@ func (n *Node) newStrictStorage() {
 	n.logStore.SetExtra(n.copier.Clocks)
 }
 
-// hasJournal reports whether this run writes its journal and its log. A disk that has failed at the start leaves both closed.
+// hasJournal reports whether this run writes the journal and the log of strict limits. If the disk failed at startup, both stay closed.
 func (k *keeper) hasJournal() bool { return k != nil && k.n.journal != nil && k.n.cfg.DataDir != "" }
 
 // dropStaleManifest removes the journal's manifest if an older release has run since it was written.
 func (n *Node) dropStaleManifest() {
 	var f clockFile
 	if raw, err := datafile.Read(n.cfg.DataFile("clock"), maxClockFile); err == nil && json.Unmarshal(raw, &f) == nil && !f.Manifest {
-		_ = os.Remove(n.cfg.DataFile(journalDir + durable.ManifestSuffix)) // at worst, a loss is reported by mistake
+		_ = os.Remove(n.cfg.DataFile(journalDir + durable.ManifestSuffix)) // if this fails, the worst outcome is a false report of lost data
 	}
 }
 
@@ -67,7 +68,7 @@ func (k *keeper) boundJournal(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		_ = k.snapshots.Snapshot(ctx) // it logs the stores that fail
+		_ = k.snapshots.Snapshot(ctx) // Snapshot logs the stores that fail
 		select {
 		case <-time.After(earlySnapshotPause):
 		case <-ctx.Done():
@@ -75,28 +76,29 @@ func (k *keeper) boundJournal(ctx context.Context) {
 	}
 }
 
-// checkpoint lets a snapshot of this run truncate the log and the journal.
+// checkpoint marks the current ends of the log and the journal. Call saved once a snapshot of this run has been stored, to truncate both.
 func (k *keeper) checkpoint() (saved func()) {
 	truncateLog, truncateJournal := k.n.logStore.Checkpoint(), k.n.journal.Checkpoint()
 	writer := uint64(k.n.writer)
 	return func() {
 		values, ok := k.snapshots.LocalValues(writer)
 		if !ok {
-			values = math.MaxInt32 // no restart finds that many
+			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
 		}
-		truncateLog(raftlog.Snapshot{Writer: writer, Values: values}) // first, because the journal may hold a copy that the log builds on
+		// The log is truncated first, because the journal may hold a state copy that the log builds on.
+		truncateLog(raftlog.Snapshot{Writer: writer, Values: values})
 		truncateJournal()
 	}
 }
 
-// checkSnapshot notes whether the restore has found the whole snapshot that replaced the start of the journal.
+// checkSnapshot sets k.intact if the restore has found all values of the snapshot that replaced the truncated start of the journal.
 func (k *keeper) checkSnapshot() {
 	_, needed := k.n.committer.Mark()
 	found, ok := k.snapshots.LocalValues(needed.Writer)
 	k.intact.Store(ok && found >= needed.Values)
 }
 
-// loadLog reads the log after the restore. It counts as lost unless the journal and the snapshot that it builds on are complete.
+// loadLog reads the log of strict limits after the restore. The log counts as lost unless the journal and the snapshot that it builds on are complete.
 func (k *keeper) loadLog() {
 	clocks := k.n.logStore.Load(func(needed raftlog.Snapshot) bool {
 		found, usable := k.snapshots.LocalValues(needed.Writer)

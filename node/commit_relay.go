@@ -11,18 +11,19 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// A write goes around a broken link before it is acknowledged. Otherwise the coordinator of strict limits could deny a customer who has just paid.
-// The request is the writer of the final receiver in 8 bytes, big endian, and then the journal entry.
+// If the link to a member is broken, a write is relayed through other members before it is acknowledged. Otherwise the coordinator of strict limits
+// could deny a customer who has just paid. A relay request consists of the writer ID of the final receiver (8 bytes, big-endian), followed by the
+// journal entry.
 
 const (
 	relaysCommitsSince = 5 // the gossip version from which nodes answer methodRelayCommit
-	maxRelays          = 3 // peers that are asked at once
+	maxRelays          = 3 // the maximum number of peers that are asked to relay one entry
 	relayTimeout       = time.Second
 )
 
 var errNoRelay = errors.New("no peer has passed the write on")
 
-// sendEntry has a member journal an entry, through other members if it is silent.
+// sendEntry asks a member to write an entry to its journal. If the member has been silent for a lease, the entry is relayed through other members.
 func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) error {
 	v, a := n.gossip.View(), n.refill.State.Load()
 	if v.At.Sub(to.HeardAt) < n.cfg.Lease {
@@ -35,7 +36,8 @@ func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) er
 	var confirmed atomic.Bool
 	var relays sync.WaitGroup
 	for _, via := range v.Members {
-		if asked == maxRelays || via.Node == v.Self || via.Node == to.Node || via.Version < relaysCommitsSince || !a.Reaches(via.Node) {
+		isEndpoint := via.Node == v.Self || via.Node == to.Node
+		if asked == maxRelays || isEndpoint || via.Version < relaysCommitsSince || !a.Reaches(via.Node) {
 			continue
 		}
 		asked++

@@ -32,17 +32,17 @@ var decisionOps = [...]decision.Op{OpTake: decision.Take, OpReserve: decision.Re
 
 // Request is an operation on a limit, or on all limits of a group. Its fields are the parameters of the HTTP API.
 type Request struct {
-	Limit   string            // or a group
+	Limit   string            // the name of a limit or a group
 	Key     string            // who is limited; the parts of a composite key are joined as for Take
 	Keys    map[string]string // instead of Key, by the names in the config, such as org and user
-	Cost    int64             // requests; 0: 1. For a single limit that counts an amount, it may stand for the amount
+	Cost    int64             // the number of requests; 0 means 1. For a single limit that counts an amount, it may give that amount
 	Amounts map[string]int64  // one for each amount that the limits count, such as tokens
 
 	// HTTP is the request that is being limited. Limits whose conditions do not select it are skipped, and without Key and Keys, the keys are
 	// read from it. nil: all limits apply.
 	HTTP *http.Request
 
-	// For limits with sized_by: caller. Without both, they have their configured maximum.
+	// Capacity and RefillRate set the size of limits with sized_by: caller. If both are unset, these limits use their configured maximum.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
 
@@ -50,37 +50,37 @@ type Request struct {
 
 	// IdempotencyKey, of up to 255 bytes, makes a retry count once. Never copy it from the request that is being limited: a replay is free.
 	IdempotencyKey string
-	TTL            time.Duration // of a reservation or an idempotency key; 0: one minute
+	TTL            time.Duration // the lifetime of a reservation or an idempotency key; 0 means one minute
 }
 
-// Result is the decision on a Request. Of a group, it describes the limit that denies, or else the one that has the least left. If all
-// limits were skipped, only Allowed is set.
+// Result is the decision on a Request. For a group, it describes the limit that denied the request, or else the limit with the fewest tokens left. If
+// all limits were skipped, only Allowed is set.
 type Result struct {
 	Allowed    bool
-	Reason     api.Reason // why not
+	Reason     api.Reason // why the request was denied
 	Limit      string
-	Capacity   int64 // with top-ups
+	Capacity   int64 // including top-ups
 	Remaining  int64
 	Backup     bool          // a limit was served by its backup bucket
 	Locked     bool          // the key is locked out
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
-	Spent      api.Spent // by the quotas of spending chains
+	Spent      api.Spent // the tokens that each quota of a spending chain has paid
 
-	// Applied reports whether a charge, or the take of an unlimited customer, is in the log of strict limits. If not, it counts later, unless
-	// the node loses its disk first: repeat the request if its idempotency key was honored. It is nil for requests that a strict limit can
-	// deny, and without a strict limit.
+	// Applied reports whether a charge, or the take of an unlimited customer, is in the log of strict limits. If it is false, the usage counts later,
+	// unless the node loses its disk first. To be safe, repeat the request, provided that its idempotency key was honored. Applied is nil for requests
+	// that a strict limit can deny, and for requests without a strict limit.
 	Applied *bool
 
-	Queue api.QueueState // of a wait that was denied before its time was up
+	Queue api.QueueState // set if Wait denied the request because of the queue, before its deadline
 
-	ID      string // of a reservation
+	ID      string // the ID of a reservation
 	Expires time.Time
 
-	// With an idempotency key:
+	// Again and KeyIgnored apply only to a request with an idempotency key.
 	Again      bool             // the request had been carried out before
-	KeyIgnored bool             // it was carried out as if it had no key
-	Returned   map[string]int64 // by limit, what a credit, a refund or a reset has given back
+	KeyIgnored bool             // the request was carried out as if it had no idempotency key
+	Returned   map[string]int64 // the tokens that a credit, a refund or a reset has returned, by limit name
 }
 
 // Warning is a limit whose usage has passed a warn_at threshold.
@@ -89,10 +89,11 @@ type Warning struct {
 	Percent int // the highest threshold that was passed
 }
 
-// Decide takes from all limits of a request, or from none. Every denial is a Result, also that of a blocked customer. An error means that
-// the request is invalid: it is limiter.ErrUnknownLimit or an *api.Refusal, and nothing was taken.
+// Decide takes tokens from all limits of a request, or from none. A denial is a Result and not an error, even for a blocked customer. An error means
+// that the request is invalid and that nothing was taken. It is limiter.ErrUnknownLimit or an *api.Refusal.
 //
-// With Request.Op, it carries out another operation. A Refusal with the status 503 may then have had an effect: retry with an idempotency key.
+// If Request.Op is set, Decide carries out that operation instead. An operation that fails with a Refusal of status 503 may still have had an effect, so
+// retry it with an idempotency key.
 func (n *Node) Decide(r Request) (Result, error) {
 	req, err := n.requestOf(&r)
 	if r.HTTP != nil {
@@ -143,7 +144,7 @@ func (n *Node) requestOf(r *Request) (req decision.Request, err error) {
 }
 
 func resultOf(op Op, res *decision.Result) Result {
-	if res.Skipped() || op == OpRefund && res.Key.Again() == nil { // a refund without a key reports no balances
+	if res.Skipped() || op == OpRefund && res.Key.Again() == nil { // a refund without an idempotency key reports no balances
 		return Result{Allowed: true, KeyIgnored: res.Key == decision.KeyIgnored}
 	}
 	t := res.Tightest()
@@ -163,7 +164,8 @@ func resultOf(op Op, res *decision.Result) Result {
 	return out
 }
 
-// chargeChain is Charge for a spending chain. Only the decision service can have the coordinator split it.
+// chargeChain implements Charge for a spending chain. It uses the decision service, because only that can ask the coordinator to split the cost among
+// the quotas.
 func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error) {
 	var res decision.Result
 	if err := n.decisions.Do(&decision.Request{Op: decision.Charge, Name: limit, Key: key, AnyParts: true, Cost: cost, HasCost: true}, &res); err != nil {
@@ -172,8 +174,8 @@ func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error
 	return res.Buckets[0], nil
 }
 
-// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.
-// The errors are those of Decide.
+// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and skips the limits of a group that have a global key. It
+// returns the same errors as Decide.
 func (n *Node) Reset(limit, key string) error {
 	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true, Caller: n.program}, new(decision.Result))
 }

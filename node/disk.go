@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// syncEvery is how often the clock file is synced. Nothing relies on that, but the page cache would hide a device that hangs.
+	// syncEvery is how often the clock file is synced. Correctness does not depend on the sync, but without it the page cache would hide a hung device.
 	syncEvery = 30 * time.Second
-	// diskPatience is how long a write may take before the log mentions it, and how long a stopping node waits for one.
+	// diskPatience is how long a write may take before an error is logged, and how long a stopping node waits for a write.
 	diskPatience = 5 * time.Second
 )
 
@@ -26,13 +26,13 @@ type diskWriter struct {
 	since atomic.Pointer[time.Time]
 }
 
-// stall notes the start of a write, unless an earlier one has failed.
+// stall records the start time of a write. If an earlier write has not succeeded, its start time is kept.
 func (d *diskWriter) stall() {
 	now := time.Now()
 	d.since.CompareAndSwap(nil, &now)
 }
 
-// stalled is how long writes have been hanging or failing. It is 0 for less than a second.
+// stalled returns how long writes have been hanging or failing, rounded down to whole seconds.
 func (d *diskWriter) stalled() time.Duration {
 	if since := d.since.Load(); since != nil {
 		return time.Since(*since).Truncate(time.Second)
@@ -40,8 +40,8 @@ func (d *diskWriter) stalled() time.Duration {
 	return 0
 }
 
-// saveSoon wakes the writer if a vote or a change of the limits waits for it, or the number of voters has changed. The log of strict limits
-// saves its voters at once, and after a crash the refill clock must find the same. before is the state of the previous tick.
+// saveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if the number of voters has changed. The log of strict limits saves
+// its voters immediately, and after a crash the refill clock must have the same voters. before is the refill state of the previous tick.
 func (n *Node) saveSoon(before *refill.Authority) {
 	had, _ := before.Votes()
 	voters, _ := n.refill.State.Load().Votes()
@@ -53,7 +53,8 @@ func (n *Node) saveSoon(before *refill.Authority) {
 	}
 }
 
-// keepFiles is the part "disk" of Run. Its goroutine outlives it if the disk hangs: nothing ends such a write.
+// keepFiles is the "disk" part of Run: it runs writeFiles until ctx ends. If the disk hangs, that goroutine outlives keepFiles, because a blocked write
+// cannot be canceled.
 func (n *Node) keepFiles(ctx context.Context) {
 	done := inBackground(func() { n.writeFiles(ctx) })
 	<-ctx.Done()
@@ -62,7 +63,7 @@ func (n *Node) keepFiles(ctx context.Context) {
 	}
 }
 
-// writeFiles writes every clockEvery, when it is woken, and when ctx ends.
+// writeFiles saves the files every clockEvery, whenever saveSoon wakes it, and a last time when ctx ends.
 func (n *Node) writeFiles(ctx context.Context) {
 	tick := time.NewTicker(clockEvery)
 	defer tick.Stop()
@@ -83,15 +84,15 @@ func (n *Node) writeFiles(ctx context.Context) {
 		}
 		wake = n.disk.wake
 		if !n.saveFiles(write) {
-			wake = nil // the next tick tries again
+			wake = nil // ignore wake-ups until the next tick has tried again
 		}
 	}
 }
 
-// saveFiles reports whether all files were written.
+// saveFiles writes the clock, the votes and the limits, and reports whether all writes succeeded.
 func (n *Node) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
 	if n.cfg.DataDir == "" {
-		return n.writeVotes() == nil // a vote counts from memory
+		return n.writeVotes() == nil // without a data directory, a vote takes effect once it is recorded in memory
 	}
 	n.disk.stall()
 	slow := time.AfterFunc(diskPatience, func() {

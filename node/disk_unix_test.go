@@ -21,7 +21,7 @@ func hang(t *testing.T, path string) (release func()) {
 	pipe := path + datafile.Unfinished
 	nodetest.Eventually(t, "no write is in progress", func() bool { return syscall.Mkfifo(pipe, 0o600) == nil })
 	release = func() {
-		moved := path + ".released" // first, or the write could finish and put the pipe in the place of the file
+		moved := path + ".released" // move the pipe away first, or the write could finish and rename the pipe over the file
 		if os.Rename(pipe, moved) != nil {
 			return
 		}

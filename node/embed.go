@@ -21,11 +21,11 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// A node may run in the process of the server that asks it: see config.Config.Embedded. That server has its own ports, signals
-// and metrics.
+// This file supports a node that is embedded in the process of an application server; see config.Config.Embedded. That server owns the ports, the signal
+// handlers and the metrics registry.
 
-// Middleware limits requests as that of node/client does, with the same keys, headers and answers, and calls nobody. One that is
-// wrongly configured panics, when the server is put together.
+// Middleware returns HTTP middleware that limits requests like the middleware of node/client, with the same keys, headers and responses, but decides
+// them in this process. It panics if cfg is invalid, so that the mistake shows when the server is set up.
 func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Handler {
 	if err := cfg.Check(); err != nil {
 		panic("node: Middleware: " + err.Error())
@@ -44,14 +44,15 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 	return m.Decide(r, m.take)
 }
 
-// embeddedMiddleware takes for a Guard in this process.
+// embeddedMiddleware performs the takes of a middleware.Guard on a node in the same process.
 type embeddedMiddleware struct {
 	*middleware.Guard
 	node       *Node
 	refundable bool // the application may refund a take, even without Count
 }
 
-// refundByKeyWithin is a little less than the record of a take lasts. A slower response is refunded by its age instead.
+// refundByKeyWithin is slightly shorter than the lifetime of a take's idempotency record. A take that is older than this is refunded by its age instead
+// of its idempotency key.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
 // take implements middleware.RefundableTake.
@@ -100,7 +101,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	return "", refund, nil
 }
 
-// complete makes req, which has its Name, Key and Cost, the take for r.
+// complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key and Cost.
 func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, source *inbound.Source, keys, params map[string]string) error {
 	req.AnyParts, req.HasCost, req.Missing = true, true, decision.MissingIsZero
 	req.Middleware, req.Preflight = true, m.SkipPreflight && forwarded.IsPreflight(r)
@@ -125,11 +126,11 @@ func (n *Node) trust() inbound.Trust {
 
 var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 
-// Metrics is all that the node counts, for the registry of the server that it runs in. What is about the process or the node's own
-// listeners is left out.
+// Metrics returns a collector of the node's metrics, for the registry of the server that embeds the node. It omits the metrics of the process and of the
+// node's own listeners.
 func (n *Node) Metrics() prometheus.Collector { return n.counts }
 
-// follow is serve without listeners and signals: it applies changes of the file, until ctx is done.
+// follow replaces serve in an embedded node, which has no listeners or signal handlers. It applies changes of the config file until ctx is done.
 func (n *Node) follow(ctx context.Context) error {
 	if n.cfg.Started != nil {
 		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})

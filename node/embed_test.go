@@ -29,7 +29,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// embedded reads settings as a server does that runs a node itself.
+// embedded parses text as the config file of a server that embeds a node.
 func embedded(t testing.TB, text string) config.Config {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "edge.yaml")
@@ -47,7 +47,7 @@ func embedded(t testing.TB, text string) config.Config {
 
 const twoUploads = "version: 1\nlimits: [{name: uploads, capacity: 2, refill_rate: 1/h}]\n"
 
-// Two servers, each with a node of its own, hold one limit. They obey the file of either.
+// Two servers that each embed a node enforce one shared limit. A change to the config file of either applies to both.
 func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 	seeds.SkipSlow(t)
 	var nodes []*Node
@@ -80,7 +80,7 @@ func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 	})
 }
 
-// Whether a server asks a node or runs one, its clients see no difference.
+// The embedded middleware and the middleware of node/client send the same responses.
 func TestTheMiddlewareAnswersAsTheClients(t *testing.T) {
 	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(`
@@ -101,11 +101,11 @@ groups: {api: [daily, each]}
 	keys := func(r *http.Request) map[string]string {
 		return map[string]string{"org": r.Header.Get("X-Org"), "user": r.Header.Get("X-User-ID")}
 	}
-	times := regexp.MustCompile(`w=\d+;r=|t=\d+|in \d+ s|Retry-After: \d+`) // what counts down; the w of a policy is compared
+	times := regexp.MustCompile(`w=\d+;r=|t=\d+|in \d+ s|Retry-After: \d+`) // masks the values that count down; the w of a policy is still compared
 	for name, it := range map[string]struct {
 		middleware.Config
 		user     string
-		statuses string // of three requests
+		statuses string // the expected statuses of three requests
 	}{
 		"a key":             {middleware.Config{Limit: "uploads", Key: key}, "ann", "200 200 429"},
 		"a strange key":     {middleware.Config{Limit: "uploads", Key: key}, "a/b?c=%2F\xff" + strings.Repeat("long", 100), "200 200 429"},
@@ -120,9 +120,7 @@ groups: {api: [daily, each]}
 			"403 403 403"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if it.OnFailure == 0 {
-				it.OnFailure = middleware.FailClosed
-			}
+			it.OnFailure = cmp.Or(it.OnFailure, middleware.FailClosed)
 			it.Logger = slog.New(slog.DiscardHandler)
 			far, err := remote.New(remote.Config{Addr: "http://" + n.HTTPAddr, Limit: it.Limit, Key: it.Key, Keys: it.Keys, Cost: it.Cost,
 				OnFailure: remote.Fallback(it.OnFailure), Logger: it.Logger, Timeout: 10 * time.Second})
@@ -133,18 +131,19 @@ groups: {api: [daily, each]}
 			stored := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Write([]byte("stored")) })
 			var said [2]string
 			for i, h := range []http.Handler{far.Middleware(stored), n.Middleware(it.Config)(stored)} {
-				org := strings.ReplaceAll(name, " ", "-") + []string{"-far", "-near"}[i] // buckets of its own
+				org := strings.ReplaceAll(name, " ", "-") + []string{"-far", "-near"}[i] // each middleware gets its own buckets
 				if it.user == "blocked" {
 					n.Call(t, "PUT", "/-/plans/org="+org, "blocked=card declined")
+				}
+				user := it.user
+				if user != "" && it.Key != nil {
+					user += org
 				}
 				var statuses []string
 				for range 3 {
 					r, w := httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
 					r.Header.Set("X-Org", org)
-					r.Header.Set("X-User-ID", it.user)
-					if it.user != "" && it.Key != nil {
-						r.Header.Set("X-User-ID", it.user+org)
-					}
+					r.Header.Set("X-User-ID", user)
 					h.ServeHTTP(w, r)
 					statuses = append(statuses, http.StatusText(w.Code))
 					said[i] += times.ReplaceAllString(headerText(w.Header())+w.Body.String(), "…")
@@ -166,11 +165,11 @@ func texts(statuses string) string {
 
 func headerText(h http.Header) string {
 	var b bytes.Buffer
-	h.Write(&b) // in order
+	h.Write(&b) // sorted by name
 	return b.String()
 }
 
-// The server's own registry, which knows the process already, takes the node's metrics.
+// The node's metrics can be registered in a registry that already has the Go and process collectors.
 func TestTheServersRegistryTakesTheMetrics(t *testing.T) {
 	n, _, _ := nodetest.Start(t, embedded(t, twoUploads), New)
 	registry := prometheus.NewRegistry()
@@ -188,14 +187,15 @@ func TestTheServersRegistryTakesTheMetrics(t *testing.T) {
 	t.Errorf("no takes among %d families", len(families))
 }
 
-// Ports and signals are the server's: a node that is told of neither opens no socket, and SIGHUP ends the process as ever.
+// The embedding server owns the ports and the signals. By default, an embedded node opens no socket, and SIGHUP still ends the process.
 func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux's /proc and GNU env")
 	}
 	const child = "OPENCLAW_TEST_EMBEDDED"
 	if os.Getenv(child) == "" {
-		cmd := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", os.Args[0], "-test.run=^"+t.Name()+"$") // nohup may have started the tests
+		// Restore the default action, as nohup may have started the tests.
+		cmd := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), child+"=1")
 		out, err := cmd.CombinedOutput()
 		if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGHUP {
@@ -204,7 +204,7 @@ func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
 		return
 	}
 	nodetest.Start(t, embedded(t, twoUploads), New)
-	files, _ := os.ReadDir("/proc/self/fd") // Linux alone has it
+	files, _ := os.ReadDir("/proc/self/fd") // only Linux has this directory
 	for _, f := range files {
 		if to, _ := os.Readlink("/proc/self/fd/" + f.Name()); strings.HasPrefix(to, "socket:") {
 			t.Fatal("a socket is open")
@@ -213,10 +213,10 @@ func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Minute) // it ends before
+	time.Sleep(time.Minute) // the signal ends the process before this returns
 }
 
-// A server that has stopped its node finds nothing of it alive.
+// Stopping an embedded node ends all of its goroutines.
 func TestNothingIsLeftOfAStoppedNode(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	_, _, stop := nodetest.Start(t, embedded(t, twoUploads), New)
@@ -232,7 +232,7 @@ func TestANodeToJoinNeedsAnAddressOfOurs(t *testing.T) {
 	}
 }
 
-// BenchmarkInTheSameProcess is a decision in a server that runs a node: alone, and for a request with its headers.
+// BenchmarkInTheSameProcess measures a decision of an embedded node, both as a direct take and for an HTTP request with its headers.
 func BenchmarkInTheSameProcess(b *testing.B) {
 	n, _, _ := nodetest.Start(b, embedded(b, "limits: [{name: api, capacity: 1000000000, refill_rate: 1000000}]"), New)
 	b.Run("take", func(b *testing.B) {
@@ -273,7 +273,7 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	}
 }
 
-// What serve starts, it ends: a test process that holds many nodes would drown otherwise.
+// serve ends every goroutine that it starts. Otherwise they would pile up in a test process that runs many nodes.
 func TestServingLeavesNothingBehind(t *testing.T) {
 	defer leak.None(t, goleak.IgnoreCurrent())
 	t.Run("a life", func(t *testing.T) {

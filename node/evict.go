@@ -30,9 +30,10 @@ func allEvict(members []gossip.Member, running func(gossip.Member) bool) bool {
 	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < evictsSince && running(m) })
 }
 
-// rejoin is gossip.Config.Rejoin. Data that is older than the cluster's memory of erasures must not return.
+// rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after an eviction. It may not if it was absent for
+// longer than erasure tombstones last, because its data could bring erased customers back.
 func (n *Node) rejoin(absentSince time.Time) bool {
-	if own := n.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() { // the peer counted only since its own start
+	if own := n.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() { // the peer measures the absence only from its own start, so it may be longer
 		absentSince = time.UnixMilli(own)
 	}
 	if !absentSince.IsZero() && n.wallNow().Sub(absentSince) >= ledger.TombstoneTTL {

@@ -13,8 +13,8 @@ const (
 	stoppingTimeout      = time.Second
 )
 
-// canBeSpared reports whether the cluster keeps its majority if this node leaves. While a voter is missing, that depends on who else is
-// stopping. Each node sets stopping before it asks, so of any two, at least one knows of the other.
+// canBeSpared reports whether the cluster keeps its majority if this node leaves. While a voter is missing, the answer depends on which other nodes are
+// stopping, so it asks them. Each node sets n.stopping before it asks, so of two nodes that stop together, at least one learns of the other.
 func (n *Node) canBeSpared(ctx context.Context) bool {
 	a := n.refill.State.Load()
 	_, missing := a.Votes()
@@ -45,8 +45,8 @@ func (n *Node) canBeSpared(ctx context.Context) bool {
 	return int(running.Load()) > len(missing)+int(silent.Load())
 }
 
-// logStaying says why a node that cannot be spared remains a member. reachable counts the node itself. The last node of a shutdown has
-// nobody to warn about; if it is only cut off, the others report it as missing.
+// logStaying logs why a stopping node remains a member of the cluster. reachable is the number of reachable members, including this node. The last node
+// of a shutdown logs no warning, because no other node is affected. If it is merely cut off, the others report it as missing.
 func logStaying(log *slog.Logger, reachable int) {
 	if reachable <= 1 {
 		log.Info("stopping without leaving the cluster: no other member is reachable")

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
-// logged is a server that does not listen, and its log.
+// logged returns a server that does not listen, and the buffer that it logs to.
 func logged(t *testing.T, text string) (*server, *bytes.Buffer) {
 	n, err := New(fixture.FileConfig(t, text))
 	if err != nil {
@@ -27,7 +27,7 @@ func logged(t *testing.T, text string) (*server, *bytes.Buffer) {
 	return s, log
 }
 
-// The log may stand beside the config, and each of its lines wakes the watch.
+// The log file may be in the config's directory, where each new log line wakes the file watcher again.
 func TestAMissingConfigIsLoggedOnce(t *testing.T) {
 	s, log := logged(t, fixture.GoodFile)
 	r, err := newReloader(s.node)
@@ -45,7 +45,7 @@ func TestAMissingConfigIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// Where a setting wants the name of a file or of a variable, people write the secret itself. It does not get into the log.
+// Users sometimes write a secret into a setting that expects the name of a file or a variable. The secret must not appear in the log.
 func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 	const secret = "0123456789abcdef0123456789abcdef"
 	for _, setting := range []string{
@@ -70,7 +70,7 @@ func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 	}
 }
 
-// A client that guesses tokens is seen in the log, and cannot fill it.
+// A client that guesses tokens appears in the log, but cannot flood it.
 func TestRefusalsAreLoggedOnceAMinute(t *testing.T) {
 	var log bytes.Buffer
 	c := fixture.WithTokens(t)

@@ -11,13 +11,13 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// Pack packs segments whose buckets and records agree.
+// Pack packs the given segments so that their buckets and reservation records are consistent with each other.
 func (s keptSegments) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
 	return s.keeper.n.packCut(ctx, s.Segments, which, emit)
 }
 
-// packCut is Segments.Pack with a reserve.Cut. The records that change meanwhile join the last batch of their kind, whatever their segment:
-// a batch of their own would cost another write.
+// packCut is Segments.Pack with a reserve.Cut. Records that change during packing are added to the last batch of their kind, regardless of their
+// segment, because a separate batch would cost another write.
 func (n *Node) packCut(ctx context.Context, g *replica.Segments, which []int, emit func(segment int, batch []byte) error) error {
 	cut := reserve.BeginCut(n.Reservations, segment.MaxPayload)
 	defer cut.End()

@@ -11,21 +11,21 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// A node that has left owns every segment, so its final snapshot is a complete copy. Non-voters stop too often for that: they hand their
-// changes to a voter, which saves them with its own.
+// A node that has left the cluster owns every segment, so its final snapshot is a complete copy of the data. Non-voters stop too often to afford that.
+// They hand their changes over to a voter, which saves them together with its own.
 
 const (
-	handoverTimeout = 2 * time.Second // then the node writes its final snapshot after all
+	handoverTimeout = 2 * time.Second // after this time, the node gives up and writes its own final snapshot
 	handoverPoll    = 10 * time.Millisecond
 )
 
-// keptSegments are the segments of a node that may hand them over.
+// keptSegments wraps a node's segments so that the node can hand them over to a successor instead of saving them.
 type keptSegments struct {
 	*replica.Segments
 	keeper *keeper
 }
 
-// Owns is false for all segments while the node's successor is a member.
+// Owns reports whether this node must save a segment. It returns false for all segments while the node's successor is a member.
 func (s keptSegments) Owns(segment int) bool {
 	_, handedOver := memberByWriter(s.View(), s.keeper.successor.Load())
 	return !handedOver && s.Segments.Owns(segment)
@@ -39,8 +39,8 @@ func memberByWriter(v *gossip.View, writer uint64) (gossip.Member, bool) {
 	return v.Members[i], true
 }
 
-// handOver looks for the successor of a non-voter that has stopped serving: a voter that has acknowledged its changes, and says afterwards
-// that it will save them. Gossip must still be running.
+// handOver looks for the successor of a non-voter that has stopped serving. The successor is a voter that has acknowledged the non-voter's changes, and
+// then confirms that it will save them. Gossip must still be running.
 func (k *keeper) handOver(ctx context.Context) {
 	if k == nil || !k.n.cfg.NoVote || !k.stores.Shared || !k.rounds.Load() {
 		return
@@ -48,7 +48,8 @@ func (k *keeper) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	stopped := time.Now()
-	queued := k.awaitView(ctx, func(v *gossip.View) bool { return v.At.After(stopped) }) // its round has queued the last changes
+	// A gossip round that began after the stop has queued the last changes.
+	queued := k.awaitView(ctx, func(v *gossip.View) bool { return v.At.After(stopped) })
 	if queued == nil {
 		return
 	}
@@ -67,7 +68,8 @@ func (k *keeper) handOver(ctx context.Context) {
 	asking.Wait()
 }
 
-// willSave reports whether a voter will save the changes that were queued up to a time. Older releases reject the call.
+// willSave waits until a voter has acknowledged the changes that were queued up to the given time, and reports whether the voter promises to save them.
+// Older releases reject the call.
 func (k *keeper) willSave(ctx context.Context, voter gossip.Member, queued time.Time) bool {
 	member := true
 	v := k.awaitView(ctx, func(v *gossip.View) bool {
@@ -81,7 +83,7 @@ func (k *keeper) willSave(ctx context.Context, voter gossip.Member, queued time.
 	return err == nil
 }
 
-// awaitView returns the first view that is ok, or nil if ctx ends first.
+// awaitView polls the gossip view until ok accepts it, and returns that view. It returns nil if ctx ends first.
 func (k *keeper) awaitView(ctx context.Context, ok func(*gossip.View) bool) *gossip.View {
 	for {
 		if v := k.n.gossip.View(); ok(v) {
@@ -95,15 +97,17 @@ func (k *keeper) awaitView(ctx context.Context, ok func(*gossip.View) bool) *gos
 	}
 }
 
-// answerWillSave returns an error unless what this node has now will reach the shared stores.
+// answerWillSave handles methodWillSave. It returns an error unless the data that this node now holds will be saved to the shared stores.
 func (n *Node) answerWillSave([]byte) ([]byte, error) {
-	if k := n.keeper.Load(); k == nil || !k.stores.Shared || !k.rounds.Load() || k.primaryFails.Load() || n.refill.Stopping() {
+	k := n.keeper.Load()
+	isSaving := k != nil && k.stores.Shared && k.rounds.Load() && !k.primaryFails.Load()
+	if !isSaving || n.refill.Stopping() {
 		return nil, errors.New("this node is stopping, or is not saving to a shared store")
 	}
 	return nil, nil
 }
 
-// observe is called after each call of a store.
+// observe records the metrics of a store operation, and tracks whether writes to the primary store are failing.
 func (k *keeper) observe(store, op, result string, took time.Duration) {
 	k.n.stores.observe(store, op, result, took)
 	if op == "put" && store == k.stores.Primary.Name() {

@@ -9,13 +9,14 @@ import (
 
 const (
 	lastToldEvery = 3 * time.Second
-	// lastIdle ends a stop while no store takes anything. Calls of KV and Redis end before: it is for a disk that hangs.
+	// lastIdle is how long a stopping node waits for a final snapshot that makes no progress. Calls to KV and Redis time out sooner, so this bound
+	// matters only for a hung disk.
 	lastIdle = 2 * time.Minute
 
 	incomplete = "stopped before the final snapshot was complete; unsaved usage is lost unless another node is running"
 )
 
-// awaitLast waits for the last snapshot, as long as it goes on, and tells the log and systemd how far it is.
+// awaitLast waits for the final snapshot for as long as it makes progress, and reports that progress to the log and to systemd.
 func (k *keeper) awaitLast(done <-chan error) error {
 	tick := time.NewTicker(lastToldEvery)
 	defer tick.Stop()
@@ -32,7 +33,7 @@ func (k *keeper) awaitLast(done <-chan error) error {
 			if all := valuesWritten(&s); all != written {
 				written, moved = all, now
 			}
-			if now.Sub(moved) >= lastIdle { // the goroutine may outlive Run: nothing ends a write to such a disk
+			if now.Sub(moved) >= lastIdle { // the snapshot goroutine may outlive Run, because a write to a hung disk cannot be canceled
 				return fmt.Errorf("%s: %s, with no progress for %v", incomplete, k.lastSoFar(s.Finishing), lastIdle)
 			}
 			k.n.log.Info("writing the final snapshot: " + k.lastSoFar(s.Finishing))
@@ -41,10 +42,10 @@ func (k *keeper) awaitLast(done <-chan error) error {
 	}
 }
 
-// lastSoFar is how far the last snapshot is, in plain words.
+// lastSoFar describes the progress of the final snapshot, for the log and for errors.
 func (k *keeper) lastSoFar(f persist.Finishing) string {
 	where := "in " + f.Store
-	if f.Store == "disk" || !k.stores.Shared { // a disk that has KV's place has its name, too
+	if f.Store == "disk" || !k.stores.Shared { // a local store that stands in for KV also has KV's name, so the name alone is not enough
 		where = "on disk"
 	}
 	if f.Of == 0 {

@@ -12,13 +12,13 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// Ready tells whether the node is fit for traffic, and if not, why.
+// Ready reports whether the node is ready for traffic. If it is not, the string gives the reason.
 func (n *Node) Ready() (bool, string) {
 	s, why := n.State()
 	return s == api.Ready, why
 }
 
-// State tells whether the node is fit for traffic. If not, the text says why, and what to do.
+// State returns the readiness state of the node. Unless the state is api.Ready, the string gives the reason and what to do.
 func (n *Node) State() (api.State, string) {
 	v := n.gossip.View()
 	switch {
@@ -49,13 +49,13 @@ func (n *Node) State() (api.State, string) {
 	return api.Ready, ""
 }
 
-// starting tells whether the node runs, and has not caught up yet.
+// starting reports whether the node is running but has not caught up with the cluster yet.
 func (n *Node) starting() bool { return n.gossip.Addr() != "" && !n.CaughtUp() }
 
 // majorityLog is the state of logNoMajority.
 type majorityLog struct {
-	next time.Time // of the next check
-	said string    // "": the node has had a majority since
+	next time.Time // the time of the next check
+	said string    // the last message that was logged; "" if the node has had a majority since then
 }
 
 // logNoMajority logs what /readyz says once the majority has been missing for a lease, and whenever that text changes.
@@ -74,13 +74,13 @@ func (n *Node) logNoMajority(now time.Time) {
 	}
 }
 
-// noMajority says which members are missing, and what to do. otherKey has the nodes that send with another gossip key.
+// noMajority returns a message that names the missing members and says what to do. otherKey lists the nodes that use a different gossip key.
 func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 	if !slices.ContainsFunc(v.Members, func(m gossip.Member) bool { return !m.NonVoter }) {
 		return "no majority: all members have gossip.vote: false, so quorum limits do not refill; start a node that votes, or check that --join and the gossip key match those of the other nodes"
 	}
 	votes, names := a.Votes()
-	if len(names) == 0 { // after a clean stop, it does not know who votes
+	if len(names) == 0 { // after a clean stop, the node does not know which members vote
 		for _, m := range v.Members {
 			if !m.NonVoter && !a.HasLinkTo(m.Node) {
 				names = append(names, m.Node)

@@ -9,7 +9,7 @@ import (
 // slidingSince is the first gossip version with sliding windows.
 const slidingSince = 9
 
-// slidingKindOf returns the kind under which stores and backups have the buckets of sliding windows.
+// slidingKindOf returns the kind under which stores and backups hold the buckets of sliding windows.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storedOnly{limiter.SlidingBuckets(l)},

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// refillLoop is the refill daemon. It closes ticks when takes may come: after its first step, and where there is nobody to join,
-// once the node is a cluster of its own.
+// refillLoop runs tick periodically until ctx ends. It closes ticks when the node can serve takes: after the first tick or, if the node has no seeds to
+// join, once it has formed a cluster of its own.
 func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
 	select {
 	case <-n.gossip.Started():
@@ -30,7 +30,7 @@ func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
 	step := n.step()
 	tick := time.NewTicker(step)
 	defer tick.Stop()
-	var windowStarts <-chan time.Time // a short window must not wait for the next tick
+	var windowStarts <-chan time.Time // fires when a short window starts, which must not wait for the next tick
 	for {
 		select {
 		case <-windowStarts:
@@ -50,7 +50,7 @@ func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
 	}
 }
 
-// step is how often the refill daemon ticks now.
+// step returns the current interval between ticks.
 func (n *Node) step() time.Duration {
 	if n.cfg.Tick > 0 {
 		return n.cfg.Tick
@@ -58,8 +58,8 @@ func (n *Node) step() time.Duration {
 	return n.TickEvery()
 }
 
-// logRefill says how fast the refill clocks run from now on. Joins, starts and stops change that, too: people hear only of members that
-// are missing, and that they are back.
+// logRefill logs the new speed of the refill clocks. Joins, starts and stops also change that speed, so most changes are logged at debug level. Only
+// unreachable members and their return are logged at info level.
 func (n *Node) logRefill() {
 	state := n.refill.State.Load()
 	_, missing := state.Votes()
@@ -74,7 +74,8 @@ func (n *Node) logRefill() {
 	n.log.Log(context.Background(), level, what, "refill", state, "members", state.Members)
 }
 
-// tick is one step of the daemon.
+// tick is one step of refillLoop. It advances the refill clock, completes the startup once the node has its data, and runs the periodic work of the
+// other parts.
 func (n *Node) tick(now time.Time) {
 	v := n.gossip.View()
 	before, readings, starting := n.refill.State.Load(), n.refill.Readings(), !n.CaughtUp()
@@ -82,12 +83,12 @@ func (n *Node) tick(now time.Time) {
 		n.logRefill()
 	}
 	loaded := n.keeper.Load().hasRestored() && n.strict.Replayed()
-	restored := n.CaughtUp() || loaded && v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime()
+	restored := n.CaughtUp() || loaded && n.isSynced(v)
 	if restored && !n.CaughtUp() {
 		n.refill.StartSteady(n.Now())
 	}
 	if restored && n.HasStrict() {
-		n.refill.FollowSteady() // before Resume, or the rest of the downtime would refill takes after the start
+		n.refill.FollowSteady() // must precede Resume, or the remaining downtime would refill tokens that are taken after the start
 	}
 	if restored {
 		n.refill.Resume(n.Now())
@@ -106,13 +107,19 @@ func (n *Node) tick(now time.Time) {
 	n.saveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
-		n.customers.Invalidate() // more buckets may turn out to be from before an expiry: see limit.Limit.EndOverrides
+		// After a clock jump or during startup, more buckets may turn out to predate the expiry of an override; see limit.Limit.EndOverrides.
+		n.customers.Invalidate()
 	}
 	n.Reservations.Tick()
 	n.Limiter.Tick(n.restoredAll())
 }
 
-// hasJumped tells whether a refill clock has made up for a downtime or a partition during one tick.
+// isSynced reports whether a starting node has received the cluster's data, refill clock and time of day.
+func (n *Node) isSynced(v *gossip.View) bool {
+	return v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime()
+}
+
+// hasJumped reports whether a refill clock advanced by more than a second during one tick, as it does to make up for a downtime or a partition.
 func hasJumped(before, after crdt.Readings) bool {
 	for p := range before {
 		if after[p]-before[p] > crdt.Instant(time.Second) {

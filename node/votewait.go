@@ -15,8 +15,8 @@ type voteWait struct {
 	blocked atomic.Bool // there is no majority, so the node is not ready anyway; the wait continues when there is one
 
 	// Only tick uses these.
-	began      time.Time // zero: not yet, or again after blocked
-	possibleAt time.Time // when a vote could last be granted
+	began      time.Time // the start of the wait; zero until it starts, and set again when blocked is cleared
+	possibleAt time.Time // the last time at which this node could still get a vote
 }
 
 // followVoteWait ends the wait once this node has its votes, or cannot get them.
@@ -32,13 +32,13 @@ func (n *Node) followVoteWait(now time.Time) {
 		w.began, w.possibleAt = now, now
 	}
 	votes := a.Majority && a.HasVote(n.cfg.Node)
-	// Only peers can tell the version of a dead member. If none does, its vote cannot be taken over.
+	// The version of a dead member is known only if a peer reports it. If no peer does, its vote cannot be taken over.
 	versionKnown := func(m gossip.Member) bool { return now.Sub(w.began) > 3*n.cfg.Lease || n.gossip.VersionKnown(m) }
 	if votes && n.strict.CanGetVote() || !votes && a.CanGrantVotes(versionKnown) {
 		w.possibleAt = now
 	}
-	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // to hear of the voters, or to elect a coordinator
-	most := 30*time.Second + 10*n.cfg.Lease        // to copy the strict state, and to replace several dead voters
+	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // the time needed to learn who the voters are, or to elect a coordinator
+	most := 30*time.Second + 10*n.cfg.Lease        // the time needed to copy the strict state and to replace several dead voters
 	switch {
 	case n.cfg.NoVote && a.Majority:
 		w.over.Store(true)
@@ -54,7 +54,7 @@ func (n *Node) followVoteWait(now time.Time) {
 	}
 }
 
-// lacksMajority tells whether limits of this node have stopped refilling because it has no majority.
+// lacksMajority reports whether the node has quorum limits that have stopped refilling because it has no majority.
 func (n *Node) lacksMajority() bool {
 	return n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum)
 }

@@ -29,7 +29,8 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 	if deadline, ok := ctx.Deadline(); ok {
 		o.Wait = min(max(time.Millisecond, time.Until(deadline)), o.Wait)
 	}
-	canceled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // at the deadline, the queue's owner has the last word
+	// Ignore the deadline of ctx: the node that owns the queue decides when the wait is over.
+	canceled, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		if errors.Is(ctx.Err(), context.Canceled) {
@@ -46,8 +47,8 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 	return out, nil
 }
 
-// Pause holds all waiters for the limit and key of a request, on every node, for up to ten minutes. If a pause already ends later, that one stays.
-// It returns the time left.
+// Pause suspends the queue for the limit and key of a request, on every node, for up to ten minutes. It does not shorten an existing pause. It returns
+// the time until the pause ends.
 func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 	req, err := n.requestOf(&r)
 	if err != nil {
@@ -56,8 +57,8 @@ func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 	return n.waits.Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
 }
 
-// ReportRemaining lowers the bucket of a request to the tokens that its provider has left, and returns by how much. It never raises the
-// bucket, so it is safe to repeat. A negative number puts the bucket in debt.
+// ReportRemaining lowers the bucket of a request to the number of tokens that the upstream provider has left, and returns the number of tokens that it
+// removed. It never raises the bucket, so it is safe to repeat. A negative number puts the bucket in debt.
 func (n *Node) ReportRemaining(r Request, remaining int64) (int64, error) {
 	req, err := n.requestOf(&r)
 	if err != nil {

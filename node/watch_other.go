@@ -2,5 +2,5 @@
 
 package node
 
-// isBeingWritten returns false, because only Linux can tell.
+// isBeingWritten always returns false, because open writers can be detected only on Linux.
 func isBeingWritten(string) bool { return false }

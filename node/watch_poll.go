@@ -21,7 +21,8 @@ func newFilePoller(paths []string) filePoller {
 	return filePoller{paths: paths, last: statAll(paths)}
 }
 
-// poll reports whether a file has changed, and all have then stayed the same for one interval. A half-written file may be valid, too.
+// poll reports whether a file has changed and all files have then stayed the same for one interval. The delay avoids loading a half-written file, which
+// may happen to be valid.
 func (p *filePoller) poll() bool {
 	now := statAll(p.paths)
 	wasChanging := p.isChanging

@@ -21,7 +21,7 @@ func (n *Node) newWebhooks() *webhook.Sender {
 	return s
 }
 
-// noteDenial is given to the limiter, which is created before the sender.
+// noteDenial passes a denial to the webhook sender. The limiter needs this indirection because it is created before the sender.
 func (n *Node) noteDenial(l *limiter.Limit, key string, cost int64, level crdt.Milli) {
 	n.webhooks.NoteDenial(l, key, cost, level)
 }

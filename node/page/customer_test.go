@@ -39,7 +39,7 @@ plans:
   pro: {monthly: 5000000}
 `
 
-// desk is a browser on the page of one node, while the customers call the two others.
+// desk is a browser that shows the status page of one node, while customers send requests to the two other nodes.
 type desk struct {
 	*chromium.Person
 	t     *testing.T
@@ -50,7 +50,7 @@ func (d desk) take(node int, limit, query string) int {
 	return status(d.t, "POST", "http://"+d.nodes[node].HTTP+"/v1/take/"+limit+"?"+query)
 }
 
-// takeUntil repeats a take until it gets a status.
+// takeUntil repeats a take until the response has the status want.
 func (d desk) takeUntil(want, node int, limit, query string) {
 	d.t.Helper()
 	for end := time.Now().Add(time.Minute); d.take(node, limit, query) != want; time.Sleep(20 * time.Millisecond) {
@@ -62,7 +62,7 @@ func (d desk) takeUntil(want, node int, limit, query string) {
 
 func (d desk) run(script string) { d.t.Helper(); d.Do(chromedp.Evaluate[chromedp.Void](script)) }
 
-// lookUp searches for pairs of a key and a value.
+// lookUp fills in and submits the customer search form. pairs alternates between key names and values.
 func (d desk) lookUp(pairs ...string) {
 	d.t.Helper()
 	d.Until("there is a search form", visible("#lookup input"))
@@ -103,7 +103,7 @@ func (d desk) inspect(name string) {
 		d.Do(chromedp.EmulateViewport(width, 800))
 		d.Until("nothing sticks out", `[...document.querySelectorAll("main *, dialog *")].every((e) => e.getBoundingClientRect().right <= document.documentElement.clientWidth + 0.5)`)
 		if dir := os.Getenv("OPENCLAW_SCREENSHOTS"); dir != "" {
-			time.Sleep(300 * time.Millisecond) // the bars move
+			time.Sleep(300 * time.Millisecond) // wait for the animation of the bars
 			png, err := chromedp.Run(d.Context, chromedp.FullScreenshot(100))
 			if err == nil {
 				err = os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.png", name, width)), png, 0o600)
@@ -179,7 +179,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("it is read-only", visible("#read-only")+" && !"+visible("[data-action]")+" && !"+visible(".column"))
 	d.inspect("read-only")
 
-	// Locked.
+	// The operator signs in, and finds a customer who is locked out.
 	d.click("#sign-out")
 	d.Until("it asks for a token", visible("#token"))
 	d.Do(chromedp.SendKeys("#token", token+"\r"))
@@ -215,7 +215,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.allowed()
 	d.takeUntil(http.StatusOK, 2, "login", ann)
 
-	// Blocked. A plan keeps the block, and lifting the block keeps the plan.
+	// A blocked customer: assigning a plan keeps the block, and lifting the block keeps the plan.
 	d.lookUp("org", "acme")
 	assign := func(plan, receipt string) {
 		d.click(`[data-action="plan"]`)
@@ -239,7 +239,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("the plan is still there", chromium.Says(`[data-usage="monthly"]`, "5,000,000 from the plan pro"))
 	d.takeUntil(http.StatusOK, 2, "monthly", "org=acme")
 
-	// Exhausted. A double click and a retry count once.
+	// A customer with an exhausted quota: a top-up counts once, despite a double click and a retry.
 	d.lookUp("org", hostile)
 	d.denied("monthly")
 	d.Until("it shows the previous window", chromium.Says(`[data-usage="monthly"]`, "Previous window: 0 used"))

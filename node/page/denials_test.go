@@ -47,7 +47,7 @@ const (
 	secretKey  = "sk-live-4f9a7c2e8b1d6035aa"
 )
 
-// send makes a request such as "POST /v1/take/a/b" with the operator token, and pairs of a header's name and value.
+// send makes a request such as "POST /v1/take/a/b" with the operator token, and returns the status. headers alternates between names and values.
 func (d desk) send(node int, call, body string, headers ...string) int {
 	d.t.Helper()
 	method, path, _ := strings.Cut(call, " ")
@@ -87,7 +87,7 @@ func (d desk) command(args ...string) string {
 	return string(output)
 }
 
-// addBystanders makes customers with an empty quota whom nothing denies: 1,000 idle ones, and one who has spent a trial and now pays.
+// addBystanders creates customers who have used up a quota but are never denied: 1,000 idle ones, and one who has spent a trial and now pays.
 func (d desk) addBystanders() {
 	var takes []string
 	for i := range 1000 {
@@ -98,7 +98,7 @@ func (d desk) addBystanders() {
 	d.want(http.StatusOK, 0, "POST /v1/take/trial/paying?cost=150", "")
 }
 
-// denyTenParties denies each party in another way, and spreads them over the nodes.
+// denyTenParties causes denials for ten customers, each in a different way, spread over the nodes.
 func (d desk) denyTenParties() {
 	const ok, limited = http.StatusOK, http.StatusTooManyRequests
 	twice := func(node int, call string, headers ...string) {
@@ -137,7 +137,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	d.addBystanders()
 	d.denyTenParties()
 
-	const keyHash = "f0e7f22b9553a5dd627604e5b539b770" // of secretKey
+	const keyHash = "f0e7f22b9553a5dd627604e5b539b770" // the hash of secretKey
 	parties := []string{markupKey, "initech|eve", "parallel", "patient", "unpaid", keyHash, "zenith", "bulk", "oversize", "fraud"}
 	d.Until("the page has ten rows", `document.querySelectorAll("#denials tbody tr").length === 10`)
 	table := d.command("denials")
@@ -164,7 +164,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	}
 	d.inspect("denials")
 
-	// The customer page.
+	// A denial links to the customer's page, which explains it.
 	d.want(http.StatusOK, 0, "POST /v1/take/stricter/bulk?cost=5000", "")
 	d.want(http.StatusOK, 0, "POST /v1/take/stricter/bulk?cost=5000", "")
 	d.click(`#denials a[href="#org=bulk"]`)

@@ -42,7 +42,7 @@ type Header struct {
 	Cluster  string        `json:"cluster"`
 	Node     string        `json:"node"`
 	Time     time.Time     `json:"time"`
-	Readings crdt.Readings `json:"readings"` // of the refill clock at that time
+	Readings crdt.Readings `json:"readings"` // the refill clock's readings at Time
 }
 
 // ReadingsAt returns what the refill clock of the backup's cluster would read at a time, had it run on at full speed.

@@ -14,7 +14,7 @@ import (
 const (
 	maxHeaderSize = 64 << 10
 	maxBatchSize  = 16 << 20
-	maxBatches    = 1 << 17 // a backup of MaxSize has about 16,000. Zeros would read as any number of empty ones
+	maxBatches    = 1 << 17 // a backup of MaxSize has about 16,000; without a bound, a stream of zeros would read as endless empty batches
 )
 
 // Receive reads a file for Decode. It stops at the first bytes that cannot belong to a backup, so that a wrong file is never held in memory.
@@ -44,7 +44,8 @@ func (r *receiver) receive() error {
 			return err
 		}
 		if bytes.HasPrefix(prefix, []byte(endMarker)) {
-			if _, err := r.next(sha256.Size); err != nil { // the prefix has the checksum's first byte, so this is one byte too many
+			// prefix already holds the checksum's first byte, so this read succeeds only if the file has trailing data.
+			if _, err := r.next(sha256.Size); err != nil {
 				return err
 			}
 			return errors.New("the backup is damaged: the file continues after its end marker and checksum")

@@ -13,13 +13,13 @@ import (
 	"github.com/openclaw/edge/node/internal/match"
 )
 
-// firstWindow is the time, in Unix nanoseconds, from which crdt.Generation tells windows apart.
+// firstWindow is the earliest time, in Unix nanoseconds, for which crdt.Generation can distinguish windows.
 var firstWindow = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
 
 // need is an attribute that a limit reads.
 type need struct {
 	isMet  func(*accesslog.Entry) bool
-	reason string // for a request that does not meet it
+	reason string // reported for a request that lacks the attribute
 }
 
 // unmet returns why an entry does not meet all needs, or "".
@@ -32,8 +32,8 @@ func unmet(needs []need, e *accesslog.Entry) string {
 	return ""
 }
 
-// conditionNeeds returns what a limit's when and unless read, and adds it to wanted. A node applies a limit whose conditions it cannot
-// evaluate, which would be a guess here.
+// conditionNeeds returns the attributes that a limit's when and unless settings read, and adds them to wanted. A node applies a limit whose conditions
+// it cannot evaluate. A replay counts such a request as unknown instead, because applying the limit would be a guess.
 func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	sources := map[string]key.Source{
 		api.AttrMethod: key.Method, api.AttrHost: key.Host, api.AttrPath: key.Path, api.AttrPeer: key.IP,
@@ -59,7 +59,7 @@ func readsForwardedFor(d *crdt.Definition) bool {
 	})
 }
 
-// decisionNeeds returns what a limit reads once it applies, and adds it to wanted.
+// decisionNeeds returns the attributes that are needed to decide a request to which the limit applies, and adds them to wanted.
 func decisionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	switch {
 	case d.InFlight:

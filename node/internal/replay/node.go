@@ -14,7 +14,7 @@ import (
 
 const (
 	nodeName   = "replay"
-	maxBuckets = 16_000_000 // the most that a limit may have
+	maxBuckets = 16_000_000 // the largest valid value of max_buckets
 )
 
 // node is a cluster of one member, whose time is that of the log. Its limiters share the clocks, but no buckets.
@@ -24,8 +24,8 @@ type node struct {
 	refill   *refill.Clock
 	limiters []*limiter.Limiter
 
-	shard    int // the next one to sweep
-	requests int // since the last sweep
+	shard    int // the next shard to sweep
+	requests int // the number of requests since the last sweep
 }
 
 func newNode(now time.Time) *node {
@@ -65,8 +65,8 @@ func (n *node) advance(now time.Time) {
 	}
 }
 
-// sweep is called for each request, and frees the buckets that are full or of past windows. It is paced by the number of keys: at a real node's
-// pace, a long and quiet log would spend its time on visiting the same buckets.
+// sweep frees the buckets that are full or belong to past windows. It is called for each request, and sweeps one shard at an interval that grows with
+// the number of keys. Sweeping by time, as a real node does, would make a long and quiet log visit the same buckets over and over.
 func (n *node) sweep(keys int) {
 	n.requests++
 	if n.requests < 64+2*keys/store.Shards {
@@ -78,13 +78,14 @@ func (n *node) sweep(keys int) {
 	n.shard, n.requests = (n.shard+1)%store.Shards, 0
 }
 
-// enforced returns a limit as replay plays it: it denies, needs no leader, and has a bucket for every key.
+// enforced returns d as a replay plays it: not in shadow mode, not strict (so that it needs no leader), and with room for a bucket for every key.
 func enforced(d crdt.Definition) crdt.Definition {
 	d.Strict, d.Shadow, d.MaxBuckets = false, false, maxBuckets
 	return d
 }
 
-// twin returns a limit with the same rate or window that denies nothing. The peak usage of a key is the capacity that the key needs.
+// twin returns a limit with the same rate or window as d, but with unlimited capacity. A key's peak usage in the twin is the capacity that the key
+// needs.
 func twin(d *crdt.Definition) crdt.Definition {
 	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Sliding: d.Sliding, Zone: d.Zone, Key: d.Key}
 	t.SetInterval(d.Interval())

@@ -20,25 +20,25 @@ import (
 
 const reasonNoKey = "the request lacks the key, repeats it or has an invalid one, so a node would answer 400"
 
-// player decides the requests of a log. It takes the steps of decision.Service itself, because it must leave out the limits of a group that
-// it cannot evaluate.
+// player decides the requests of a log. It repeats the steps of decision.Service instead of calling it, because it must skip the limits of a group that
+// it cannot evaluate from the log.
 type player struct {
-	limits  []crdt.Definition // all of the config, as they are enforced
-	tallies []*tally          // of the limits that are played, by name
+	limits  []crdt.Definition // all limits of the config, as modified by enforced
+	tallies []*tally          // one for each limit that is played, in the order of their names
 	groups  []group
 	wanted  accesslog.Config
 
-	node        *node // nil until the first request tells the time
+	node        *node // nil until the first request provides the start time
 	twins       *limiter.Limiter
-	err         error // of starting the node
-	hasFraction bool  // some time is not a whole second
+	err         error // the error from starting the node
+	hasFraction bool  // at least one timestamp has a fraction of a second
 
 	// The current request. The memory is reused.
 	http    http.Request
 	request decision.Request
 	source  inbound.Source
 	asks    []limiter.Ask
-	askers  []*tally // for each of asks
+	askers  []*tally // askers[i] is the tally for asks[i]
 }
 
 // group is the limits that a request has to pass together. A limit that is played alone is a group of one.
@@ -47,7 +47,7 @@ type group struct {
 	limiter *limiter.Limiter
 }
 
-// newPlayer plays the limit or group with a name, or each limit alone if the name is empty.
+// newPlayer returns a player for the named limit or group. If name is empty, it plays each limit on its own.
 func newPlayer(limits []crdt.Definition, name string) (*player, error) {
 	set, err := crdt.NewSet(0, 0, limits)
 	if err != nil {
@@ -99,7 +99,8 @@ func (p *player) start(now time.Time) (err error) {
 		if g.members[0].limit.Then == "" {
 			continue
 		}
-		if g.limiter, err = p.node.addLimiter(p.limits); err != nil { // a chain spends quotas that are also played alone
+		// A chain needs its own limiter, because the quotas that it spends are also played alone.
+		if g.limiter, err = p.node.addLimiter(p.limits); err != nil {
 			return err
 		}
 	}
@@ -164,7 +165,7 @@ func (p *player) decide(g *group, e *accesslog.Entry, subject *match.Request) {
 		}
 		t.requests++
 		p.ask(g, t, &k)
-		for _, other := range key.Others(&k) { // of a repeated cookie
+		for _, other := range key.Others(&k) { // the other values of a repeated cookie
 			p.ask(g, t, &other)
 		}
 	}
@@ -206,6 +207,6 @@ func (p *player) needed(a *limiter.Ask) int64 {
 	l := p.twins.Find(a.Limit.Name)
 	asks := []limiter.Ask{{Key: a.Key, Decision: limiter.Decision{Limit: l, Cost: 1}}}
 	p.twins.DrawHere(asks)
-	used := l.Capacity - asks[0].Level - a.Limit.Early // a node lets a take spend that much refill in advance
+	used := l.Capacity - asks[0].Level - a.Limit.Early // a node lets a take spend Limit.Early tokens of refill in advance
 	return (used + crdt.Token - 1).Whole()
 }

@@ -18,11 +18,11 @@ var query = regexp.MustCompile(`\?[^\s"]+`)
 
 // redactor makes skipped lines safe to print. Their format is unknown, so it cannot tell where a secret ends, and cuts the line where one may begin.
 type redactor struct {
-	names   *regexp.Regexp // that precede a secret
+	names   *regexp.Regexp // matches the names that may precede a secret
 	hideAll bool           // a secret is in a field that has no name in the line
 }
 
-// newRedactor knows the hashed key parts of all limits, and the usual credentials.
+// newRedactor returns a redactor that hides the hashed key parts of all limits, and common credentials.
 func newRedactor(limits []crdt.Definition, fields map[string]string) (r redactor) {
 	names := []string{"authorization", "cookie", "bearer"}
 	for i := range limits {

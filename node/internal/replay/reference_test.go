@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The limits of referenceLimits. Their rates are exact in thousandths of a token per millisecond.
+// referenceConfig defines the same limits as referenceLimits. Their rates are exact in thousandths of a token per millisecond.
 const referenceConfig = `
 limits:
   - {name: bucket, key: ip, capacity: 6, refill_rate: 1, strict: true}
@@ -23,11 +23,12 @@ groups:
   site: [bucket, daily, login, short]
 `
 
-// referenceLimit is an implementation that shares no code with the limiter. It has a window, or else refills a token per second.
+// referenceLimit is a reference implementation that shares no code with the limiter. It has a fixed window or, if window is nil, refills one token per
+// second.
 type referenceLimit struct {
 	name     string
 	capacity int64
-	window   func(time.Time) time.Time // its start
+	window   func(time.Time) time.Time // returns the start of the window that contains a time
 	key      func(hit) string          // "": the limit does not apply
 }
 
@@ -123,7 +124,7 @@ func reference(limits []referenceLimit, hits []hit) (reports []LimitReport) {
 	return reports
 }
 
-// wantReport returns the report for a log of logFormat.write.
+// wantReport returns the expected report for a log that logFormat.write has made from hits.
 func wantReport(hits []hit, together bool) *Report {
 	hits = slices.Clone(hits)
 	slices.SortStableFunc(hits, func(a, b hit) int { return a.at.Compare(b.at) })

@@ -18,23 +18,24 @@ type Report struct {
 	Late    int           `json:"late"`    // requests that were too far out of order to be played
 	Limits  []LimitReport `json:"limits"`
 
-	SkippedLines []string `json:"-"` // the first three, with their places, and safe to print
+	SkippedLines []string `json:"-"` // the first three skipped lines, with file name and line number, redacted for printing
 	Warnings     []string `json:"-"`
 }
 
 // LimitReport is what one limit would have done.
 type LimitReport struct {
 	Limit      string      `json:"limit"`
-	Requests   int         `json:"requests"` // that the limit decided
+	Requests   int         `json:"requests"` // the number of requests that the limit decided
 	Denied     int         `json:"denied"`
-	Unknown    int         `json:"unknown"` // further requests, for which the log lacks something
-	Keys       int         `json:"keys"`    // without exempt ones
+	Unknown    int         `json:"unknown"` // additional requests that could not be decided, because the log lacks an attribute
+	Keys       int         `json:"keys"`    // the number of distinct keys, excluding exempt ones
 	DeniedKeys int         `json:"denied_keys"`
 	Needed     Needed      `json:"needed"`
 	Top        []DeniedKey `json:"top"`
 }
 
-// Needed describes the smallest capacities that would have denied each key nothing, by nearest-rank percentiles. It is zero without keys.
+// Needed summarizes, as nearest-rank percentiles over all keys, the smallest capacity with which a key would never have been denied. It is zero if there
+// are no keys.
 type Needed struct {
 	P50 int64 `json:"p50"`
 	P99 int64 `json:"p99"`
@@ -86,7 +87,7 @@ type keyTally struct {
 	needed int64
 }
 
-// newTally adds the attributes that a limit reads to wanted.
+// newTally returns an empty tally for a limit, and adds the attributes that the limit reads to wanted.
 func newTally(d *crdt.Definition, wanted *accesslog.Config) *tally {
 	return &tally{
 		limit: d, conditionNeeds: conditionNeeds(d, wanted), decisionNeeds: decisionNeeds(d, wanted),

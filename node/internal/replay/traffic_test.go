@@ -57,7 +57,7 @@ func caddy(h hit) string {
 		h.at.Unix(), h.at.Nanosecond(), h.ip, h.method, h.path)
 }
 
-// logFormat writes a request, and has a line without one that such logs contain.
+// logFormat describes an access log format: the resolution of its timestamps, how it formats a request, and a typical line that holds no request.
 type logFormat struct {
 	unit  time.Duration
 	line  func(hit) string

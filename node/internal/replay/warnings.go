@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// quickFill is the time to fill up to which a second's requests are a large part of a bucket.
+// quickFill is the refill time up to which one second of requests is a large part of a bucket. For such limits, timestamps in whole seconds make the
+// result imprecise.
 const quickFill = 10 * time.Second
 
 // warnings returns what may make a report misleading.
@@ -57,7 +58,7 @@ func (t *tally) warnings(hasFraction bool) (all []string) {
 	return all
 }
 
-// mostDeniedAddress returns the address in the most denied key, if there is one. Of an IPv6 network, it is the first address.
+// mostDeniedAddress returns the address in the most denied key, if there is one. For an IPv6 network, it returns the first address.
 func (t *tally) mostDeniedAddress() (netip.Addr, bool) {
 	parts := keyParts(t.limit)
 	at := slices.IndexFunc(parts, func(p key.Part) bool { return p.Source == key.IP })
@@ -72,7 +73,8 @@ func (t *tally) mostDeniedAddress() (netip.Addr, bool) {
 	return key.ParseAddr(address)
 }
 
-// isPrivate includes the unspecified address, which is what the network of ::1 starts with.
+// isPrivate reports whether an address is private, loopback or link-local. The unspecified address counts too, because it is the first address of the
+// network that contains ::1.
 func isPrivate(a netip.Addr) bool {
 	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified()
 }

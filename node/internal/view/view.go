@@ -1,5 +1,5 @@
-// Package view is the read model: the state of a key, and the settings of a limit, as every response, command and page shows them. They only
-// format what it returns.
+// Package view is the read model. It computes the state of a key and the settings of a limit. Every response, command and page only formats what this
+// package returns.
 //
 //	view.go    the state of one key in one limit
 //	why.go     the reasons for a customer's denials, in words
@@ -21,14 +21,14 @@ import (
 // Key is the state of one key in one limit, on this node.
 type Key struct {
 	Bucket   limiter.Bucket
-	Numbers  *limiter.Limit // with the customer's plan and override. Plans have no history, so these are always the current ones
-	Reserved float64        // the part of Bucket.Used that is estimates
+	Numbers  *limiter.Limit // the limit with the customer's plan and override; always the current values, as plans have no history
+	Reserved float64        // the part of Bucket.Used that consists of unsettled reservations
 	Next     limiter.Ask    // what a request for one token would get; always about the current window
 
-	now time.Time // only if an override will end
+	now time.Time // the time of the read; set only if an override will expire
 }
 
-// Of completes a bucket of the current window that was just read.
+// Of returns the state of a key, given its bucket in the current window, which the caller has just read.
 func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
 	k := Key{Bucket: *b, Numbers: b.Limit, Reserved: reserved(s, b, key), Next: s.Limiter.Predict(b, key)}
 	if b.Limit.Expires() {
@@ -72,8 +72,8 @@ func (k *Key) Row() api.Used {
 	if end, next := l.AfterOverride(k.Next.Key); next != nil {
 		u.OverrideUntil = new(end.UTC())
 	}
-	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
-		u.StartsAt = &start
+	if window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
+		u.StartsAt = new(window.Start().UTC())
 	}
 	return u
 }

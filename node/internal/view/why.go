@@ -99,7 +99,7 @@ func (k *Key) why() string {
 	return fmt.Sprintf("The rate limit %s is exceeded; %s", name, k.relief())
 }
 
-// scope says to whom and to what a limit applies, or returns "" for all requests of one customer.
+// scope returns a note that the limit is global or conditional. It returns "" if the limit applies to all requests of one customer.
 func (k *Key) scope() (text string) {
 	if len(k.Numbers.Keys) == 0 {
 		text += " (shared by all customers)"
@@ -118,7 +118,7 @@ func (k *Key) step() string {
 	return fmt.Sprintf(" (step %d of %d)", k.Bucket.LockoutStep, len(k.Numbers.Lockouts()))
 }
 
-// relief says what ends a denial for lack of tokens.
+// relief returns a clause that says when or how a denial for lack of tokens will end.
 func (k *Key) relief() string {
 	end, next := k.Numbers.AfterOverride(k.Next.Key)
 	switch l, wait := k.Numbers, k.Next.RetryAfter; {
@@ -139,7 +139,7 @@ func instant(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UT
 
 func amount(m crdt.Milli) string { return strconv.FormatInt((m + crdt.Token/2).Whole(), 10) }
 
-// span rounds up to whole seconds, and writes 30m for 30m0s.
+// span formats a duration, rounded up to whole seconds and without trailing zero units: 30m instead of 30m0s.
 func span(d time.Duration) string {
 	text := (d + time.Second - 1).Truncate(time.Second).String()
 	if strings.HasSuffix(text, "m0s") {
