@@ -100,6 +100,8 @@ type Present struct {
 	Withheld Milli   // the part of the capacity that the other side of a partition may spend
 	Early    Milli   // refill that a take may spend before the clock's next tick; less than a token
 	Idle     Instant // how long an untouched bucket is kept once it is full, see IdleTTL; 0: for ever
+
+	TimeOfDay TimeOfDay // the clock of a sliding window's cells; for use within this module
 }
 
 // Stale tells whether a bucket is of a window that is over, or that has not begun. Then nothing is used of it. The subtractions wrap around:

@@ -161,9 +161,6 @@ func (c slotClock) shifted(value int64, by Instant) int64 {
 // the caller has to note again from the tombstone.
 func (b *Bucket) Rebase(from, to Instant) {
 	b.Mark, b.Touched = b.Mark.Rebase(from, to), b.Touched.Rebase(from, to)
-	if b.cells != nil {
-		b.cells.Shift(time.Duration(to - from))
-	}
 	b.shiftNotes(to-from, retryClock, stepClock)
 	b.removeNotes(erasureClock)
 }

@@ -1,6 +1,7 @@
 package crdt
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 // A sliding window is a token bucket that refills its capacity once per window, plus a log of recent takes: its cells. The level is the lower of
 // what the two allow. The cells keep a node from exceeding the capacity in any window. The token bucket repays what several nodes have allowed
 // together before they knew of each other's takes.
+//
+// The bucket follows the refill clock, so partitions affect it like any other. The cells follow the time of day. On the refill clock, which stalls
+// and then catches up, a take could leave the window moments after it was made.
 //
 // The exported names in this file are for use within this module.
 
@@ -40,8 +44,20 @@ func (d *Definition) LargestCapacity() Milli {
 	return d.Interval().MaxCapacity()
 }
 
-// SlidingTick returns how often the refill clock has to tick for a sliding window.
-func (d *Definition) SlidingTick() time.Duration { return d.slidingWindow().Tick() }
+// TimeOfDay is the clock of the cells.
+type TimeOfDay interface {
+	// Precise returns the present time, and whether it can be trusted. While it cannot, no cell expires.
+	Precise() (now time.Time, known bool)
+}
+
+// cellTime returns the time for cells. A definition without a TimeOfDay uses the reading r.
+func (d *Definition) cellTime(r Instant) (now time.Duration, known bool) {
+	if d.TimeOfDay == nil {
+		return time.Duration(r), true
+	}
+	t, known := d.TimeOfDay.Precise()
+	return time.Duration(min(max(0, t.UnixNano()), int64(maxInstant))), known
+}
 
 func (d *Definition) slidingWindow() sliding.Window { return sliding.Window(d.Sliding) }
 
@@ -54,25 +70,30 @@ func (b *Bucket) InWindow() Milli { return Milli(b.cells.Total()) }
 // CellsHash returns a hash of all cells, which is 0 if there are none.
 func (b *Bucket) CellsHash() uint64 { return b.cells.Hash() }
 
-// CellsHashAt is CellsHash without the cells that have expired at reading r. It returns 0 unless d is a sliding window.
-func (b *Bucket) CellsHashAt(d *Definition, r Instant) uint64 {
+// LastingCellsHash is CellsHash for the cells that still count after a while. It returns 0 unless d is a sliding window.
+func (b *Bucket) LastingCellsHash(d *Definition, after time.Duration) uint64 {
 	if d.Sliding == 0 || b.cells == nil {
 		return 0
 	}
-	live := b.cells.Clone()
-	live.Expire(d.slidingWindow(), time.Duration(r))
-	return live.Hash()
+	now, _ := d.cellTime(b.Mark)
+	lasting := b.cells.Clone()
+	lasting.Expire(d.slidingWindow(), now+after)
+	return lasting.Hash()
 }
 
-// inWindowAt returns the sum of the cells at reading r. It returns 0 unless d is a sliding window.
+// inWindowAt returns the sum of the cells that count now. It returns 0 unless d is a sliding window.
 func (b *Bucket) inWindowAt(d *Definition, r Instant) Milli {
-	if d.Sliding == 0 {
+	if d.Sliding == 0 || b.cells == nil {
 		return 0
 	}
-	return Milli(b.cells.Used(d.slidingWindow(), time.Duration(r)))
+	now, known := d.cellTime(r)
+	if !known {
+		return b.InWindow()
+	}
+	return Milli(b.cells.Used(d.slidingWindow(), now))
 }
 
-// capLevel reduces the level of the token bucket to what the cells allow at reading r.
+// capLevel reduces the level of the token bucket to what the cells allow.
 func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	if d.Sliding == 0 {
 		return level
@@ -80,14 +101,15 @@ func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	return min(level, d.Capacity-b.inWindowAt(d, r))
 }
 
-// expireCells drops the cells that have left the window. After an edit to a token bucket, they stay for its idle time, so that a revert finds them.
-func (b *Bucket) expireCells(d *Definition, r Instant) {
-	switch {
-	case d.Sliding > 0:
-		b.cells.Expire(d.slidingWindow(), time.Duration(r))
-	case d.Idle > 0:
-		b.cells.Expire(sliding.Window(d.Idle), time.Duration(r))
+// expireCells drops the cells that have left the window, and returns the time for cells. After an edit to a token bucket, cells stay for its idle
+// time, so that a revert finds them.
+func (b *Bucket) expireCells(d *Definition, r Instant) (now time.Duration) {
+	now, known := d.cellTime(r)
+	keptFor := cmp.Or(d.Sliding, time.Duration(d.Idle))
+	if b.cells != nil && known && keptFor > 0 {
+		b.cells.Expire(sliding.Window(keptFor), now)
 	}
+	return now
 }
 
 // cellWriter returns the writer under which this node changes cells: that of its slot, or id if it has none.
@@ -99,23 +121,31 @@ func (b *Bucket) cellWriter(id SlotID) sliding.Writer {
 }
 
 // addToCells records a take that this node's slot has just paid for.
-func (b *Bucket) addToCells(d *Definition, r Instant, n Milli) {
+func (b *Bucket) addToCells(d *Definition, now time.Duration, n Milli) {
 	if n == 0 {
 		return
 	}
 	if b.cells == nil {
 		b.cells = new(sliding.Log)
 	}
-	b.cells.Expire(d.slidingWindow(), time.Duration(r))
-	b.cells.Add(d.slidingWindow(), time.Duration(b.Mark), b.cellWriter(SlotID{}), int64(n))
+	b.cells.Add(d.slidingWindow(), now, b.cellWriter(SlotID{}), int64(n))
 }
 
+// BeforeTake is what UndoTake needs to know of a bucket's state before the take.
+type BeforeTake struct {
+	touched  Instant
+	lastTake time.Duration
+}
+
+// BeforeTake returns the state for an UndoTake of the next take.
+func (b *Bucket) BeforeTake() BeforeTake { return BeforeTake{b.Touched, b.cells.Last()} }
+
 // UndoTake is Undo for any kind of limit.
-func (b *Bucket) UndoTake(d *Definition, n Milli, touched Instant) {
-	if d.Sliding > 0 {
-		b.cells.Undo(b.cellWriter(SlotID{}), int64(n), time.Duration(touched))
+func (b *Bucket) UndoTake(d *Definition, n Milli, before BeforeTake) {
+	if d.Sliding > 0 && !b.cells.IsEmpty() {
+		b.cells.Undo(b.cellWriter(SlotID{}), int64(n), before.lastTake)
 	}
-	b.Undo(n, touched)
+	b.Undo(n, before.touched)
 }
 
 // creditNewest gives back up to n of the newest takes in the cells, and returns how much. The bucket must have been advanced.
@@ -129,21 +159,29 @@ func (b *Bucket) creditNewest(d *Definition, n Milli, id SlotID) Milli {
 
 // PastTake is a take from a sliding window that is being refunded.
 type PastTake struct {
-	Age    time.Duration // how long before the present reading it was made
+	At     time.Time
 	Amount Milli
 }
 
-func (t PastTake) before(r Instant) sliding.Take {
-	return sliding.Take{At: time.Duration(r) - max(0, t.Age), Tokens: int64(t.Amount)}
+func (t PastTake) inCells(now time.Duration) sliding.Take {
+	return sliding.Take{At: min(now, time.Duration(t.At.UnixNano())), Tokens: int64(t.Amount)}
 }
 
 // CreditTake is Credit for one take from a sliding window. It gives back nothing if the take has left the window.
 func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Milli {
 	b.Advance(d, r)
+	now := b.expireCells(d, r)
+	w, take := d.slidingWindow(), t.inCells(now)
+	if take.HasLeft(w, now) {
+		return 0
+	}
+	if outsideCells := b.Used() - b.InWindow(); outsideCells >= Token && !b.cells.Has(w, take.At) { // the limit was a token bucket at the take
+		return b.creditTokens(d, min(t.Amount, outsideCells), id)
+	}
 	if b.cells == nil {
 		return 0
 	}
-	given := Milli(b.cells.Refund(d.slidingWindow(), time.Duration(r), b.cellWriter(id), t.before(r)))
+	given := Milli(b.cells.Refund(w, now, b.cellWriter(id), take))
 	if given > 0 {
 		b.creditTokens(d, given, id)
 		b.Touched = b.Mark
@@ -154,19 +192,21 @@ func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Mil
 // RechargeTake is the part of TakeBack that concerns the cells of a sliding window: it counts a take again that was refunded twice.
 func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	if b.cells != nil && t.Amount > 0 {
-		b.cells.Recharge(d.slidingWindow(), time.Duration(r), b.cellWriter(id), t.before(r))
+		now := b.expireCells(d, r)
+		b.cells.Recharge(d.slidingWindow(), now, b.cellWriter(id), t.inCells(now))
 	}
 }
 
-// SlidingWait returns how long after reading r a sliding window has room for an amount, if nothing else is taken meanwhile. An amount above the
-// capacity stands for several takes in a row, each of which is made as early as possible.
+// SlidingWait returns how long it takes until a sliding window has room for an amount, if nothing else is taken meanwhile. r is the present
+// reading. An amount above the capacity stands for several takes in a row, each of which is made as early as possible.
 func (b *Bucket) SlidingWait(d *Definition, r Instant, amount Milli) time.Duration {
 	if d.Capacity == 0 || amount <= 0 {
 		return 0
 	}
 	const maxWait = 50 * 365 * day
+	now, _ := d.cellTime(r)
 	fullWindows, rest := (amount-1)/d.Capacity, (amount-1)%d.Capacity+1
-	wait := b.cells.Wait(d.slidingWindow(), time.Duration(r), int64(d.Capacity-rest))
+	wait := b.cells.Wait(d.slidingWindow(), now, int64(d.Capacity-rest))
 	wait += min(time.Duration(fullWindows), maxWait/d.Sliding) * d.Sliding
 	if missing := amount - b.left(d, b.filledAt(d, r)+Milli(b.sum)); missing > 0 {
 		// Refill is rounded down from the clock's zero, so counting from there gives the exact time.
@@ -185,14 +225,6 @@ func (b *Bucket) joinCells(theirs *sliding.Log) (learned, lacks bool) {
 		b.cells = new(sliding.Log)
 	}
 	return b.cells.Join(theirs)
-}
-
-// KeepNewestCells prepares a bucket from a backup for a join with a live bucket that lacks only so much of its usage. The cells of the two cannot be
-// matched, because Rebase has moved those of the backup. So only the newest ones are kept, under a writer that is unique to the backup.
-func (b *Bucket) KeepNewestCells(missing Milli, made time.Time) {
-	if b.cells != nil {
-		b.cells = b.cells.Newest(int64(missing), sliding.Writer{Run: uint64(made.UnixNano())})
-	}
 }
 
 // CopyCells merges the cells of o into b.

@@ -29,7 +29,7 @@ func (l exactLog) since(start time.Duration) (sum Milli) {
 	return sum
 }
 
-// slidingPlayer takes from one bucket in real time, while the bucket sees a clock that only moves once per tick.
+// slidingPlayer takes from one bucket. Its refill clock only moves once per tick, and its time of day is exact.
 type slidingPlayer struct {
 	*testing.T
 	d      *Definition
@@ -39,7 +39,19 @@ type slidingPlayer struct {
 	seed   uint64
 }
 
-func (p *slidingPlayer) reading(at time.Duration) Instant { return Instant(at - at%p.d.SlidingTick()) }
+const slidingTick = 20 * time.Millisecond
+
+func (p *slidingPlayer) reading(at time.Duration) Instant { return Instant(at - at%slidingTick) }
+
+func (p *slidingPlayer) Precise() (time.Time, bool) { return time.Unix(0, int64(p.now)), true }
+
+// fitsAfter reports whether a cost fits after a wait, by which both clocks have advanced.
+func (p *slidingPlayer) fitsAfter(wait time.Duration, cost Milli) bool {
+	r := p.reading(p.now) + Instant(wait)
+	p.now += wait
+	defer func() { p.now -= wait }()
+	return p.bucket.LevelAt(p.d, r) >= cost
+}
 
 func (p *slidingPlayer) take(cost Milli, hasRefunds bool) {
 	_, allowed := p.bucket.Take(p.d, p.reading(p.now), cost, SlotID{1, 1})
@@ -57,17 +69,16 @@ func (p *slidingPlayer) take(cost Milli, hasRefunds bool) {
 	if p.log.since(p.now-longest)+cost <= p.d.Capacity {
 		p.Fatalf("seed %d: %v tokens were denied at %v", p.seed, cost.Tokens(), p.now)
 	}
-	r := p.reading(p.now)
-	wait := Instant(p.bucket.SlidingWait(p.d, r, cost))
-	if p.bucket.LevelAt(p.d, r+wait) < cost || p.bucket.LevelAt(p.d, r+wait-1) >= cost {
-		p.Fatalf("seed %d: the wait of %v at %v is not when the cost fits", p.seed, time.Duration(wait), p.now)
+	wait := p.bucket.SlidingWait(p.d, p.reading(p.now), cost)
+	if !p.fitsAfter(wait, cost) || p.fitsAfter(wait-1, cost) {
+		p.Fatalf("seed %d: the wait of %v at %v is not when the cost fits", p.seed, wait, p.now)
 	}
 }
 
 func (p *slidingPlayer) refund(take *loggedTake) {
 	age := p.now - take.at
-	given := p.bucket.CreditTake(p.d, p.reading(p.now), PastTake{age, take.amount}, SlotID{1, 1})
-	if age < p.d.Sliding-2*p.d.SlidingTick() && given != take.amount || age >= p.d.Sliding && given != 0 {
+	given := p.bucket.CreditTake(p.d, p.reading(p.now), PastTake{time.Unix(0, int64(take.at)), take.amount}, SlotID{1, 1})
+	if age < p.d.Sliding && given != take.amount || age >= p.d.Sliding && given != 0 {
 		p.Fatalf("seed %d: a refund of %v tokens after %v gave back %v", p.seed, take.amount.Tokens(), age, given.Tokens())
 	}
 	take.amount -= given
@@ -79,6 +90,7 @@ func TestASlidingWindowAgreesWithAnExactLog(t *testing.T) {
 		capacity := []int64{1, 3, 10, 100}[random.IntN(4)]
 		length := []time.Duration{time.Second, 3 * time.Second, time.Minute, 7 * day}[random.IntN(4)]
 		p, hasRefunds := &slidingPlayer{T: t, d: slidingLimit(t, capacity, length), seed: seed}, seed%2 == 1
+		p.d.TimeOfDay = p
 		for range 1500 {
 			longestGap := []time.Duration{1, length / 100, length / time.Duration(capacity), length}[random.IntN(61)/20]
 			p.now += time.Duration(random.Int64N(int64(longestGap)))

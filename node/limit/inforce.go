@@ -121,9 +121,6 @@ func tickOf(set *crdt.Set) time.Duration {
 		if l.Capacity > 0 {
 			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // a hundred years without a rate
 		}
-		if l.Sliding > 0 {
-			tick = min(tick, l.SlidingTick())
-		}
 		if l.Backup != nil {
 			tick = min(tick, l.Backup.Rate.Time(l.Backup.Capacity)/ticksToFill)
 		}

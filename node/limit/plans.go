@@ -265,14 +265,24 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 		if was.Steps() { // its clock is ahead, and the step that it shows is owed. A mark at that step would stall the bucket
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
-		CarryDebt(l, b, was.Capacity)
+		carryDebt(l, b, was.Capacity, was.Sliding > 0)
 	}
 }
 
 // CarryDebt forgives usage of a token bucket whose capacity has become that of l, so that it owes no more than it did with its former capacity.
 // It reports whether it has forgiven any. It is for use within this module.
 func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
-	return b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-former)))
+	return carryDebt(l, b, former, b.HasCells())
+}
+
+// carryDebt is CarryDebt. If the cells of a sliding window hold the takes, its token bucket keeps only the debt. Otherwise it would go on denying
+// at the new rate after those takes have left the window.
+func carryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli, cellsHoldTakes bool) bool {
+	kept := max(0, b.Used()-former)
+	if l.Sliding == 0 || !cellsHoldTakes {
+		kept += l.Capacity
+	}
+	return b.Forgive(min(l.MostUsed(), kept))
 }
 
 // InPlan is the limit with the numbers of a plan, or itself if that says nothing of it.

@@ -170,7 +170,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.start, l.spendable = was.start, was.spendable
 	}
 	l.setWindow(now, g.authority())
-	l.Early = l.early(tick)
+	l.Early, l.TimeOfDay = l.early(tick), g.Time
 	return l, nil
 }
 

@@ -66,7 +66,7 @@ func (n *Limiter) creditHere(a *Ask) {
 	d.pass()
 	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or the usage is in an overflow bucket, which other keys share
 		if l.Sliding > 0 && a.TakenAt != 0 {
-			given = n.refundTake(&b, amount, a.TakenAt)
+			given = refundTake(&b, amount, a.TakenAt)
 		} else {
 			given = b.Refund(&l.Definition, r, amount, b.OwnSlot())
 		}

@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/store"
@@ -31,7 +32,7 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 			record.before = b.Discards()
 		}
 		if b.Limit.Sliding > 0 && record.TakenAt != 0 {
-			record.credited += n.refundTake(&b, amount, record.TakenAt)
+			record.credited += refundTake(&b, amount, record.TakenAt)
 		} else {
 			record.credited += refund(&b, amount)
 		}
@@ -163,6 +164,7 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	}
 	b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
 	if l.Sliding > 0 {
-		b.RechargeTake(&b.Limit.Definition, l.Reading(), n.pastTake(amount, cmp.Or(record.TakenAt, n.Now().UnixMilli())), b.OwnSlot())
+		take := crdt.PastTake{At: time.UnixMilli(cmp.Or(record.TakenAt, n.Now().UnixMilli())), Amount: amount}
+		b.RechargeTake(&b.Limit.Definition, l.Reading(), take, b.OwnSlot())
 	}
 }

@@ -42,7 +42,7 @@ func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {
 
 // withMargin adds two ticks to a wait, so that the refill clock has surely passed it. While that clock is stopped, the result is at least a lease.
 func (n *Limiter) withMargin(l *Limit, wait time.Duration) time.Duration {
-	return n.atLeastLeaseIfStopped(l, wait+2*l.SlidingTick())
+	return n.atLeastLeaseIfStopped(l, wait+limit.TwoTicks)
 }
 
 // longestSlidingWait returns an upper bound of the time until a sliding window has room for an amount, given only its level.
@@ -50,7 +50,7 @@ func longestSlidingWait(l *Limit, amount, level crdt.Milli) time.Duration {
 	if level >= amount {
 		return 0
 	}
-	return max(l.Sliding, l.Rate.Time(amount-level)) + l.SlidingTick()
+	return max(l.Sliding, l.Rate.Time(amount-level)) + limit.TwoTicks
 }
 
 // slidingWaitPastOverride returns the wait of a denied request whose override ends after left, when the numbers of next begin to apply.
@@ -59,21 +59,25 @@ func (n *Limiter) slidingWaitPastOverride(d *Decision, key string, next *Limit, 
 		return api.Never
 	}
 	_, b := n.CopyBucket(d.Limit, key)
-	end := d.Limit.Reading() + crdt.Instant(left)
-	b.Advance(&d.Limit.Definition, end)
-	limit.CarryDebt(next, &b, d.Limit.Capacity)
-	return n.withMargin(next, left+b.SlidingWait(&next.Definition, end, d.want()))
+	debt := b.UsedAt(&crdt.Definition{Rate: d.Limit.Rate}, d.Limit.Reading()+crdt.Instant(left)) - d.Limit.Capacity // see limit.CarryDebt
+	untilRepaid := left + next.Rate.Time(max(0, debt)+d.want()-next.Capacity)
+	b.Forgive(0) // so that SlidingWait only considers the cells
+	return n.withMargin(next, max(untilRepaid, b.SlidingWait(&next.Definition, next.Reading(), d.want())))
 }
 
-// refundTake gives back a take that was made at a time in Unix milliseconds. It gives back nothing if the key has been reset since. Either time
-// can be a tick old, so a reset within a tick of the take counts as the earlier of the two.
-func (n *Limiter) refundTake(b *store.Handle, amount crdt.Milli, takenAt int64) crdt.Milli {
-	if b.ResetAt() > takenAt+b.Limit.SlidingTick().Milliseconds() {
+// refundTake gives back a take that was made at a time in Unix milliseconds. It gives back nothing if the key has been reset since.
+func refundTake(b *store.Handle, amount crdt.Milli, takenAt int64) crdt.Milli {
+	if b.ResetAt() > takenAt {
 		return 0
 	}
-	return b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), n.pastTake(amount, takenAt), b.OwnSlot())
+	return b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount}, b.OwnSlot())
 }
 
-func (n *Limiter) pastTake(amount crdt.Milli, takenAt int64) crdt.PastTake {
-	return crdt.PastTake{Age: n.Now().Sub(time.UnixMilli(takenAt)), Amount: amount}
+// TimeOfTake returns the time that a take from a limit would have now. For a sliding window, that is more precise than Limiter.Now.
+func TimeOfTake(n *Limiter, l *Limit) time.Time {
+	if l.Sliding == 0 {
+		return n.Now()
+	}
+	now, _ := n.clock.Precise()
+	return now
 }

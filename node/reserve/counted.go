@@ -48,7 +48,7 @@ func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	}
 	least, editedAt := now*1000, r.editedAt()
 	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window finds the take by this time
-		least = max(least, editedAt+1, r.Takes.Now().UnixMilli())
+		least = max(least, editedAt+1, limiter.TimeOfTake(r.Takes, l).UnixMilli())
 	}
 	return r.Takes.EstimateTime(l, key, least)
 }

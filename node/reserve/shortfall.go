@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -47,6 +49,12 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	}
 	a, from, charged := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}, source{}, int64(0)
 	_, b := r.Takes.CopyBucket(l, take.Key)
+	if l.Sliding > 0 {
+		if b.ResetAt() >= take.TakenAt() || r.Takes.Now().Sub(time.UnixMilli(take.TakenAt())) >= l.Sliding {
+			r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, 0)
+		}
+		return
+	}
 	creditedAt := max(b.EpochAt(), b.CreditedAt())
 	mayLack := creditedAt >= take.TakenAt() || l.Strict && creditedAt > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
 	if !b.IsQuota() || !mayLack { // any missing usage is on its way

@@ -24,6 +24,7 @@ type Clock struct {
 	Config
 	known  atomic.Bool
 	offset atomic.Int64 // agreed Unix time minus Refill.Local, in nanoseconds
+	shift  atomic.Int64 // ahead, for readers on other goroutines
 
 	own         int64         // this node's wall clock minus Refill.Local at the last Tick, in nanoseconds
 	ahead       time.Duration // how far the median clock is ahead of this node's wall clock
@@ -62,6 +63,7 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 		}
 	}
 	now = wall.Add(c.ahead)
+	c.shift.Store(int64(c.ahead))
 	c.offset.Store(now.UnixNano() - local)
 	return now, c.corrections
 }
@@ -109,6 +111,12 @@ func (c *Clock) Now() time.Time {
 		return c.Wall() // Tick has not run yet
 	}
 	return time.Unix(0, c.Refill.Local.Load()+offset)
+}
+
+// Precise returns the agreed time, and whether it is Known. Unlike Now, it reads the system clock, so it is also right if the process has been
+// paused since the last Tick.
+func (c *Clock) Precise() (now time.Time, known bool) {
+	return c.Wall().Add(time.Duration(c.shift.Load())), c.Known()
 }
 
 // Until returns the duration until t, as of the last Tick. Denied takes call it, and it runs in a third of the time of Now followed by Sub.

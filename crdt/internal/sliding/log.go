@@ -1,9 +1,9 @@
-// Package sliding counts the tokens that were taken in a sliding window. It has no clock or lock: times are readings of the refill clock.
+// Package sliding counts the tokens that were taken in a sliding window. It has no clock or lock: callers pass the time, counted from any fixed start.
 //
 // A Log divides time into steps of about a 32nd of the window. A step with takes has a cell, which counts until one window after its last take.
 // So a token counts for at least one window, and for at most 33/32 of one.
 //
-// A Log is a CRDT. Every field of a cell only grows, and Join takes the maximum of each.
+// A Log is a CRDT. Every field of a cell changes in one direction only, and Join takes the furthest value of each.
 package sliding
 
 import (
@@ -21,6 +21,7 @@ type Log struct {
 // cell is the usage of one step.
 type cell struct {
 	start   time.Duration // of the step; it identifies the cell
+	first   time.Duration // the time of the first take
 	last    time.Duration // the time of the last take
 	cleared int64         // by resets
 	net     int64         // taken less refunded, over all shares
@@ -92,14 +93,29 @@ func (l *Log) Last() time.Duration {
 	return l.cells[len(l.cells)-1].last
 }
 
-// expired returns how many leading cells no longer count at a time, and their sum.
-func (l *Log) expired(w Window, now time.Duration) (cells int, sum int64) {
-	cutoff := now - w.lifetime()
-	for cells < len(l.cells) && l.cells[cells].last <= cutoff {
-		sum += l.cells[cells].count()
-		cells++
+// live returns the bounds of the cells that count at a time. Those before have left the window. Those after are more than a window in the future,
+// so they are from a wrong clock, and would otherwise deny the key until that time has come.
+func (l *Log) live(w Window, now time.Duration) (from, to int) {
+	to = len(l.cells)
+	for to > 0 && l.cells[to-1].start > now+time.Duration(w) {
+		to--
 	}
-	return cells, sum
+	for cutoff := now - w.lifetime(); from < to && l.cells[from].last <= cutoff; {
+		from++
+	}
+	return from, to
+}
+
+// sumWithin returns the sum of some cells. It subtracts the others from the total, because there are usually none.
+func (l *Log) sumWithin(from, to int) int64 {
+	sum := l.total
+	for i := range from {
+		sum -= l.cells[i].count()
+	}
+	for i := to; i < len(l.cells); i++ {
+		sum -= l.cells[i].count()
+	}
+	return sum
 }
 
 // Used returns the tokens that count at a time.
@@ -107,24 +123,27 @@ func (l *Log) Used(w Window, now time.Duration) int64 {
 	if l == nil {
 		return 0
 	}
-	_, sum := l.expired(w, now)
-	return l.total - sum
+	return l.sumWithin(l.live(w, now))
 }
 
 // Wait returns how long it takes from now until Used is at most the given amount, which must not be negative.
 func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration) {
-	for i, used := 0, l.Total(); used > most; i++ {
+	if l == nil {
+		return 0
+	}
+	from, to := l.live(w, now)
+	for i, used := from, l.sumWithin(from, to); used > most; i++ {
 		used -= l.cells[i].count()
 		wait = max(wait, l.cells[i].last+w.lifetime()-now)
 	}
 	return wait
 }
 
-// Expire drops the cells that no longer count at a time.
+// Expire drops the cells that do not count at a time.
 func (l *Log) Expire(w Window, now time.Duration) {
-	if n, sum := l.expired(w, now); n > 0 {
-		l.cells = slices.Delete(l.cells, 0, n)
-		l.total -= sum
+	if from, to := l.live(w, now); to-from < len(l.cells) {
+		l.total = l.sumWithin(from, to)
+		l.cells = slices.Delete(l.cells[:to], 0, from)
 	}
 }
 
@@ -132,27 +151,28 @@ func (l *Log) Expire(w Window, now time.Duration) {
 func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
 	// If a peer's clock is ahead, the newest cell can start after now. The take goes into that cell, so the cells stay in order.
 	if l.IsEmpty() || now >= l.newest().start+w.step() {
-		l.cells = append(l.cells, cell{start: now - now%w.step(), last: now})
+		l.cells = append(l.cells, cell{start: now - now%w.step(), first: now, last: now})
 	}
 	c := l.newest()
 	s := c.shareOf(by)
 	if s.taken > maxShare {
-		l.cells = append(l.cells, cell{start: max(now, c.start+1), last: max(now, c.start+1)})
+		start := max(now, c.start+1)
+		l.cells = append(l.cells, cell{start: start, first: start, last: start})
 		c = l.newest()
 		s = c.shareOf(by)
 	}
-	c.last = max(c.last, now)
+	c.first, c.last = min(c.first, max(c.start, now)), max(c.last, now)
 	l.raise(c, s, n, 0)
 }
 
 func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
 
-// Undo removes the last Add, of n tokens, before any peer has seen it. before is the time of the take that preceded it, or later.
+// Undo removes the last Add, of n tokens, before any peer has seen it. before is what Last returned before that Add.
 func (l *Log) Undo(by Writer, n int64, before time.Duration) {
 	c := l.newest()
 	l.raise(c, c.shareOf(by), -n, 0)
 	c.shares = slices.DeleteFunc(c.shares, func(s share) bool { return s.taken == 0 && s.refunded == 0 })
-	c.last = min(c.last, max(c.start, before))
+	c.last = min(c.last, max(c.first, before))
 	if len(c.shares) == 0 {
 		l.cells = slices.Delete(l.cells, len(l.cells)-1, len(l.cells))
 	}
@@ -168,12 +188,4 @@ func (l *Log) Reset() bool {
 	}
 	l.total = 0
 	return true
-}
-
-// Shift moves all cells in time, for a change of clocks. Times may become negative.
-func (l *Log) Shift(by time.Duration) {
-	for i := range l.cells {
-		l.cells[i].start += by
-		l.cells[i].last += by
-	}
 }

@@ -105,19 +105,38 @@ func TestARefundFindsItsTakeDespiteAnInexactTime(t *testing.T) {
 	const second = time.Second
 	for _, c := range []struct{ at, now, wantWait time.Duration }{
 		{at: 10 * second, now: 40 * second, wantWait: 50 * second}, // what stays is the take at 30 s
-		{at: 14 * second, now: 40 * second, wantWait: 50 * second},
-		{at: 27 * second, now: 40 * second, wantWait: 30 * second},
-		{at: 39 * second, now: 40 * second, wantWait: 30 * second},
-		{at: 11 * second, now: 70*second + second/2, wantWait: 19*second + second/2}, // its cell has expired
+		{at: 10*second + second/2, now: 40 * second, wantWait: 50 * second},
+		{at: 30*second - second/2, now: 40 * second, wantWait: 30 * second},
+		{at: 30*second + second/2, now: 40 * second, wantWait: 30 * second},
+		{at: 10*second + second/2, now: 70*second + second/4, wantWait: 20*second - second/4}, // its cell has expired
 	} {
 		var l Log
 		l.Add(minute, 10*second, a, 1)
 		l.Add(minute, 30*second, a, 1)
 		l.Expire(minute, c.now)
 		l.Refund(minute, c.now, a, Take{c.at, 1})
-		if got := l.Wait(minute, c.now, 0) - minute.Tick(); got != c.wantWait || l.Total() != 1 {
+		if got := l.Wait(minute, c.now, 0) - minute.margin(); got != c.wantWait || l.Total() != 1 {
 			t.Errorf("%+v: %d stay for %v", c, l.Total(), got)
 		}
+	}
+}
+
+func TestARefundNeedsATakeAroundItsTime(t *testing.T) {
+	var l Log
+	l.Add(minute, 10*time.Second, a, 1)
+	if got := l.Refund(minute, 11*time.Second, a, Take{7 * time.Second, 1}); got != 0 {
+		t.Errorf("%d were refunded", got)
+	}
+}
+
+func TestCellsFromAWrongClockDoNotLast(t *testing.T) {
+	var l Log
+	l.Add(minute, 0, a, 1)
+	l.Add(minute, time.Hour, a, 5)
+	used := l.Used(minute, time.Second)
+	l.Expire(minute, time.Second)
+	if used != 1 || l.Total() != 1 {
+		t.Errorf("%d are used, and %d stay, want 1", used, l.Total())
 	}
 }
 
@@ -153,7 +172,9 @@ func TestOnlyANewCellAllocates(t *testing.T) {
 	}
 }
 
-const golden = "0104" + "0101" + "0207" + "0218" + "00" + "00" + "00" + "01" + "000500" + "8083ffd50d" + "c0e6d64e" + "00" + "02" + "000100" + "010302"
+const golden = "0104" + "0101" + "0207" + // two writers
+	"021a" + "00" + "00" + "00" + "00" + "01" + "000500" + // a cell at 0
+	"c09bc4f406" + "c08c9245" + "00" + "00" + "02" + "000100" + "010302" // a cell at 1.855 s, with takes at 2 s
 
 func goldenLog() *Log {
 	var l Log
@@ -183,7 +204,6 @@ func TestLogsSurviveEncoding(t *testing.T) {
 	for seed := range uint64(500) {
 		logs := replicas(rand.New(rand.NewPCG(seed, 1)))
 		l := joined(logs[:]...)
-		l.Shift(-time.Minute)
 		if l.IsEmpty() {
 			continue
 		}

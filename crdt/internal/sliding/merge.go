@@ -20,7 +20,7 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 			i++
 		}
 		if i == len(l.cells) || l.cells[i].start > theirs.start {
-			l.cells = slices.Insert(l.cells, i, cell{start: theirs.start, last: theirs.start})
+			l.cells = slices.Insert(l.cells, i, cell{start: theirs.start, first: theirs.first, last: theirs.last})
 			learned = true
 		}
 		mine := &l.cells[i]
@@ -34,8 +34,8 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 
 // join merges a cell with the same start into c, and reports whether c has changed.
 func (c *cell) join(o *cell) (changed bool) {
-	changed = o.last > c.last || o.cleared > c.cleared
-	c.last, c.cleared = max(c.last, o.last), max(c.cleared, o.cleared)
+	changed = o.first < c.first || o.last > c.last || o.cleared > c.cleared
+	c.first, c.last, c.cleared = min(c.first, o.first), max(c.last, o.last), max(c.cleared, o.cleared)
 	for _, theirs := range o.shares {
 		mine := c.shareOf(theirs.writer)
 		taken, refunded := max(0, theirs.taken-mine.taken), max(0, theirs.refunded-mine.refunded)
@@ -48,7 +48,7 @@ func (c *cell) join(o *cell) (changed bool) {
 }
 
 func (c *cell) equal(o *cell) bool {
-	return c.last == o.last && c.cleared == o.cleared && slices.Equal(c.shares, o.shares)
+	return c.first == o.first && c.last == o.last && c.cleared == o.cleared && slices.Equal(c.shares, o.shares)
 }
 
 // Clone returns a copy that shares no memory with l, or nil if l is nil.
@@ -68,29 +68,12 @@ func (l *Log) TakenBy(w Writer) *Log {
 	own := new(Log)
 	for _, c := range l.cells {
 		if i := slices.IndexFunc(c.shares, func(s share) bool { return s.writer == w && s.taken > 0 }); i >= 0 {
-			own.appendCell(c, w, c.shares[i].taken)
+			taken := c.shares[i].taken
+			own.cells = append(own.cells, cell{start: c.start, first: c.first, last: c.last, net: taken, shares: []share{{writer: w, taken: taken}}})
+			own.total += taken
 		}
 	}
 	return own
-}
-
-// Newest returns a log with at most n of the newest tokens, as if one writer had taken them all. Joining it adds them to any other log.
-func (l *Log) Newest(n int64, as Writer) *Log {
-	part, skip := new(Log), max(0, l.total-n)
-	for _, c := range l.cells {
-		skipped := min(skip, c.count())
-		skip -= skipped
-		if kept := c.count() - skipped; kept > 0 {
-			part.appendCell(c, as, kept)
-		}
-	}
-	return part
-}
-
-// appendCell appends a cell with the times of another one, and a single share.
-func (l *Log) appendCell(times cell, w Writer, taken int64) {
-	l.cells = append(l.cells, cell{start: times.start, last: times.last, net: taken, shares: []share{{writer: w, taken: taken}}})
-	l.total += taken
 }
 
 // Hash returns a hash of the cells, which is 0 if there are none. It is the same on all nodes.
@@ -100,7 +83,7 @@ func (l *Log) Hash() (sum uint64) {
 	}
 	for i := range l.cells {
 		c := &l.cells[i]
-		sum += hash(int64(c.start), int64(c.last), c.cleared, 0, 0)
+		sum += hash(int64(c.start), int64(c.first), int64(c.last), c.cleared)
 		for _, s := range c.shares {
 			sum += hash(int64(c.start), int64(s.writer.Run), int64(s.writer.Serial), s.taken, s.refunded)
 		}

@@ -1,6 +1,9 @@
 package sliding
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The log must have been expired.
 func (l *Log) RefundNewest(by Writer, n int64) (refunded int64) {
@@ -10,10 +13,21 @@ func (l *Log) RefundNewest(by Writer, n int64) (refunded int64) {
 	return refunded
 }
 
-// Take describes an earlier take, whose time is only known approximately.
+// Take describes an earlier take. Its time may be inexact, because a client has measured it.
 type Take struct {
 	At     time.Duration
 	Tokens int64
+}
+
+// maxError is how far from a cell the time of one of its takes may be reported.
+const maxError = time.Second
+
+// HasLeft reports whether the take is too old to count at a time.
+func (t Take) HasLeft(w Window, now time.Duration) bool { return t.At <= now-time.Duration(w) }
+
+// Has reports whether a cell has takes from the given time.
+func (l *Log) Has(w Window, at time.Duration) bool {
+	return l != nil && slices.ContainsFunc(l.cells, func(c cell) bool { return c.distance(at) <= w.margin() })
 }
 
 // Refund gives back the tokens of one take, and returns how many. It returns 0 if the take has left the window.
@@ -41,32 +55,32 @@ func (l *Log) refund(c *cell, by Writer, n int64) int64 {
 	return n
 }
 
-// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most a tick further away.
+// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most a margin further away.
 // The oldest comes first. Refunding an older cell by mistake only keeps tokens counted for longer, whereas a newer one would free them too early.
 // Cells that follow without a gap are included, because they hold the rest if another take's refund has made that mistake.
 //
-// It returns none if the take has left the window, or is nearer to the start of the window than to any cell, because its cell may have expired.
+// It returns none if no cell is within maxError, or if the start of the window is nearer than any cell: then the take's cell may have expired.
 func (l *Log) cellsNear(w Window, now, at time.Duration) []cell {
-	toWindowStart := at - (now - time.Duration(w))
-	nearest := toWindowStart
+	bound := min(maxError, at-(now-time.Duration(w)))
+	nearest := bound
 	for i := range l.cells {
 		nearest = min(nearest, l.cells[i].distance(at))
 	}
-	if nearest == toWindowStart {
+	if nearest == bound {
 		return nil
 	}
 	from, to := 0, len(l.cells)
-	for l.cells[from].distance(at) > nearest+w.Tick() {
+	for l.cells[from].distance(at) > nearest+w.margin() {
 		from++
 	}
-	for l.cells[to-1].distance(at) > nearest+w.Tick() {
+	for l.cells[to-1].distance(at) > nearest+w.margin() {
 		to--
 	}
-	for to < len(l.cells) && l.cells[to].start-l.cells[to-1].last <= 2*w.Tick() {
+	for to < len(l.cells) && l.cells[to].first-l.cells[to-1].last <= 2*w.margin() {
 		to++
 	}
 	return l.cells[from:to]
 }
 
 // distance returns how far a time is from the takes of the cell, or 0 if it lies among them.
-func (c *cell) distance(at time.Duration) time.Duration { return max(0, c.start-at, at-c.last) }
+func (c *cell) distance(at time.Duration) time.Duration { return max(0, c.first-at, at-c.last) }

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// An encoded Log is a sequence of tagged fields, in ascending order of tags. All numbers are varints, and only a cell's start is signed.
+// An encoded Log is a sequence of tagged fields, in ascending order of tags. All numbers are unsigned varints, and times are in nanoseconds.
 //
 //	field    tag, length of the value, value
 //	tag 1    the writers, in ascending order: run, serial
-//	tag 2    the cells: start − the previous start, last − start, cleared, number of shares, shares
+//	tag 2    the cells: start − the previous start, first − start, last − first, cleared, number of shares, shares
 //	share    index of the writer, taken, refunded
 //
 // A later version adds fields with higher tags, which this one skips.
@@ -21,7 +21,8 @@ const (
 	writersTag = 1
 	cellsTag   = 2
 
-	maxTime   = 1 << 61 // in both directions
+	maxStart  = 1 << 62 // the year 2116 in Unix time
+	maxSpan   = 1 << 55 // of the takes in a cell, more than a step of the longest window
 	maxAmount = 1 << 61 // of each value, and of the sums of a cell and of a log, so that no addition overflows
 )
 
@@ -46,8 +47,8 @@ func (l *Log) Append(b []byte) []byte {
 	value = value[:0]
 	var previous time.Duration
 	for _, c := range l.cells {
-		value = binary.AppendVarint(value, int64(c.start-previous))
-		value = appendUints(value, uint64(c.last-c.start), uint64(c.cleared), uint64(len(c.shares)))
+		value = appendUints(value, uint64(c.start-previous), uint64(c.first-c.start), uint64(c.last-c.first))
+		value = appendUints(value, uint64(c.cleared), uint64(len(c.shares)))
 		for _, s := range c.shares {
 			index, _ := slices.BinarySearchFunc(writers, s.writer, Writer.compare)
 			value = appendUints(value, uint64(index), uint64(s.taken), uint64(s.refunded))
@@ -107,12 +108,6 @@ func (r *reader) uint(most uint64) uint64 {
 	return v
 }
 
-// int reads a signed number, in the zigzag encoding of binary.AppendVarint.
-func (r *reader) int(most uint64) int64 {
-	v := r.uint(2 * most)
-	return int64(v>>1) ^ -int64(v&1)
-}
-
 func (r *reader) field(tag uint64) *reader {
 	r.require(r.uint(tag) == tag)
 	return &reader{rest: r.value()}
@@ -140,10 +135,13 @@ func (r *reader) log(writers []Writer) *Log {
 	l := new(Log)
 	var start time.Duration
 	for r.more() {
-		gap := time.Duration(r.int(2 * maxTime))
+		gap := time.Duration(r.uint(uint64(maxStart - start)))
+		r.require(gap > 0 || l.IsEmpty())
 		start += gap
-		r.require((gap > 0 || l.IsEmpty()) && start.Abs() <= maxTime)
-		c := cell{start: start, last: start + time.Duration(r.uint(maxTime)), cleared: int64(r.uint(maxAmount))}
+		c := cell{start: start}
+		c.first = c.start + time.Duration(r.uint(maxSpan))
+		c.last = c.first + time.Duration(r.uint(maxSpan))
+		c.cleared = int64(r.uint(maxAmount))
 		r.shares(&c, writers)
 		l.cells = append(l.cells, c)
 		l.total += c.count()

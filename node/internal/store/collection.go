@@ -246,14 +246,14 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 		isIdle := here.Mark <= r && r-here.Touched >= crdt.Instant(s.cfg.Quiet)
 		if isIdle && (withWindows || l.IsPresent()) && !s.resolve(here, l).Expired(&here.Bucket, r) {
 			name := crdt.HashKey(l.Name, here.key())
-			each(here.id(), name, sumOf(&here.Bucket, name)+here.CellsHashAt(&l.Definition, r+auditMargin))
+			each(here.id(), name, sumOf(&here.Bucket, name)+here.LastingCellsHash(&l.Definition, auditMargin))
 		}
 	})
 }
 
-// auditMargin is how far a node's clock may be ahead of the reading of an audit. Cells that expire within it are not compared, because that node
-// may have dropped them.
-const auditMargin = crdt.Instant(10 * time.Second)
+// auditMargin leaves the cells that are about to expire out of an audit. Otherwise the copies of a short sliding window would often differ only
+// because two nodes have hashed them at different times.
+const auditMargin = 10 * time.Second
 
 // sumOf hashes a bucket's slots. It adds their hashes, because the order of slots differs between nodes.
 func sumOf(b *crdt.Bucket, name uint64) uint64 {

@@ -157,7 +157,7 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 	case found && isLocks(l):
 		*backup = restoredLock(l, live, backup)
 	case found:
-		*backup = restoredTokens(l, live, backup, made)
+		*backup = restoredTokens(l, live, backup)
 		fallthrough
 	default:
 		backup.Forgive(max(live.Used(), backup.Used()-owed.Ended))
@@ -174,11 +174,11 @@ func (c *Collection) restoreQuota(live *crdt.Bucket, in *crdt.Entry, made time.T
 
 // restoredTokens is crdt.Bucket.Restored for a token bucket. If each copy has takes that the other lacks, each has refilled for its own, and a
 // join would keep only one refill. So the bucket gets what is still used of the new takes, as far as that makes no debt.
-func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket, made time.Time) crdt.Bucket {
+func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
+	live.CopyCells(backup) // cells have times of day, so those of any two histories can be joined
 	if backup.Gen < live.Gen {
 		return live
 	}
-	backup.KeepNewestCells(takenOnlyIn(backup, &live), made)
 	replaces := backup.Gen > live.Gen
 	backup.Gen = live.Gen // a later generation would drop the live takes
 	next := live.Clone()
@@ -190,20 +190,7 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket, made time.T
 	added := min(backup.Used(), max(0, crdt.Milli(live.Value()-next.Value())))
 	next.Forgive(max(live.Used(), min(l.Capacity, live.Used()+added)))
 	next.Touched = max(live.Touched, backup.Touched)
-	next.CopyCells(backup)
 	return next
-}
-
-// takenOnlyIn returns how much of the takes in a backup the live bucket does not have.
-func takenOnlyIn(backup, live *crdt.Bucket) (taken crdt.Milli) {
-	for _, s := range backup.Slots() {
-		known, _ := live.Slot(s.SlotID)
-		taken += crdt.Milli(max(0, s.N-s.P-(known.N-known.P)))
-	}
-	if backup.Gen > live.Gen { // compaction has removed slots, so their takes are only in the cells
-		taken = max(taken, backup.InWindow()-live.InWindow())
-	}
-	return taken
 }
 
 // restoredLock is crdt.Bucket.Restored for a lockout, whose end is a reading of the clock that it was made on. A live lockout stays as it is, and

@@ -110,7 +110,7 @@ type Draw struct {
 	changed dirty
 	hash    uint64
 	row     row
-	touched crdt.Instant // the bucket's Touched before the take, for Undo
+	before  crdt.BeforeTake
 }
 
 // OpenAll opens several buckets at once, and creates those that are missing. The caller must call CloseAll.
@@ -198,7 +198,7 @@ func (d *Draw) Level() crdt.Milli { return d.row.LevelAt(&d.Limit.Definition, d.
 
 // Take takes from an open draw at reading r, sets its Outcome, and returns what is left.
 func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli) {
-	d.touched = d.row.Touched
+	d.before = d.row.BeforeTake()
 	left, d.Outcome, d.changed = s.take(d.row, d.Limit, r, want)
 	return left
 }
@@ -208,7 +208,7 @@ func (s *Store) Undo(d *Draw, want crdt.Milli) {
 	if d.Outcome == Backup {
 		s.addToBackup(d.row, d.Limit, want)
 	} else if d.changed != clean {
-		d.row.UndoTake(&d.Limit.Definition, want, d.touched)
+		d.row.UndoTake(&d.Limit.Definition, want, d.before)
 	}
 	d.Outcome, d.changed = Uncounted, clean
 }

@@ -90,7 +90,7 @@ func TestATakeThatHasLeftTheWindowGivesNothingBack(t *testing.T) {
 		s.take(10)
 		s.freeAt(1, 122*second)
 		s.want("POST /v1/settle/"+settled+"?used=0", "^200 ")
-		s.want("POST /v1/refund/api/k?cost=2&idempotency_key=a", "^200 ")
+		s.want("POST /v1/refund/api/k?cost=2&idempotency_key=a", `^200 .*"tokens":0,`)
 		s.refund(2, second/2)
 		s.used(80*second, 10)
 	})
@@ -280,5 +280,47 @@ func TestARestoreAddsEachTakeOnce(t *testing.T) {
 		s.used(62*second, 4)
 		s.used(72*second, 2)
 		s.used(82*second, 1)
+	})
+}
+
+func TestAJumpOfTheRefillClockFreesNothing(t *testing.T) {
+	everywhere(t, func(s *story) {
+		pause := func(paused bool) {
+			for _, o := range s.nodes {
+				o.Want(fmt.Sprint("POST /-/refill?paused=", paused), "^20")
+			}
+		}
+		pause(true)
+		s.at(2 * time.Minute)
+		s.take(10)
+		pause(false)
+		s.used(179*second, 10)
+		s.used(181*second, 0)
+	})
+}
+
+func TestALowerCapacityDeniesOnlyWhileTheTakesAreInTheWindow(t *testing.T) {
+	everywhere(t, func(s *story) {
+		s.want(`PUT /-/plans/user=k {"overrides":{"api":1000}}`, "^200 ")
+		s.take(1000)
+		taken := time.Since(s.began)
+		s.at(50 * second)
+		s.want("DELETE /-/plans/user=k", "^20")
+		s.freeAt(10, taken+time.Minute)
+		s.used(61*second, 0)
+	})
+}
+
+func TestATakeFromBeforeAnEditIsRefundedFromTheTokenBucket(t *testing.T) {
+	everywhere(t, func(s *story) {
+		file := "limits: [{name: api, key: user, capacity: 10, strict: %v, %s}]"
+		s.nodes[0].Reload(2, fmt.Sprintf(file, s.strict, "refill_rate: 10/3650d"))
+		s.at(2 * second)
+		id := s.reserve(5, "5m")
+		s.nodes[0].Reload(3, fmt.Sprintf(file, s.strict, "window: 3650d, sliding: true"))
+		s.at(3 * second)
+		s.take(4)
+		s.want("POST /v1/settle/"+id+"?used=0", "^200 ")
+		s.used(5*second, 4)
 	})
 }
