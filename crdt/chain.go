@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// MaxChain is the most quotas in a spending chain: see Definition.Then.
+// MaxChain is the maximum number of quotas in a spending chain. See Definition.Then.
 const MaxChain = 4
 
 // chainError describes an invalid spending chain.
@@ -22,7 +22,8 @@ func (e *chainError) Error() string {
 	return fmt.Sprintf("limit %q: then: %s", e.limit, e.reason)
 }
 
-// InvalidChain lets the config reader find the line: that of the limit's entry in the group, or without a group, that of its `then`.
+// InvalidChain returns the parts of the error, so that the config reader can report a line number. If group is set, the mistake is at the limit's
+// entry in that group. Otherwise it is at the limit's `then` setting.
 func (e *chainError) InvalidChain() (limit, group, reason string) { return e.limit, e.group, e.reason }
 
 func (s *Set) validateChains() error {
@@ -32,7 +33,7 @@ func (s *Set) validateChains() error {
 			return &chainError{limit: d.Name, reason: reason}
 		}
 	}
-	reached := map[string]map[string]string{} // by group and quota, the member that spends it
+	reached := map[string]map[string]string{} // group name -> quota name -> the group member whose chain includes the quota
 	for i := range s.Limits {
 		d := &s.Limits[i]
 		chain, reason := s.chainOf(d)
@@ -51,7 +52,7 @@ func (s *Set) validateChains() error {
 	return nil
 }
 
-// addChain adds a member's chain to the quotas that its group reaches. It returns why that is invalid, or "".
+// addChain records in reached the quotas in the chain of one group member. It returns the reason why the group is now invalid, or "".
 func addChain(reached map[string]string, chain []string) string {
 	for _, name := range chain {
 		if other, twice := reached[name]; twice {
@@ -65,9 +66,11 @@ func addChain(reached map[string]string, chain []string) string {
 	return ""
 }
 
-// chainOf returns the names in the chain that starts at d, or why it is invalid. Every link must be valid.
+// chainOf returns the names of the quotas in the chain that starts at d, or the reason why the chain is invalid. The caller must have checked every
+// limit with linkProblem.
 func (s *Set) chainOf(d *Definition) (chain []string, reason string) {
-	for chain = []string{d.Name}; d.Then != ""; d = s.Find(d.Then) {
+	chain = []string{d.Name}
+	for ; d.Then != ""; d = s.Find(d.Then) {
 		cycle := slices.Contains(chain, d.Then)
 		chain = append(chain, d.Then)
 		if cycle {
@@ -80,7 +83,7 @@ func (s *Set) chainOf(d *Definition) (chain []string, reason string) {
 	return chain, ""
 }
 
-// linkProblem returns why d cannot be followed by the quota that it names, or "".
+// linkProblem returns the reason why d cannot be followed by the quota named in d.Then, or "" if it can.
 func (s *Set) linkProblem(d *Definition) string {
 	if d.Then == "" {
 		return ""
@@ -89,9 +92,10 @@ func (s *Set) linkProblem(d *Definition) string {
 	if next == nil || next.PlanEntry {
 		return fmt.Sprintf("unknown limit %.64q", d.Then)
 	}
-	switch reason := cmp.Or(d.chainProblem(), next.chainProblem()); {
-	case reason != "":
+	if reason := cmp.Or(d.chainProblem(), next.chainProblem()); reason != "" {
 		return reason
+	}
+	switch {
 	case d.Key != next.Key:
 		return fmt.Sprintf("%s and %s have different keys; give all quotas of a chain the same key", d.Name, next.Name)
 	case !strings.EqualFold(d.Amount, next.Amount):

@@ -13,9 +13,9 @@ import (
 
 // Bounds of a limit's conditions.
 const (
-	MaxConditions       = 32  // in When, and in Unless
+	MaxConditions       = 32  // conditions in When, and separately in Unless
 	MaxConditionValues  = 64  // methods, hosts, paths, or values of one header
-	MaxConditionHeaders = 16  // in one condition; also of query parameters, and of cookies
+	MaxConditionHeaders = 16  // headers in one condition; query parameters, cookies and claims each have the same bound
 	MaxConditionText    = 256 // bytes of a host, a path pattern or a header value
 )
 
@@ -26,22 +26,22 @@ type Condition struct {
 	Hosts   []string          // in lower case, without a port; *.example.com stands for all subdomains
 	Paths   []string          // percent-decoded patterns; * matches within a segment, and ** any number of segments
 	Headers []HeaderCondition // sorted by name; all must match
-	Query   []HeaderCondition // the same for query parameters
-	Cookies []HeaderCondition // the same for cookies
+	Query   []HeaderCondition // like Headers, for query parameters
+	Cookies []HeaderCondition // like Headers, for cookies
 
 	HostExpressions []string // regular expressions, as further alternatives to Hosts
 	PathExpressions []string // regular expressions, as further alternatives to Paths
 
 	Claims   []HeaderCondition // like Headers, for the claims of a verified token; see CheckClaim
-	Networks []netip.Prefix    // one has the client's address; as DisjointNetworks returns them
+	Networks []netip.Prefix    // the client's address must be in one of them; normalized by DisjointNetworks
 }
 
-// HeaderCondition is a requirement on one request header, query parameter or cookie. Without Values and Expressions, it must be present and
-// not empty.
+// HeaderCondition is a requirement on one request header, query parameter or cookie. The request's value must equal one of Values or match one of
+// Expressions. If both are empty, any non-empty value matches.
 type HeaderCondition struct {
 	Name        string   // in lower case if it is a header
-	Values      []string // it must equal one of them,
-	Expressions []string // or match one of these regular expressions
+	Values      []string // exact values
+	Expressions []string // regular expressions
 }
 
 // Conditional reports whether the limit applies only to some requests.
@@ -118,7 +118,7 @@ func isPrintable(text string) bool {
 	return len(text) <= MaxConditionText && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// CheckClaim returns an error unless text is valid as the name of a claim. One that starts with a slash is a JSON Pointer.
+// CheckClaim returns an error unless text is valid as the name of a claim. A name that starts with a slash is a JSON Pointer.
 func CheckClaim(text string) error {
 	if CheckHeaderValue(text) != nil {
 		return fmt.Errorf("use 1 to %d bytes without control characters, such as `sub`", MaxConditionText)

@@ -22,8 +22,12 @@ func TestConditionsHaveOneEncoding(t *testing.T) {
 	entry := d.ForPlan("pro")
 	s := newSet(t, 0, 1, d, entry)
 	back, err := DecodeSet(s.Bytes())
-	if err != nil || !s.Tagged() || entry.Conditional() || !reflect.DeepEqual(back.Limits[0].When, d.When) || !reflect.DeepEqual(back.Limits[0].Unless, d.Unless) {
-		t.Errorf("decoded as %+v: %v", back, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sameConditions := reflect.DeepEqual(back.Limits[0].When, d.When) && reflect.DeepEqual(back.Limits[0].Unless, d.Unless)
+	if !s.Tagged() || entry.Conditional() || !sameConditions {
+		t.Errorf("decoded as %+v", back)
 	}
 	if _, err := DecodeSet([]byte(strings.Replace(string(s.Bytes()), "GET", "get", 1))); err == nil {
 		t.Error("an invalid method is decoded")

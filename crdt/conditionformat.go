@@ -49,10 +49,10 @@ func (c *Condition) extended() bool {
 		slices.ContainsFunc(c.Headers, func(h HeaderCondition) bool { return len(h.Expressions) > 0 })
 }
 
-// identifies reports whether the condition needs the identity format.
+// identifies reports whether the condition tests claims or networks, which only the identity format can encode.
 func (c *Condition) identifies() bool { return len(c.Claims)+len(c.Networks) > 0 }
 
-// encode returns nil if there are no conditions, or if they use another format.
+// encode returns the conditions in format f. It returns nil if there are no conditions, or if formatOf selects another format for them.
 func (f conditionFormat) encode(conditions []Condition) []byte {
 	if len(conditions) == 0 || formatOf(conditions) != f {
 		return nil
@@ -91,7 +91,7 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 		}
 		if f == identityConditions {
 			named(c.Claims)
-			e.EncodeBytes(append([]byte{}, encodeNetworks(c.Networks)...)) // nil would not be a bin
+			e.EncodeBytes(append([]byte{}, encodeNetworks(c.Networks)...)) // a nil slice would be encoded as msgpack nil, not as bin
 		}
 	}
 	return buf.Bytes()
@@ -121,11 +121,14 @@ func (f conditionFormat) decode(b []byte) (conditions []Condition) {
 		r.Tuple(f.conditionLen)
 		c := Condition{Methods: list(MaxConditionText), Hosts: list(MaxConditionText), Paths: list(MaxConditionText), Headers: named()}
 		if f != basicConditions {
-			c.HostExpressions, c.PathExpressions = list(maxExpressionText), list(maxExpressionText)
-			c.Query, c.Cookies = named(), named()
+			c.HostExpressions = list(maxExpressionText)
+			c.PathExpressions = list(maxExpressionText)
+			c.Query = named()
+			c.Cookies = named()
 		}
 		if f == identityConditions {
-			c.Claims, c.Networks = named(), decodeNetworks(r.Bytes(maxSetBytes))
+			c.Claims = named()
+			c.Networks = decodeNetworks(r.Bytes(maxSetBytes))
 		}
 		conditions = append(conditions, c)
 	}

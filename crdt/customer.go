@@ -11,34 +11,37 @@ import (
 
 // Bounds of a Customer, in bytes.
 const (
-	MaxCustomer = MaxName + 1 + MaxKey // org=acme
-	MaxBlocked  = 200
+	MaxCustomer = MaxName + 1 + MaxKey // length of Customer.Name, such as org=acme
+	MaxBlocked  = 200                  // length of Customer.Blocked
 )
 
-// Customer is the plan of a customer, or that it is blocked. All of it is one value, and of two values the later one counts. A customer
-// without either is kept as well. Otherwise the old plan would come back from a node that has not heard of the change.
+// Customer records a customer's plan and whether the customer is blocked. It is replicated as one last-writer-wins value. A customer with neither a
+// plan nor a block is kept too, because otherwise a node that has missed the change would bring the old plan back.
 type Customer struct {
-	Name     string // of a key and its value, such as org=acme
-	Plan     string // "": none
-	Blocked  string // the reason; "": not blocked
-	At       Stamp  // of the change
-	Replaces Stamp  // At of the value that was changed; 0: there was none
+	Name     string // a key name and its value, such as org=acme
+	Plan     string // "" if the customer has no plan
+	Blocked  string // the reason for the block; "" if the customer is not blocked
+	At       Stamp  // when this value was written
+	Replaces Stamp  // the At of the value that this one replaced; 0 if there was none
 }
 
-// Change returns the customer with another plan or block, changed now. The change counts wherever c is known, even if the clock of the node
-// that made c was ahead.
+// Change returns a copy of c with a new plan and block reason, written at now. The result always wins over c, even if c was written by a node whose
+// clock was ahead.
 func (c Customer) Change(plan, blocked string, now Stamp) Customer {
-	c.Plan, c.Blocked, c.At, c.Replaces = plan, blocked, max(now, c.At+1), c.At
+	c.Plan, c.Blocked = plan, blocked
+	c.Replaces = c.At
+	c.At = max(now, c.At+1)
 	return c
 }
 
-// Holds tells whether c counts, and not another value of the same customer: it is later. At the same time the larger text counts, so that all
-// nodes agree.
+// Holds reports whether c wins over o, another value of the same customer. The later value wins. Ties are broken by comparing the other fields, so
+// that all nodes agree.
 func (c *Customer) Holds(o *Customer) bool {
 	return cmp.Or(cmp.Compare(c.At, o.At), strings.Compare(c.Plan, o.Plan), strings.Compare(c.Blocked, o.Blocked), cmp.Compare(c.Replaces, o.Replaces)) > 0
 }
 
-// Overrules tells whether c counts although its author did not know o: both were changed at the same time, on two sides of a partition.
+// Overrules reports whether c wins over o although c was written without knowledge of o. That happens when a customer is changed concurrently, for
+// example on both sides of a partition.
 func (c *Customer) Overrules(o *Customer) bool { return c.Holds(o) && c.Replaces < o.At }
 
 // A batch of customers:
@@ -52,7 +55,8 @@ const customersFormat = 6
 // CustomerPacker builds batches of customers. The zero value is ready.
 type CustomerPacker struct{ batch wire.Packer[string, Writer] }
 
-// Add appends a customer, and returns false if the batch has more than max bytes then. Only the first customer may be larger.
+// Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it unchanged and returns false. The first customer of a
+// batch is always added.
 func (p *CustomerPacker) Add(c *Customer, max int) bool {
 	return p.batch.Add(max-1, func(e *msgpack.Encoder) {
 		e.EncodeArrayLen(5)
@@ -69,7 +73,7 @@ func (p *CustomerPacker) Take(dst []byte) []byte {
 	return p.batch.Take(dst, func(e *msgpack.Encoder) { e.EncodeUint(customersFormat) })
 }
 
-// EachCustomer calls each for the customers of a batch, up to the first one that is invalid.
+// EachCustomer calls each for every customer in a batch. It stops at the first invalid entry and returns an error.
 func EachCustomer(batch []byte, each func(Customer)) error {
 	var r wire.Unpacker[string, Writer]
 	r.Open(batch, customersFormat)

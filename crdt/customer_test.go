@@ -12,14 +12,15 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// Nodes whose clocks differ by minutes change one customer, lose and reorder what they tell each other, and agree in the end. A node that
-// knew the change before makes one that holds against it, whatever the clocks say.
+// Nodes whose clocks differ by minutes change one customer while their messages are lost and reordered, and must converge. A change wins over every
+// change that its node already knew, whatever the clocks say.
 func TestTheLaterChangeOfACustomerHolds(t *testing.T) {
 	seeds.Run(t, 200, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes, ahead := make([]Customer, 4), make([]Stamp, 4)
 		for i := range nodes {
-			nodes[i], ahead[i] = Customer{Name: "org=acme"}, Stamp(r.IntN(5*60_000))<<StampBits
+			nodes[i] = Customer{Name: "org=acme"}
+			ahead[i] = Stamp(r.IntN(5*60_000)) << StampBits
 		}
 		var air []Customer
 		for step := range 60 {
@@ -50,7 +51,7 @@ func TestTheLaterChangeOfACustomerHolds(t *testing.T) {
 	})
 }
 
-// Of two changes at once, on two sides of a partition, the one that lost is noticed.
+// When a customer is changed on both sides of a partition, Overrules detects that one change was lost.
 func TestTwoChangesAtOnceAreNoticed(t *testing.T) {
 	before := Customer{Name: "org=acme"}.Change("free", "", 10)
 	one, other := before.Change("pro", "", 20), before.Change("free", "unpaid", 30)
@@ -82,7 +83,7 @@ func TestCustomersOnTheWire(t *testing.T) {
 	}
 }
 
-// FuzzCustomers: what decodes re-encodes to the very same bytes; nothing panics.
+// FuzzCustomers checks that decoding never panics, and that a decoded batch encodes to the same bytes.
 func FuzzCustomers(f *testing.F) {
 	values.Seeds(f, "customers")
 	f.Fuzz(func(t *testing.T, in []byte) {

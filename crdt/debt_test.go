@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// spent is a bucket of which n was charged.
+// spent returns a bucket that has been charged n.
 func spent(d *Definition, n Milli) Bucket {
 	b := NewBucket(second)
 	b.Gen = d.First
@@ -13,7 +13,7 @@ func spent(d *Definition, n Milli) Bucket {
 	return b
 }
 
-// A mistaken charge of more than the capacity is taken back on two nodes at once, as by a client that tries again. It counts once.
+// A mistaken charge above the capacity is refunded on two nodes at once, as happens when a client retries. The refund counts once.
 func TestADebtIsGivenBackOnce(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Rate: rate(t, "1/h")}
 	a := spent(d, 5000*Token)
@@ -32,7 +32,7 @@ func TestADebtIsGivenBackOnce(t *testing.T) {
 	}
 }
 
-// Peers and stores accept what a limit may owe, also when the cluster has just begun.
+// A bucket with the largest debt that its limit allows passes the plausibility check of peers and stores, even in a cluster that has just started.
 func TestWhatMayBeOwedIsPlausible(t *testing.T) {
 	for name, d := range map[string]*Definition{
 		"a limit that refills": {Capacity: Token, Rate: rate(t, "1")},
@@ -48,10 +48,11 @@ func TestWhatMayBeOwedIsPlausible(t *testing.T) {
 	}
 }
 
-// Two nodes move one stored bucket to another key, the second one later. It counts once, and refills as it did.
+// Two nodes move the same stored bucket to another key at different times. Its usage counts once, and it keeps refilling as before.
 func TestAMovedBucketCountsOnce(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Rate: rate(t, "1")}
-	old, to := spent(d, 50*Token), SlotID{99, 1}
+	old := spent(d, 50*Token)
+	to := SlotID{99, 1}
 	moved := func(at Instant) Bucket {
 		b := old.Clone()
 		b.Advance(d, at)
@@ -65,7 +66,7 @@ func TestAMovedBucketCountsOnce(t *testing.T) {
 	}
 }
 
-// A take may spend the refill of the tick under way, and not a whole token of it.
+// A take may spend the refill of the current clock tick in advance, but never a whole token.
 func TestATakeNeedNotWaitForTheTick(t *testing.T) {
 	d := &Definition{Capacity: Token, Rate: rate(t, "1"), Present: Present{Early: 40}}
 	b := spent(d, Token)
@@ -79,7 +80,7 @@ func TestATakeNeedNotWaitForTheTick(t *testing.T) {
 	}
 }
 
-// What has been used already is taken below 0, too.
+// A charge is applied in full even if that makes the level negative.
 func TestAChargeGoesIntoDebt(t *testing.T) {
 	tr := terms(100*Token, rate(t, "10"))
 	b := NewBucket(0)

@@ -70,7 +70,7 @@ func (p *Packer) Entries() int { return p.batch.Entries() }
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) ForgetErasure() { b.removeNotes(erasureClock, retryClock) }
 
-// RebaseSteps moves the steps to another refill clock, which reads to when the bucket's own reads from.
+// RebaseSteps converts the expiry of the lockout count to another refill clock. from and to are simultaneous readings of the old and the new clock.
 //
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) RebaseSteps(from, to Instant) { b.shiftNotes(to-from, stepClock) }

@@ -40,7 +40,8 @@ func TestDeprecatedClockSumsTheHighestComponents(t *testing.T) {
 func TestDeprecatedAppendKeepsTheBatch(t *testing.T) {
 	var appended, taken crdt.Packer
 	for _, name := range []string{"a", "b"} {
-		limit, bucket := &crdt.Definition{Name: name}, crdt.NewBucket(7)
+		limit := &crdt.Definition{Name: name}
+		bucket := crdt.NewBucket(7)
 		appended.Add(limit, "key", &bucket, 7, 1000)
 		appended.Append(nil)
 		taken.Add(limit, "key", &bucket, 7, 1000)

@@ -25,22 +25,24 @@ var durationTerm = regexp.MustCompile(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) *([a-z]+)
 // spelled-out units, and no sign.
 func ParseDuration(text string) (time.Duration, error) {
 	const maxText = 64
-	sum, rest := new(big.Rat), strings.ToLower(strings.TrimSpace(text))
-	for valid := rest != "" && len(rest) <= maxText; valid; {
+	sum := new(big.Rat) // nanoseconds
+	rest := strings.ToLower(strings.TrimSpace(text))
+	for rest != "" && len(rest) <= maxText {
 		term := durationTerm.FindStringSubmatch(rest)
-		if valid = term != nil && durationUnits[term[2]] > 0; !valid {
+		if term == nil || durationUnits[term[2]] == 0 {
 			break
 		}
 		n, _ := new(big.Rat).SetString(term[1])
 		sum.Add(sum, n.Mul(n, big.NewRat(int64(durationUnits[term[2]]), 1)))
-		if rest = rest[len(term[0]):]; rest == "" && sum.IsInt() && sum.Num().IsInt64() {
+		rest = rest[len(term[0]):]
+		if rest == "" && sum.IsInt() && sum.Num().IsInt64() {
 			return time.Duration(sum.Num().Int64()), nil
 		}
 	}
 	return 0, fmt.Errorf("invalid duration %.64q; use a number with the unit s, m, h or d, such as 15m", text)
 }
 
-// formatDuration writes whole seconds in the largest unit that divides them.
+// formatDuration formats a whole number of seconds in the largest unit that divides it, such as 90m or 2d.
 func formatDuration(d time.Duration) string {
 	for _, unit := range []string{"d", "h", "m"} {
 		if d%durationUnits[unit] == 0 {

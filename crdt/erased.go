@@ -2,9 +2,9 @@ package crdt
 
 import "time"
 
-// Erased names the slot that records an erasure of the bucket's customer: P and N are both its reading of the refill clock, in milliseconds. So
-// it adds nothing to the level, and merges by its maximum. With it, a node that has not heard of the erasure yet does not merge an erased copy
-// of the bucket with a later one.
+// Erased identifies the slot that records when the bucket's customer was erased. P and N both hold the refill-clock reading of the erasure, in
+// milliseconds, so the slot does not affect the level and merges by its maximum. It keeps a node that has not yet received the erasure from merging
+// an erased copy of the bucket with a newer copy.
 var Erased = SlotID{Serial: 1}
 
 // ErasedBefore returns the reading before which copies of the bucket are erased, or 0.

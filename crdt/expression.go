@@ -12,8 +12,8 @@ import (
 // Bounds of the regular expressions in conditions. The time to match one is at most proportional to its size times the length of the text.
 const (
 	maxExpressionText  = 512    // bytes of source
-	maxExpressionSize  = 1000   // see sizeOf
-	maxExpressionTotal = 10_000 // of all in When, and of all in Unless
+	maxExpressionSize  = 1000   // size of one expression, as counted by sizeOf
+	maxExpressionTotal = 10_000 // total size of the expressions in When, and separately in Unless
 )
 
 // CheckExpression returns an error unless source is valid as a regular expression in a Condition.
@@ -37,7 +37,8 @@ func CheckExpressionTotal(conditions []Condition) error {
 		if err != nil {
 			return err
 		}
-		if total += size; total > maxExpressionTotal {
+		total += size
+		if total > maxExpressionTotal {
 			return fmt.Errorf("the regular expressions have more than %d elements together; use fewer, or lower their repetition counts", maxExpressionTotal)
 		}
 	}
@@ -52,7 +53,8 @@ func expressionSize(source string) (int, error) {
 		return 0, errors.New("it contains a control character; in YAML, put an expression with backslashes in single quotes")
 	}
 	re, err := syntax.Parse(source, syntax.Perl)
-	if problem := (*syntax.Error)(nil); errors.As(err, &problem) {
+	var problem *syntax.Error
+	if errors.As(err, &problem) {
 		return 0, fmt.Errorf("%s in %.64q; use Go syntax, which has no lookaround or backreferences, and `.*` for any text", problem.Code, problem.Expr)
 	} else if err != nil {
 		return 0, err

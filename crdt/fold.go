@@ -8,7 +8,7 @@ import (
 // A quota's bucket is compacted by folding, which keeps what other nodes change at the same time.
 // Its slots belong to numbered rounds, and compactions alternate between two steps:
 //
-//  1. Start a round. Each writer that hears of it leaves its slot, and opens one whose serial is tagged with the round.
+//  1. Start a round. Each writer that learns of the round stops using its slot, and opens a new one whose serial is tagged with the round.
 //  2. Fold the earlier rounds, which no longer change: add their slots to foldedTakes and foldedTopUps, and remove them.
 //
 // Join folds both copies up to the same round first. Their totals then cover the same rounds and merge by their maximum, so nothing counts twice.
@@ -17,8 +17,8 @@ import (
 // Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it with a copy from before the fold. Join repairs
 // what they send. The slots that they open after the first fold have no tag, and are never folded.
 var (
-	foldSteps    = SlotID{Serial: 16} // a note: the number of steps so far
-	foldWitness  = SlotID{Serial: 17} // a note: the hash of the oldest slot of round 0, which has no tags by which to recognize its slots
+	foldSteps    = SlotID{Serial: 16} // a note (see reserved.go) with the number of compaction steps so far
+	foldWitness  = SlotID{Serial: 17} // a note with the hash of the oldest slot of round 0, whose slots have no tag to recognize them by
 	foldedTakes  = SlotID{Serial: 18}
 	foldedTopUps = SlotID{Serial: topUps}
 )
@@ -31,23 +31,26 @@ const (
 	roundShift      = 16
 	roundMask       = 1<<13 - 1
 
-	// openRounds is how many rounds a bucket can hold: one to be folded, the current one, and single slots that arrive ahead of the next.
+	// openRounds is the number of rounds whose slots a bucket can hold at once: the round that is about to be folded, the current round, and the next
+	// round, whose slots can arrive on their own (see Taken) before the bucket has started it.
 	openRounds = 3
 )
 
-// Results of roundOf that are not rounds.
+// roundOf returns these values for slots that belong to no open round.
 const alreadyFolded, neverFolded = -1, math.MaxInt64
 
-// Folds reports whether Regenerate folds the bucket's slots instead of replacing it, as it does for quotas. That must wait until no member runs
-// release d343fc4 or an earlier one.
+// Folds reports whether Regenerate compacts the bucket by folding its slots instead of starting a new generation. That is the case for quotas.
+// Callers must not fold a bucket while any member runs release d343fc4 or an earlier one.
 func (b *Bucket) Folds() bool { return b.IsQuota() }
 
 // IsCompacted reports whether a quota's bucket has begun a fold or a second generation.
 func (b *Bucket) IsCompacted() bool { return b.Gen%Generations > 0 || b.foldStep() > 0 }
 
-// DeadSlots returns how many slots a compaction would save: those of takes and top-ups that it removes, less one for each live writer.
+// DeadSlots returns how many slots a compaction would save. That is the number of take and top-up slots that it would remove, minus one for each live
+// writer among them, because such a writer opens a new slot.
 func (b *Bucket) DeadSlots(live []Writer) (dead int) {
-	folded, seen := b.foldedRounds(), make([]bool, len(live))
+	seen := make([]bool, len(live))
+	folded := b.foldedRounds()
 	relapsed := b.hasWitness()
 	for _, s := range b.slots {
 		if s.roundOf(folded, relapsed) == neverFolded {
@@ -80,11 +83,13 @@ func (b *Bucket) inRound(id SlotID) SlotID {
 	return id
 }
 
-// roundOf returns the round of a slot in a bucket that has folded so many. relapsed is the result of hasWitness.
+// roundOf returns the round that a slot belongs to, or alreadyFolded or neverFolded. folded is the number of rounds that the bucket has folded, and
+// relapsed is the result of hasWitness.
 func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
-	hasTag, ahead := id.Serial&tagMask == tagged, (int64(id.Serial>>roundShift)-folded)&roundMask
+	hasTag := id.Serial&tagMask == tagged
+	ahead := (int64(id.Serial>>roundShift) - folded) & roundMask
 	switch {
-	case id.Writer == 0 || id.Serial&^topUps >= toppedUpSerial: // reserved, and written again under the same ID
+	case id.Writer == 0 || id.Serial&^topUps >= toppedUpSerial: // a reserved slot, whose ID stays in use across rounds
 		return neverFolded
 	case hasTag && ahead < openRounds:
 		return folded + ahead
@@ -96,7 +101,8 @@ func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
 	return neverFolded
 }
 
-// mayOpen reports whether a slot that arrives without its bucket is certain not to have been folded, and has a round that b can tell.
+// mayOpen reports whether a slot that a peer has sent without the rest of its bucket may be added to b. That requires that b can determine the slot's
+// round, and that the round has certainly not been folded.
 func (b *Bucket) mayOpen(id SlotID) bool {
 	round := id.roundOf(b.foldedRounds(), true)
 	return !b.Folds() || round > 0 || round == 0 && id.Serial&tagMask != tagged
@@ -104,28 +110,32 @@ func (b *Bucket) mayOpen(id SlotID) bool {
 
 func (id SlotID) hash() int64 { return int64(Mix(uint64(id.Writer), uint64(id.Serial))) & maxMilli }
 
-// hasWitness reports whether an older node has merged round 0 back into the bucket.
+// hasWitness reports whether the slot recorded in foldWitness is in the bucket again. If so, a node of an older release has merged the already folded
+// slots of round 0 back in.
 func (b *Bucket) hasWitness() bool {
 	witness, ok := b.Slot(foldWitness)
 	return ok && slices.ContainsFunc(b.slots, func(s Slot) bool { return s.hash() == witness.P })
 }
 
-// fold takes the next step.
+// fold performs the next compaction step. An odd step starts a round, and an even step folds the earlier rounds.
 func (b *Bucket) fold() {
 	if !b.IsCompacted() {
 		b.noteAncestors(b)
 	}
 	step := b.foldStep() + 1
-	if oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.roundOf(0, false) == 0 }); step == 2 && oldest >= 0 {
+	oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.roundOf(0, false) == 0 })
+	if step == 2 && oldest >= 0 { // this step folds round 0
 		b.addToTotal(foldWitness, b.slots[oldest].hash(), b.slots[oldest].hash())
 	}
 	*b, _ = b.atStep(step)
 }
 
-// atStep returns the bucket as it is after a step that is not before its own, without any slots that an older node has brought back. If that is
-// no change, the result shares the slots of b.
+// atStep returns the bucket advanced to a compaction step, which must be at least b.foldStep(). It also drops already folded slots that a node of an
+// older release has merged back in. If nothing changes, the result shares its slots with b.
 func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
-	more, folded, relapsed := step-b.foldStep(), b.foldedRounds(), b.hasWitness()
+	more := step - b.foldStep()
+	folded := b.foldedRounds()
+	relapsed := b.hasWitness()
 	goes := func(s Slot) bool { return s.roundOf(folded, relapsed) < step/2 }
 	if more == 0 && !slices.ContainsFunc(b.slots, goes) {
 		return *b, false
@@ -144,7 +154,7 @@ func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
 	return next, true
 }
 
-// addToTotal is Raise within the bounds of decoders.
+// addToTotal is like Raise, but caps the slot's values at the maximum that decoders accept.
 func (b *Bucket) addToTotal(id SlotID, p, n int64) {
 	s, _ := b.Slot(id)
 	b.Raise(id, min(p, maxMilli-s.P), min(n, maxMilli-s.N))

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// lastGeneration returns a lifetime quota in its last generation, of which 1 token was used before and 1 by each of so many runs.
+// lastGeneration returns the bucket of a lifetime quota in its last generation. One token was used in earlier generations, and one more by each of
+// runs node processes.
 func lastGeneration(runs int) *quotaCopy {
 	h := &quotaCopy{quota: Definition{Capacity: MaxCapacity, Window: Lifetime, Present: Present{First: Generations, Count: Generations}}, writer: 1}
 	h.charge(Token)
@@ -23,10 +24,10 @@ func lastGeneration(runs int) *quotaCopy {
 	return h
 }
 
-// peer returns the copy of another run.
+// peer returns a copy of the bucket as another node process, with writer ID w, would hold it.
 func (h *quotaCopy) peer(w Writer) *quotaCopy { return &quotaCopy{h.Clone(), h.quota, w} }
 
-// compactFully does what two sweeps do.
+// compactFully performs both steps of a fold, as two sweeps of the store would.
 func (h *quotaCopy) compactFully() {
 	h.Regenerate(&h.quota, 0)
 	h.Regenerate(&h.quota, 0)
@@ -94,13 +95,16 @@ func TestOversizedBucketOpensWholeAndShrinks(t *testing.T) {
 // Nodes take, restart and compact at once, and any earlier message can arrive again. All messages are delivered between two sweeps.
 func TestFoldingIsExactUnderConcurrentChanges(t *testing.T) {
 	for seed := range uint64(20) {
-		r, first := rand.New(rand.NewPCG(seed, 0)), lastGeneration(5)
-		nodes, used := []*quotaCopy{first.peer(1 << 32), first.peer(2 << 32), first.peer(3 << 32)}, first.Used()
+		r := rand.New(rand.NewPCG(seed, 0))
+		first := lastGeneration(5)
+		nodes := []*quotaCopy{first.peer(1 << 32), first.peer(2 << 32), first.peer(3 << 32)}
+		used := first.Used()
 		copies, singles := []Bucket{first.Clone()}, []Taken{{}}
 		for range 30 {
 			step := nodes[0].foldStep()
 			for range 30 {
-				switch n := nodes[r.IntN(len(nodes))]; r.IntN(6) {
+				n := nodes[r.IntN(len(nodes))]
+				switch r.IntN(6) {
 				case 0:
 					*n = *n.peer(n.writer + 1)
 				case 1:
@@ -116,7 +120,9 @@ func TestFoldingIsExactUnderConcurrentChanges(t *testing.T) {
 					n.charge(Token)
 					taken, _ := n.Taken()
 					taken.Opened = true
-					used, copies, singles = used+Token, append(copies, n.Clone()), append(singles, taken)
+					used += Token
+					copies = append(copies, n.Clone())
+					singles = append(singles, taken)
 				}
 			}
 			for i := range 2 * len(nodes) {
@@ -142,7 +148,7 @@ func TestFoldKeepsChangesOfNodeThatMissedIt(t *testing.T) {
 	h.want(t, "after the partition", 8*Token, 0)
 }
 
-// A released node joins all slots, and opens its own without a tag.
+// A node of an older release joins all slots, including folded ones, and opens its own slot without a round tag.
 func TestFoldedBucketPassesThroughReleasedNode(t *testing.T) {
 	h := lastGeneration(40)
 	for range 3 {

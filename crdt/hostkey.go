@@ -2,7 +2,7 @@ package crdt
 
 import "slices"
 
-// hostKeySince is the first gossip version whose nodes know the host as a key source.
+// hostKeySince is the first gossip version that supports the request's host as a key source.
 const hostKeySince = 4
 
 // hasHostKey reports whether a part of the key is the request's host. A node that does not know this source would give each spelling of a host

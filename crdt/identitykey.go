@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// identitySince is the first gossip version whose nodes know claims, addresses in conditions, and IPv4 networks as keys.
+// identitySince is the first gossip version that supports claims, client addresses in conditions, and IPv4 networks as keys.
 const identitySince = 8
 
 // hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would give each address its own bucket.
@@ -17,7 +17,8 @@ func (d *Definition) hasIdentityKey() bool {
 	})
 }
 
-// claimKeyName returns what callers call a claim that has no other name. It stays escaped if it could not be written as NAME=VALUE.
+// claimKeyName returns the default name of a key part that comes from a claim, which is the unescaped claim name. A name that contains "=" stays
+// escaped, because callers could not write it as NAME=VALUE.
 func claimKeyName(escaped string) string {
 	name, err := url.PathUnescape(escaped)
 	if err != nil || strings.Contains(name, "=") {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Windows with a length of their own, and months that begin on another day than the first. Each has a number: 15 is 5
-// hours, 184 is 14 days, and 217 a month from the 17th on. These numbers are never sent: see fixed.
+// Fixed-length windows, and months that start on a day other than the first, are represented as one of these base values plus a number. For example,
+// Window 15 is 5 hours, 184 is 14 days, and 217 is a month that starts on the 17th. These values are never encoded: see Window.fixed.
 const (
-	hoursFrom  Window = 10  // and 2 to 168; one is Hour, and 24 are Day
-	daysFrom   Window = 170 // and 9 to 31
-	monthsFrom Window = 200 // and 2 to 28; one is Month
+	hoursFrom  Window = 10  // plus 2 to 168 hours; 1 hour is Hour, and 24 hours is Day
+	daysFrom   Window = 170 // plus 9 to 31 days
+	monthsFrom Window = 200 // plus the starting day, 2 to 28; day 1 is Month
 
 	week      = 7 * 24 // hours
 	maxLength = 3650 * day
@@ -19,7 +19,7 @@ const (
 // Custom is a window of any other length. The length is in the limit's [Interval]. Released nodes do not know these windows.
 const Custom Window = 255
 
-// lengthsBegan is when the first window of each length has begun. The next ones follow without a gap.
+// lengthsBegan is the start of the first window of every fixed length. Later windows follow it without gaps.
 var lengthsBegan = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Length returns how long the window is, if it has the same length in all zones; otherwise 0.
@@ -33,7 +33,7 @@ func (w Window) Length() time.Duration {
 	return 0
 }
 
-// Starts returns the day on which a month begins, if that is not the first; otherwise 0.
+// Starts returns the day of the month on which a monthly window starts. It returns 0 if that is the first, or if the window is not monthly.
 func (w Window) Starts() int {
 	if w >= monthsFrom+2 && w <= monthsFrom+28 {
 		return int(w - monthsFrom)
@@ -41,7 +41,7 @@ func (w Window) Starts() int {
 	return 0
 }
 
-// MonthFrom returns the month that begins on a day from 1 to 28.
+// MonthFrom returns the monthly window that starts on the given day, which must be from 1 to 28.
 func MonthFrom(day int) Window {
 	if day == 1 {
 		return Month
@@ -49,10 +49,11 @@ func MonthFrom(day int) Window {
 	return monthsFrom + Window(day)
 }
 
-// Own tells whether the window is one of these, which nodes of the first release do not know.
+// Own reports whether the window has a user-defined length or starting day. Nodes of the first release do not support such windows.
 func (w Window) Own() bool { return w.Length() > 0 || w.Starts() > 0 || w == Custom }
 
-// fixed returns the window for its fixed position in an encoded definition. The windows of this file are encoded as a word or a tagged field instead.
+// fixed returns the value to write in the positional window field of an encoded definition. That is NoWindow for a user-defined window (see Own),
+// which is encoded as a word of the text format or as a tagged field instead.
 func (w Window) fixed() Window {
 	if w.Own() {
 		return NoWindow
@@ -60,7 +61,7 @@ func (w Window) fixed() Window {
 	return w
 }
 
-// parseStarts returns the month that begins on a day from 2 to 28, or NoWindow.
+// parseStarts parses a day from 2 to 28, and returns the monthly window that starts on it. It returns NoWindow for any other text.
 func parseStarts(text string) Window {
 	if day, err := strconv.Atoi(text); err == nil && day > 1 && day <= 28 {
 		return MonthFrom(day)
@@ -68,7 +69,7 @@ func parseStarts(text string) Window {
 	return NoWindow
 }
 
-// lengthAround returns the window of a length that contains a time.
+// lengthAround returns the start and end of the fixed-length window that contains at.
 func lengthAround(at time.Time, length time.Duration) (start, end time.Time) {
 	into := at.Sub(lengthsBegan) % length
 	if into < 0 { // the clock is before 2000

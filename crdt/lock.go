@@ -2,8 +2,8 @@ package crdt
 
 import "time"
 
-// A lockout is stored as a bucket of its own, which refills a thousandth of a token each millisecond. The key is locked until that bucket is
-// full again. So lockouts are replicated, stored, expired and erased like any other usage.
+// A lockout is stored as a separate bucket, which refills a thousandth of a token each millisecond. The key is locked out until that bucket is full
+// again. This way lockouts are replicated, stored, expired and erased like any other usage.
 
 // MaxLockout is the longest lockout.
 const MaxLockout = 365 * day
@@ -24,13 +24,14 @@ func (b *Bucket) Lock(d *Definition, r Instant, length time.Duration) {
 	b.Touched = b.Mark
 }
 
-// LockedFor returns what is left of a lockout at reading r.
+// LockedFor returns the remaining duration of the lockout at reading r.
 func (b *Bucket) LockedFor(d *Definition, r Instant) time.Duration {
 	return time.Duration(max(0, -b.filledAt(d, r)-Milli(b.sum))) * time.Millisecond
 }
 
-// retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N are both twice that
-// time, plus 1 until a request is allowed. Each change raises them, so the slot merges by its maximum, and it does not affect the lockout.
+// retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N both hold twice that
+// time, plus 1 while the client is still waiting, that is, until a request is allowed. Every change raises the value, so the slot merges by its
+// maximum. It does not affect the lockout.
 var retrySlot = SlotID{Serial: 9}
 
 // Retry returns the reading that NoteRetry has recorded, or 0. waiting is false if EndWait has been called since.
@@ -39,8 +40,8 @@ func (b *Bucket) Retry() (at Instant, waiting bool) {
 	return retryClock.reading(s.P), s.P%2 == 1
 }
 
-// NoteRetry records in the bucket of a lockout that a client was told at reading r to retry after a wait. The bucket does not expire before then,
-// which is the only effect on any other bucket.
+// NoteRetry records in a lockout's bucket that a client was told at reading r to retry after wait. The bucket does not expire before the retry time.
+// NoteRetry may also be called on an ordinary bucket, where delaying the expiry is its only effect.
 func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
 	b.Advance(d, r)
 	s, _ := b.Slot(retrySlot)
@@ -49,7 +50,7 @@ func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
 	b.Touched = b.Mark
 }
 
-// EndWait records that the key was served or reset, and tells whether a client was waiting.
+// EndWait records that the key was allowed a request or was reset, and reports whether a client was waiting to retry.
 func (b *Bucket) EndWait() bool {
 	_, waiting := b.Retry()
 	if waiting {
@@ -58,8 +59,8 @@ func (b *Bucket) EndWait() bool {
 	return waiting
 }
 
-// Reset forgives all usage that this node knows of, or ends a lockout, and tells whether there was any. It raises Filled, which merges by its
-// maximum, so simultaneous resets count once. Top-ups stay.
+// Reset clears all usage that this node knows of, or ends a lockout, and reports whether there was anything to clear. It raises Filled, which merges
+// by its maximum, so simultaneous resets count once. Top-ups are kept.
 func (b *Bucket) Reset(d *Definition, r Instant) bool {
 	if d.Stale(b) {
 		return false

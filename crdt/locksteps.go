@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// MaxLockoutSteps is the most durations that the lockout of a limit can have.
+// MaxLockoutSteps is the maximum number of durations (steps) in a limit's list of escalating lockouts.
 const MaxLockoutSteps = 10
 
-// stepMemory is how long a key's steps are remembered after its last lockout has ended.
+// stepMemory is how long a key's lockout count is remembered after its last lockout has ended.
 const stepMemory = day
 
 // Lockouts returns the durations of a key's first, second and further lockouts, or nil if the limit has no lockout.
@@ -20,18 +20,23 @@ func (d *Definition) Lockouts() []time.Duration {
 	return append([]time.Duration{d.Lockout}, d.LockoutMore...)
 }
 
-// LockoutAfter returns the duration of a lockout that follows so many earlier ones. The last step repeats.
+// LockoutAfter returns the duration of a key's next lockout, given the number of its earlier lockouts. The last duration in the list repeats.
 func (d *Definition) LockoutAfter(steps int) time.Duration {
-	if steps = min(steps, len(d.LockoutMore)); steps > 0 {
+	steps = min(steps, len(d.LockoutMore))
+	if steps > 0 {
 		return d.LockoutMore[steps-1]
 	}
 	return d.Lockout
 }
 
-// hasValidSteps reports whether LockoutMore continues Lockout with durations that do not get shorter.
+// hasValidSteps reports whether LockoutMore is empty or a valid continuation of Lockout. The durations must not decrease, and each must be a whole
+// number of milliseconds up to MaxLockout.
 func (d *Definition) hasValidSteps() bool {
-	return len(d.LockoutMore) == 0 || d.Lockout > 0 && len(d.LockoutMore) < MaxLockoutSteps && slices.IsSorted(d.Lockouts()) &&
-		!slices.ContainsFunc(d.LockoutMore, func(step time.Duration) bool { return step > MaxLockout || step%time.Millisecond != 0 })
+	if len(d.LockoutMore) == 0 {
+		return true
+	}
+	invalid := func(step time.Duration) bool { return step > MaxLockout || step%time.Millisecond != 0 }
+	return d.Lockout > 0 && len(d.LockoutMore) < MaxLockoutSteps && slices.IsSorted(d.Lockouts()) && !slices.ContainsFunc(d.LockoutMore, invalid)
 }
 
 // encodeDurations returns 8 bytes for each duration: its milliseconds, big-endian.
@@ -49,12 +54,12 @@ func decodeDurations(v []byte) (all []time.Duration) {
 	return all
 }
 
-// stepSlot counts the lockouts of a key, in the bucket of its lockout. Only a limit with several steps opens it. P and N are both
+// stepSlot counts the lockouts of a key, in the key's lockout bucket. Only limits with several lockout durations use it. P and N both hold
 //
 //	| epoch: 26 bits | count: 4 bits | until: 32 bits |
 //
-// so it does not affect the lockout, and merges by its maximum. Nodes that start a lockout from the same count write the same count, which makes
-// simultaneous lockouts one step. Whatever lowers count or until starts a new epoch.
+// so the slot does not affect the lockout, and merges by its maximum. Nodes that start a lockout from the same count write the same new count, so
+// simultaneous lockouts count as one. A change that would lower the packed value increments the epoch, so that it still wins the merge.
 var stepSlot = SlotID{Serial: 15}
 
 const (
@@ -62,7 +67,7 @@ const (
 
 	maxStepUntil = 1<<untilBits - 1
 	maxStepCount = 1<<countBits - 1
-	maxStepEpoch = maxMilli >> (untilBits + countBits) // from then on, only the expiry of the bucket lowers the count
+	maxStepEpoch = maxMilli >> (untilBits + countBits) // at this epoch, only the expiry of the bucket can lower the count
 )
 
 // steps is the content of stepSlot.
@@ -85,7 +90,7 @@ func (s steps) pack() int64 {
 	return min(s.epoch, maxStepEpoch)<<(untilBits+countBits) | min(s.count, maxStepCount)<<untilBits | max(0, min(int64(seconds), maxStepUntil))
 }
 
-// raiseSteps stores s, and reports whether that is a change.
+// raiseSteps stores s if its packed value exceeds the current one, and reports whether it did.
 func (b *Bucket) raiseSteps(s steps, r Instant) bool {
 	more := s.pack() - b.steps().pack()
 	if more <= 0 {
@@ -96,7 +101,7 @@ func (b *Bucket) raiseSteps(s steps, r Instant) bool {
 	return true
 }
 
-// Steps returns how many lockouts of the key are remembered at reading r, up to 15, and for how much longer.
+// Steps returns the key's lockout count at reading r, which is at most 15, and the time until that count is forgotten.
 func (b *Bucket) Steps(r Instant) (count int, left time.Duration) {
 	if s := b.steps(); s.count > 0 && r < s.until {
 		return int(s.count), time.Duration(s.until - r)
@@ -110,7 +115,8 @@ func (b *Bucket) AddStep(r Instant, length time.Duration) {
 	b.SetSteps(r, count+1, length+stepMemory)
 }
 
-// SetSteps replaces what Steps returns at reading r, up to which the bucket must have been advanced. It reports whether that is a change.
+// SetSteps sets the lockout count, to be forgotten left after reading r, and reports whether the bucket changed. The bucket must have been advanced
+// to r.
 func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
 	was := b.steps()
 	next := steps{was.epoch, int64(count), r + Instant(left)}
@@ -120,8 +126,8 @@ func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
 	return b.raiseSteps(next, r)
 }
 
-// ClearSteps makes the next lockout the first, and reports whether that is a change. The bucket is kept for as long as it would have been, so
-// that an old copy of it cannot bring the steps back.
+// ClearSteps resets the lockout count to zero, and reports whether the bucket changed. It keeps the count's expiry time, so that the bucket outlives
+// any old copy that could bring the count back.
 func (b *Bucket) ClearSteps(d *Definition, r Instant) bool {
 	count, left := b.Steps(r)
 	if count == 0 {
@@ -131,7 +137,7 @@ func (b *Bucket) ClearSteps(d *Definition, r Instant) bool {
 	return b.SetSteps(r, 0, left)
 }
 
-// Unlock ends a lockout, and reports whether there was one. Its step is remembered for a day from now.
+// Unlock ends a lockout, and reports whether there was one. The lockout count is remembered for a day from r.
 func (b *Bucket) Unlock(d *Definition, r Instant) bool {
 	if !b.Reset(d, r) {
 		return false

@@ -1,17 +1,20 @@
 package crdt
 
-// Marker names a note in a quota's bucket that records which webhook events have been delivered. Its slot has writer 0, and P and N are equal. So
-// it adds nothing to the usage and merges by its maximum, and older nodes pass it on.
+// Marker identifies a slot in a quota's bucket that records which webhook events have been delivered. The slot has writer 0 and equal P and N, so it
+// does not affect the usage, merges by its maximum, and is passed on by older nodes.
+//
+// Marker values only grow. To clear them, a reset starts a new epoch, whose number is stored in the high bits of the value.
 type Marker uint32
 
 // The markers. Their values are slot serials.
 const (
-	// markedReset holds the EpochAt to which the latest epoch belongs. It has no room in the other slots, which number their epochs instead.
+	// markedReset holds the time (see EpochAt) at which the markers' latest epoch started. The other markers have no room for a time, so they store
+	// an epoch number instead.
 	markedReset Marker = 11 + iota
 
 	MarkWarned    // epoch<<markBits | the highest warning threshold, or with WarnBelow the highest capacity that ran low
 	MarkExhausted // epoch<<markBits | the highest capacity that was used up
-	MarkClosed    // the end of the window. A config edit can extend a window that has closed
+	MarkClosed    // the end time of the closed window; not a flag, because a config edit can extend a window that has closed
 
 	MarkBought Marker = 24 // epoch<<markBits | with WarnBelow, the highest sum of top-ups that ran low. It is set after MarkWarned
 )
@@ -22,16 +25,17 @@ const (
 	// MaxMark is the largest value of a marker.
 	MaxMark = 1<<markBits - 1
 
-	// maxEpoch keeps the slots within the bounds of decoders. After that many resets with events in one window, resets no longer clear the markers.
+	// maxEpoch keeps marker values within the range that decoders accept. Once a window has had this many resets with events in between, further
+	// resets no longer clear the markers.
 	maxEpoch = maxMilli >> markBits
 )
 
 func (m Marker) slot() SlotID { return SlotID{Serial: uint32(m)} }
 
-// lastEpoch is a note with the Unix millisecond of the last reset that kept the open reservations, and so has not set LastReset.
+// lastEpoch holds the time, in Unix milliseconds, of the last reset that kept the open reservations. Such a reset does not set LastReset.
 var lastEpoch = SlotID{Serial: 23}
 
-// EpochAt returns the time of the last reset of either kind, in Unix milliseconds, or 0.
+// EpochAt returns when the markers were last cleared by NoteReset or StartEpoch, in Unix milliseconds, or 0 if they never were.
 func (b *Bucket) EpochAt() int64 { return max(b.ResetAt(), b.timeOf(lastEpoch)) }
 
 // StartEpoch clears the markers as a reset does, and changes nothing else.
@@ -39,7 +43,8 @@ func (b *Bucket) StartEpoch(at int64) { b.noteTime(lastEpoch, max(at, b.EpochAt(
 
 // Marked returns the highest value that SetMark has recorded, or 0. A reset clears all markers but MarkClosed.
 func (b *Bucket) Marked(m Marker) int64 {
-	switch value := b.marker(m); {
+	value := b.marker(m)
+	switch {
 	case m == MarkClosed:
 		return value
 	case b.marker(markedReset) < b.EpochAt() || value>>markBits < b.markEpoch():
@@ -49,7 +54,8 @@ func (b *Bucket) Marked(m Marker) int64 {
 	}
 }
 
-// SetMark raises a marker to a value of at most MaxMark. It does not count as a use of the bucket, so an erasure still covers it.
+// SetMark raises a marker to value, which must be at most MaxMark. It does not update Touched, so an earlier erasure of the customer still applies to
+// the bucket.
 func (b *Bucket) SetMark(m Marker, value int64) {
 	if m != MarkClosed {
 		epoch := b.markEpoch()

@@ -1,7 +1,7 @@
 package crdt
 
-// Expired tells whether a node may forget a bucket at reading r: nothing is used of it, and nobody has touched it for the
-// limit's idle time. A bucket of a quota expires with its window, however long nobody asks for it.
+// Expired reports whether a node may delete a bucket at reading r. A token bucket expires when it is full, has not been touched for the limit's idle
+// time, and holds no note that is still needed. A quota's bucket expires when its window ends, no matter how long it has been idle.
 func (d *Definition) Expired(b *Bucket, r Instant) bool {
 	if d.Window != NoWindow {
 		return d.Stale(b)
@@ -9,17 +9,17 @@ func (d *Definition) Expired(b *Bucket, r Instant) bool {
 	return d.Idle != 0 && r-b.Touched >= d.Idle && b.Full(d, r) && !d.retains(b, r)
 }
 
-// MergeAt is the reading at which a node whose clock shows r merges what another node marked: the later of both, but no more
-// than maxAhead beyond r.
+// MergeAt returns the reading at which to merge a peer's bucket, given the local reading r and the bucket's Mark. It is the later of the two, but at
+// most maxAhead after r.
 func MergeAt(r, mark, maxAhead Instant) Instant { return max(r, min(mark, r+maxAhead)) }
 
-// Merge merges another node's copy of a bucket, theirs, into this node's, mine; nil if this node has none.
+// Merge merges theirs, a peer's copy of a bucket, into mine, this node's copy. mine is nil if this node has no copy.
 //
-// Both are refilled up to the reading at first, as Join asks for. An expired copy is not joined: the other node may have
-// forgotten the bucket and begun a new one. Joined, the two would have the takes of both, but the refill of only one. Each copy
-// is judged by the later mark of both.
+// Both copies are first refilled up to the reading at, as Join requires. An expired copy is not joined, because the other node may have deleted the
+// bucket and started a new one, and the join would then have the takes of both copies but the refill of only one. The expiry of both copies is
+// checked at the later of their two marks.
 //
-// replace: the caller has to put theirs in the place of mine. learnt and lacks are those of Join.
+// If replace is true, the caller must store theirs in place of mine. learnt and lacks have the same meaning as for Join.
 func (d *Definition) Merge(mine, theirs *Bucket, at Instant) (replace, learnt, lacks bool) {
 	theirs.Advance(d, at)
 	later := theirs.Mark

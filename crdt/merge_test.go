@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// used is a bucket from which n was taken at a reading.
+// used returns a bucket from which the writer by has taken n at the reading at.
 func used(d *Definition, at Instant, n Milli, by Writer) *Bucket {
 	b := NewBucket(at)
 	b.Take(d, at, n, SlotID{by, 1})
@@ -24,7 +24,7 @@ func TestMergeRefillsBothCopiesFirst(t *testing.T) {
 	}
 }
 
-// Between the two takes, the other node has forgotten the bucket.
+// The bucket expired between two takes, so the second take started a new bucket. The copy with the first take must not be merged into it.
 func TestMergeDropsAnExpiredCopy(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	d.Idle = 5 * second
@@ -46,7 +46,7 @@ func TestMergeDropsAnExpiredCopy(t *testing.T) {
 	}
 }
 
-// A mark may lie beyond the reading of the merge.
+// A bucket's mark can be later than the reading passed to Merge. Expiry is then checked at that mark.
 func TestMergeJudgesByTheLaterMark(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	d.Idle = 5 * second

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// Most slots count the takes and credits of one writer. The others are reserved, and reservedSlots says what happens to each of them.
+// Most slots count the takes and credits of one writer. The others are reserved for special purposes, and the table reservedSlots defines how each of
+// them is treated when a bucket expires, is compacted, is restored or moves to another clock.
 //
-// A note is a reserved slot whose P and N are equal. So it adds nothing to the usage and merges by its maximum, and nodes that do not know it
-// pass it on.
+// A note is a reserved slot that stores metadata, such as a time, in both P and N. Because they are equal, a note does not affect the usage. It
+// merges by its maximum, and nodes that do not know it still pass it on.
 
 // reservedSlot is a row of reservedSlots.
 type reservedSlot struct {
 	serial     uint32
-	perWriter  bool // there is one for any number of writers. Otherwise all nodes share one, of writer 0
+	perWriter  bool // each writer can have such a slot; otherwise all nodes share one slot, with writer 0
 	clock      slotClock
 	retention  retention
 	compaction compactionFate
@@ -24,7 +25,7 @@ const shared, perWriter = false, true
 
 var reservedSlots = []reservedSlot{
 	{Discarded.Serial, shared, noClock, notRetained, summed, withTakes},
-	{lockSlot.Serial, shared, noClock, notRetained, summed, ifKeyIsNew}, // only its distance from Filled counts
+	{lockSlot.Serial, shared, noClock, notRetained, summed, ifKeyIsNew}, // needs no clock: only the difference from Filled matters
 	{Erased.Serial, shared, erasureClock, notRetained, copied, ifKeyIsNew},
 	{LastReset.Serial, shared, wallClock, whileReserved, copied, ifUnsettled},
 	{retrySlot.Serial, shared, retryClock, untilItsTime, copied, ifKeyIsNew},
@@ -62,7 +63,7 @@ var reservedSlots = []reservedSlot{
 	{topUps, perWriter, noClock, notRetained, summedAsTopUp, withTakes}, // and all higher serials
 }
 
-// slotClock is the clock of the time in a slot.
+// slotClock identifies the clock that measures the time stored in a slot.
 type slotClock uint8
 
 const (
@@ -70,36 +71,38 @@ const (
 	wallClock              // the time of day, which is the same in all clusters
 	retryClock             // the refill clock, as retrySlot encodes it
 	stepClock              // the refill clock, as stepSlot encodes it
-	erasureClock           // the refill clock. It must equal the reading in a tombstone, so Rebase removes the slot instead of estimating it
+	erasureClock           // the refill clock; the value must equal the reading in the tombstone, so Rebase removes it instead of converting it
 )
 
-// retention is how long a slot keeps a bucket that is full and idle. The bucket of a quota lasts as long as its window.
+// retention says for how long a slot keeps a full, idle bucket from expiring. It does not matter for a quota, whose bucket lasts as long as its
+// window.
 type retention uint8
 
 const (
 	notRetained    retention = iota
-	untilItsTime             // see Definition.Expired
-	untilIdleAfter           // and the limit's idle time, to outlast older copies that have a later time
-	whileReserved            // while a reservation from before its time can be open: see Bucket.RetainedAt
+	untilItsTime             // until the time in the slot; see Definition.Expired
+	untilIdleAfter           // until that time plus the limit's idle time, to outlast older copies that have a later time
+	whileReserved            // while a reservation made before the time in the slot can still be open; see Bucket.RetainedAt
 )
 
-// compactionFate is what a new generation does with a slot. A fold keeps all reserved slots, except the top-ups of writers.
+// compactionFate says what happens to a slot when the bucket starts a new generation. A fold, in contrast, keeps all reserved slots except the
+// top-ups of individual writers.
 type compactionFate uint8
 
 const (
-	summed        compactionFate = iota // into the usage
-	summedAsTopUp                       // into one slot of top-ups
-	copied                              // a note
-	dropped                             // a note that is only true of the slots that it came with
+	summed        compactionFate = iota // added to the new generation's usage
+	summedAsTopUp                       // added to a single top-up slot
+	copied                              // a note that is copied unchanged
+	dropped                             // a note that is discarded, because it only describes the slots of its own generation
 )
 
-// restoreFate is when Restored takes a slot from a backup with another history.
+// restoreFate says when Restored copies a slot from a backup that has a different history than the live bucket.
 type restoreFate uint8
 
 const (
-	withTakes   restoreFate = iota // if it copies the slots of takes
-	ifKeyIsNew                     // if there is no live bucket, whose own record would be overwritten
-	ifUnsettled                    // also if reservations from before its time are restored, as they must refund nothing
+	withTakes   restoreFate = iota // whenever the slots of takes are copied
+	ifKeyIsNew                     // only if the key has no live bucket, whose own value would be overwritten
+	ifUnsettled                    // like ifKeyIsNew, and also if reservations older than the slot may be restored, as they must refund nothing
 )
 
 const (
@@ -107,7 +110,7 @@ const (
 	settledWithin  = 2 * time.Hour           // longer than any reservation can wait for its settlement
 )
 
-// The serials of the note on a stored bucket that a config edit has set aside.
+// These are the serials of the notes on a stored bucket that a config edit has set aside, that is, kept inactive in case the edit is reverted.
 const asideSince, asideUntil, asideCapacity, asideMeaning, asideKeyNames, asideTaken = 3, 4, 5, 6, 7, 10
 
 // AsideSlots returns the slots of the note on a stored bucket that a config edit has set aside. They hold, in this order: the time of the edit,
@@ -116,7 +119,7 @@ func AsideSlots() [6]SlotID {
 	return [...]SlotID{{0, asideSince}, {0, asideUntil}, {0, asideCapacity}, {0, asideMeaning}, {0, asideKeyNames}, {0, asideTaken}}
 }
 
-// rules returns the slot's row of reservedSlots. A slot of takes has the zero value.
+// rules returns the slot's row in reservedSlots, or the zero value for an ordinary slot that counts takes.
 func (id SlotID) rules() reservedSlot {
 	if id.Writer != 0 && id.Serial < toppedUpSerial {
 		return reservedSlot{}
@@ -126,7 +129,7 @@ func (id SlotID) rules() reservedSlot {
 			return row
 		}
 	}
-	return reservedSlot{restore: ifKeyIsNew} // of a later release
+	return reservedSlot{restore: ifKeyIsNew} // a reserved slot that a later release has added
 }
 
 // IsNote reports whether a slot records something other than tokens.
@@ -135,7 +138,7 @@ func (id SlotID) IsNote() bool {
 	return fate == copied || fate == dropped
 }
 
-// reading returns the reading of the refill clock in the value of a slot with retryClock or stepClock.
+// reading decodes the refill-clock reading from the value of a slot. c must be retryClock or stepClock.
 func (c slotClock) reading(value int64) Instant {
 	if c == stepClock {
 		return unpackSteps(value).until
@@ -143,7 +146,8 @@ func (c slotClock) reading(value int64) Instant {
 	return Instant(value/2) * Instant(time.Millisecond)
 }
 
-// shifted returns the value of a slot with its reading of the refill clock moved, if it has one that can be.
+// shifted returns a slot's value with the refill-clock reading in it moved by the given offset. For clocks other than retryClock and stepClock, it
+// returns the value unchanged.
 func (c slotClock) shifted(value int64, by Instant) int64 {
 	switch c {
 	case retryClock:
@@ -157,8 +161,8 @@ func (c slotClock) shifted(value int64, by Instant) int64 {
 	}
 }
 
-// Rebase moves the bucket to another refill clock, which reads to when the bucket's own reads from. It removes the record of an erasure, which
-// the caller has to note again from the tombstone.
+// Rebase converts the bucket's times to another refill clock. from and to are simultaneous readings of the old and the new clock. Rebase removes the
+// record of an erasure, so the caller must call NoteErasure again with the reading from the tombstone.
 func (b *Bucket) Rebase(from, to Instant) {
 	b.Mark, b.Touched = b.Mark.Rebase(from, to), b.Touched.Rebase(from, to)
 	b.shiftNotes(to-from, retryClock, stepClock)
@@ -182,15 +186,15 @@ func (b *Bucket) removeNotes(clocks ...slotClock) {
 	}
 }
 
-// RetainedAt reports whether the bucket has a note that is still needed at a time of day. Such a bucket must be neither evicted nor expired, even
-// if it is full. Definition.Expired checks the notes that go by the refill clock.
+// RetainedAt reports whether the bucket has a note that is still needed at the wall-clock time now. Such a bucket must be neither evicted nor
+// expired, even if it is full. Definition.Expired checks the notes whose times are on the refill clock.
 func (b *Bucket) RetainedAt(now time.Time) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		return s.rules().retention == whileReserved && now.UnixMilli()-s.P < reservedAtMost.Milliseconds()
 	})
 }
 
-// retains is RetainedAt for a reading of the refill clock.
+// retains is like RetainedAt, but checks the notes whose times are on the refill clock, at reading r.
 func (d *Definition) retains(b *Bucket, r Instant) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		switch row := s.rules(); row.retention {
@@ -204,7 +208,7 @@ func (d *Definition) retains(b *Bucket, r Instant) bool {
 	})
 }
 
-// joinSlots merges the slots of o that match.
+// joinSlots merges into b those slots of o for which match returns true.
 func (b *Bucket) joinSlots(o *Bucket, match func(Slot) bool) {
 	for _, s := range o.slots {
 		if match(s) {

@@ -39,7 +39,7 @@ func releasedBuckets(t *testing.T) (quota, lock, aside Bucket) {
 
 func TestReleasedBatchHasEveryReservedSlot(t *testing.T) {
 	quota, lock, aside := releasedBuckets(t)
-	folded := lastGeneration(1) // has the slots that were reserved since
+	folded := lastGeneration(1) // covers the slots that were reserved after that release
 	folded.TopUp(&folded.quota, 0, Token, SlotID{1, 1})
 	folded.NoteCredit(1)
 	folded.StartEpoch(1)
@@ -84,7 +84,9 @@ func wantLockout(t *testing.T, b *Bucket, r Instant) {
 	t.Helper()
 	retry, waiting := b.Retry()
 	count, left := b.Steps(r)
-	if b.LockedFor(&Definition{Rate: LockRate}, r) != time.Minute || retry != r+60*second || !waiting || count != 1 || left != day+time.Minute {
+	waitsAMinute := waiting && retry == r+60*second
+	isFirstStep := count == 1 && left == day+time.Minute
+	if b.LockedFor(&Definition{Rate: LockRate}, r) != time.Minute || !waitsAMinute || !isFirstStep {
 		t.Errorf("at %d, the lockout is %+v", r, b)
 	}
 }
@@ -95,7 +97,8 @@ func TestRebaseMovesEveryReading(t *testing.T) {
 		lock.Rebase(recordedAt, to)
 		wantLockout(t, &lock, to)
 
-		d, own := &newQuotaCopy(1).quota, SlotID{99, 1}
+		d := &newQuotaCopy(1).quota
+		own := SlotID{99, 1}
 		quota.Take(d, recordedAt, Token, own)
 		quota.Rebase(recordedAt, to)
 		quota.Take(d, to, Token, own)

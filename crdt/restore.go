@@ -5,39 +5,43 @@ import (
 	"time"
 )
 
-// Two copies of a quota's bucket have the same history if they share a writer. Join is right only for those: it takes the larger of two resets,
-// and the later of two generations. A copy with another history is added instead, and the bucket notes what was added from where.
+// Two copies of a quota's bucket have the same history if they share a writer. Join is correct only for such copies, because it keeps just the larger
+// of two resets and the later of two generations. The usage of a backup with a different history is added to the live bucket instead. The bucket then
+// records how much was added from each origin (the cluster that made the backup), so that nothing is added twice.
 
-// The serials of these slots. Their writer is the origin of a backup, or for ancestorSerial a writer of the first generation.
+// These are the serials of the slots that record restores. The slot's writer identifies the origin of a backup, except for ancestorSerial.
 const (
-	correctionSerial = topUps - 1 - iota // not a note: what Join would have got wrong
-	ancestorSerial
-	madeSerial     // the time of the latest backup, in Unix milliseconds
-	addedSerial    // all increases of its usage
-	removedSerial  // all decreases, and all estimates
-	toppedUpSerial // its top-ups
+	correctionSerial = topUps - 1 - iota // tokens (not a note) that correct the usage where Join alone would get it wrong
+	ancestorSerial                       // marks a writer that used the bucket before its first compaction
+	madeSerial                           // the time of the origin's latest restored backup, in Unix milliseconds
+	addedSerial                          // the sum of all increases of the origin's usage
+	removedSerial                        // the sum of all decreases of the origin's usage, and of all reservation estimates
+	toppedUpSerial                       // the origin's top-ups
 )
 
-// maxAncestors is more than one because nodes that use a new bucket at the same moment disagree on who was first.
+// maxAncestors is how many of a bucket's first writers are remembered. One is not enough, because nodes that use a new bucket at the same moment
+// disagree on who was first.
 const maxAncestors = 3
 
-// Restored returns the bucket that has to be joined with b to restore a backup that was made at a time. Both are of the same window of a quota.
-// If the key has no bucket, b has no slots and the first generation of that window.
+// Restored returns the bucket that the caller must join with b to restore backup, which was taken at the time made. b and backup must belong to the
+// same window of a quota. If the key has no live bucket, b must be an empty bucket in the first generation of that window.
 //
-// A backup with the history of b is returned as it is. Any other adds its usage and top-ups, less what earlier backups of its origin have added.
+// A backup that has the same history as b is returned unchanged. Any other backup adds its usage and top-ups, minus what earlier backups from the
+// same origin have already added.
 func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 	return b.RestoredLess(backup, made, Owed{})
 }
 
-// Owed is what the reservations in a backup have yet to refund to a bucket. A charge is negative.
+// Owed holds the amounts that the reservations in a backup have yet to refund to a bucket. A pending charge is negative.
 type Owed struct {
-	Ended Milli // by those that are not restored
-	Open  Milli // by those that are
-	Known Milli // what the latter owed in an earlier backup that was restored
+	Ended Milli // owed by reservations that are not restored
+	Open  Milli // owed by reservations that are restored
+	Known Milli // what the restored reservations owed in an earlier backup that was also restored
 }
 
-// RestoredLess is Restored for a backup with estimates. Those that have ended are not added. Open ones are added but not noted: this cluster
-// refunds them, so a later backup must not do that too.
+// RestoredLess is like Restored for a backup whose usage includes the estimates of reservations. Estimates of ended reservations are not added.
+// Estimates of open reservations are added, but not recorded as usage from the origin: this cluster will refund them, so restoring a later backup
+// must not refund them again.
 func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket {
 	origin, again := b.originOf(backup)
 	if b.HasHistoryOf(backup) {
@@ -56,7 +60,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	}
 	later := Milli(made.UnixMilli()) - note(madeSerial)
 	estimates := owed.Ended + owed.Open
-	used, toppedUp := backup.Used()-estimates-note(addedSerial)+note(removedSerial), backup.ToppedUp()-note(toppedUpSerial)
+	used := backup.Used() - estimates - note(addedSerial) + note(removedSerial)
+	toppedUp := backup.ToppedUp() - note(toppedUpSerial)
 	next := b.Clone()
 	if later < 0 || later == 0 && used <= 0 {
 		return next
@@ -72,14 +77,16 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 		used -= owed.Known
 	}
 
-	// The slots are copied where they can be, so that they count once if the origin's data arrives in another way, as from a store that is back.
+	// Copy the backup's slots where possible, so that they count once if the origin's data also arrives another way, for example from a store that
+	// becomes reachable again.
 	if b.Gen == backup.Gen && !b.IsCompacted() && !backup.IsCompacted() {
 		theirs := backup.Clone()
-		if len(b.slots) > 0 { // what all nodes of the origin have written does not apply to this bucket
+		if len(b.slots) > 0 { // the origin's shared notes, such as its last reset, do not apply to an existing bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
 		next.Join(&theirs)
-		used, toppedUp = min(used, next.taken()-b.taken()+max(0, -owed.Ended)+note(removedSerial)), 0 // an estimate may have become usage
+		used = min(used, next.taken()-b.taken()+max(0, -owed.Ended)+note(removedSerial)) // an estimate may have become usage
+		toppedUp = 0                                                                     // the join has copied the top-ups
 	}
 	next.joinSlots(backup, func(s Slot) bool {
 		fate := s.rules().restore
@@ -94,27 +101,28 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	return next
 }
 
-// HasHistoryOf reports whether a restore joins a backup with b, instead of adding it.
+// HasHistoryOf reports whether b and backup have the same history, in which case a restore joins them instead of adding the backup's usage.
 func (b *Bucket) HasHistoryOf(backup *Bucket) bool {
 	_, added := b.originOf(backup)
 	return !added && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen)
 }
 
-// originOf returns the writer under which b notes a backup, and whether it has such notes already.
+// originOf returns the writer ID under which b records restores of backup, and whether b already has records under that ID.
 func (b *Bucket) originOf(backup *Bucket) (origin Writer, known bool) {
-	restored, names := b.origins(), backup.names()
+	restored := b.origins()
+	names := backup.names()
 	for _, w := range restored {
 		if slices.Contains(names, w) {
 			return w, true
 		}
 	}
 	if len(restored) > 0 && backup.untraced() && len(backup.origins()) == 0 && !b.untraced() {
-		return restored[0], true // nothing tells, and one origin is more likely than two
+		return restored[0], true // the origin cannot be identified, and a single origin is more likely than two
 	}
 	return append(names, 1)[0], false
 }
 
-// origins returns those of the backups that were added to the bucket.
+// origins returns the origins of the backups that were added to the bucket.
 func (b *Bucket) origins() (all []Writer) {
 	for _, s := range b.slots {
 		if s.Writer != 0 && s.Serial == madeSerial {
@@ -124,8 +132,8 @@ func (b *Bucket) origins() (all []Writer) {
 	return all
 }
 
-// names returns what identifies the bucket as an origin: its writers. Once a backup was added to it, these may be another origin's, so it is
-// named after that origin instead.
+// names returns the IDs that identify the bucket as the origin of a backup. Normally these are its writers. Once a backup has been added to the
+// bucket, its writers may belong to that backup's origin, so the IDs are derived from a hash of that origin instead.
 func (b *Bucket) names() (all []Writer) {
 	origins := b.origins()
 	if len(origins) == 0 {
@@ -139,12 +147,13 @@ func (b *Bucket) names() (all []Writer) {
 	return all
 }
 
-// writers returns the writers in the order of their slots, without the one that all nodes share.
+// writers returns the bucket's distinct writers in slot order, without writer 0, which all nodes share.
 func (b *Bucket) writers() (all []Writer) {
 	seen := map[Writer]bool{0: true}
 	for _, s := range b.slots {
 		if !seen[s.Writer] {
-			all, seen[s.Writer] = append(all, s.Writer), true
+			seen[s.Writer] = true
+			all = append(all, s.Writer)
 		}
 	}
 	return all
@@ -156,12 +165,13 @@ func (b *Bucket) sharesWriter(o *Bucket) bool {
 	})
 }
 
-// untraced reports whether an earlier release has begun a generation of the bucket, and kept no ancestors.
+// untraced reports whether the bucket's history is unknown, because an earlier release started a new generation without recording ancestors.
 func (b *Bucket) untraced() bool {
 	return b.Gen%Generations > 0 && !slices.ContainsFunc(b.slots, func(s Slot) bool { return s.Serial == ancestorSerial })
 }
 
-// noteAncestors notes the first writers of a quota before its first compaction removes their slots.
+// noteAncestors records in b the earliest writers of first, so that the quota's history can still be recognized after its first compaction has
+// removed their slots.
 func (b *Bucket) noteAncestors(first *Bucket) {
 	writers := first.writers()
 	for _, w := range writers[:min(len(writers), maxAncestors)] {
@@ -175,7 +185,7 @@ func (b *Bucket) raiseNote(w Writer, serial uint32, by Milli) {
 	}
 }
 
-// taken returns all that was ever taken in this generation.
+// taken returns the sum of all takes in the slots of individual writers, without subtracting credits.
 func (b *Bucket) taken() (sum Milli) {
 	for _, s := range b.slots {
 		if s.Writer != 0 && !s.IsNote() {
@@ -188,7 +198,8 @@ func (b *Bucket) taken() (sum Milli) {
 func (c *PNCounter) filter(keep func(Slot) bool) (kept PNCounter) {
 	for _, s := range c.slots {
 		if keep(s) {
-			kept.slots, kept.sum = append(kept.slots, s), kept.sum+s.P-s.N
+			kept.slots = append(kept.slots, s)
+			kept.sum += s.P - s.N
 		}
 	}
 	return kept

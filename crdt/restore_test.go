@@ -27,9 +27,10 @@ func (h *quotaCopy) charge(n Milli) {
 	h.Charge(&h.quota, 0, n, SlotID{h.writer, 1})
 }
 
-// change does anything that can happen to a bucket.
+// change applies a random operation to the bucket.
 func (h *quotaCopy) change(r *rand.Rand) {
-	switch n := Milli(1+r.IntN(90)) * Token; r.IntN(8) {
+	n := Milli(1+r.IntN(90)) * Token
+	switch r.IntN(8) {
 	case 0:
 		h.Reset(&h.quota, 0)
 	case 1:
@@ -39,7 +40,8 @@ func (h *quotaCopy) change(r *rand.Rand) {
 	case 3:
 		h.Regenerate(&h.quota, 0)
 	case 4: // a restart
-		h.Bucket, h.writer = h.Clone(), h.writer+1
+		h.Bucket = h.Clone()
+		h.writer = h.writer + 1
 	default:
 		h.charge(n)
 	}
@@ -63,7 +65,9 @@ func TestRestoresAddEachOriginOnce(t *testing.T) {
 	seeds.Run(t, 500, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		clusters := []*quotaCopy{newQuotaCopy(1000), newQuotaCopy(2000), newQuotaCopy(3000)}
-		live, backups, latest := clusters[0], make([][]Bucket, 3), make([]int, 3)
+		live := clusters[0]
+		backups := make([][]Bucket, 3)
+		latest := make([]int, 3)
 		for i, c := range clusters {
 			backups[i] = []Bucket{{}}
 			if i > 0 || r.IntN(2) == 0 {
@@ -81,9 +85,13 @@ func TestRestoresAddEachOriginOnce(t *testing.T) {
 			if r.IntN(2) == 0 {
 				continue
 			}
-			j, used, toppedUp := 1+r.IntN(len(backups[i])-1), live.Used(), live.ToppedUp()
-			if now, was := &backups[i][j], &backups[i][latest[i]]; i > 0 && j > latest[i] {
-				used, toppedUp, latest[i] = max(0, used+now.Used()-was.Used()), toppedUp+now.ToppedUp()-was.ToppedUp(), j
+			j := 1 + r.IntN(len(backups[i])-1)
+			used, toppedUp := live.Used(), live.ToppedUp()
+			if i > 0 && j > latest[i] {
+				now, was := &backups[i][j], &backups[i][latest[i]]
+				used = max(0, used+now.Used()-was.Used())
+				toppedUp += now.ToppedUp() - was.ToppedUp()
+				latest[i] = j
 			}
 			peer := &quotaCopy{Bucket: live.Clone()}
 			live.restore(backups[i][j], j)
@@ -111,7 +119,7 @@ func TestARestoredBucketCountsOnceWhenItsOriginReturns(t *testing.T) {
 	lost.want(t, "after moving back", 37*Token, 0)
 }
 
-// Earlier releases keep no slots in a new generation.
+// Earlier releases record no ancestors when they start a new generation, so such a bucket has no writers that identify its history.
 func TestRestoreOfGenerationsWithoutAncestors(t *testing.T) {
 	old := newQuotaCopy(1000)
 	old.charge(70 * Token)

@@ -13,21 +13,21 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// setting says how one field of a Definition is replicated, and what it means for a take.
+// setting describes how one field of a Definition is encoded for replication, and whether it rules out the fast path for takes.
 //
-// A new setting needs a field, an unused tag, encode, decode and since. The defaults of the rest are the safe ones: a limit that uses the setting
+// A new setting must set field, an unused tag, encode, decode and since. The zero values of the other fields are safe: a limit that uses the setting
 // never takes the fast path, and does not pass the setting on to its plan entries.
 type setting struct {
-	field string // its name in Definition
+	field string // the name of the field in Definition
 
-	tag    uint64                        // 0: it has a fixed position in both formats, see Definition.encode
+	tag    uint64                        // 0 if the field has a fixed position in both formats; see Definition.encode
 	encode func(*Definition) []byte      // returns nil if the setting is not used
 	decode func(d *Definition, v []byte) // may ignore a malformed value: DecodeSet then rejects the set, because it encodes to other bytes
-	since  int                           // the first gossip version that enforces the tag; 0: all that read it. See NeedsVersion
+	since  int                           // the first gossip version that enforces the tag; 0 if all that read tags do. See NeedsVersion
 
 	inText   bool                   // the frozen text format has a word for it, see settext.go
 	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil
-	fastPath bool                   // a take from one bucket can ignore it, see NeedsFullDecision; implied without a tag
+	fastPath bool                   // the fast path may ignore the setting, see NeedsFullDecision; implied if tag is 0
 }
 
 // settings has a row for every replicated field of Definition. Tags are a stored format, and are never reused.
@@ -121,17 +121,17 @@ var settings = []setting{
 		}},
 }
 
-// uses reports whether a definition has a tagged setting.
+// uses reports whether s is a tagged setting that is set in the definition.
 func (d *Definition) uses(s *setting) bool { return s.tag != 0 && s.encode(d) != nil }
 
-// needsTags reports whether nodes that read only the text format would reject or misread a definition, even if its words fit.
+// needsTags reports whether nodes that read only the text format would reject or misread the definition, regardless of the length of its text.
 func (d *Definition) needsTags() bool {
 	return len(d.unknownFields) > 0 ||
 		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.tooNew != nil && s.tooNew(d) })
 }
 
-// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all do. A long definition may need TaggedSince even
-// so: see Set.NeedsVersion.
+// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all do. A definition that is too long for the text
+// format needs TaggedSince even if the result is 0. Set.NeedsVersion accounts for that.
 func (d *Definition) NeedsVersion() (version int) {
 	if d.needsTags() {
 		version = TaggedSince
@@ -244,7 +244,8 @@ func decodeNetworks(v []byte) (nets []netip.Prefix) {
 	for len(v) > 0 && len(v) >= int(v[0])+2 {
 		end := 1 + int(v[0])
 		addr, _ := netip.AddrFromSlice(v[1:end])
-		nets, v = append(nets, netip.PrefixFrom(addr, int(v[end]))), v[end+1:]
+		nets = append(nets, netip.PrefixFrom(addr, int(v[end])))
+		v = v[end+1:]
 	}
 	return nets
 }

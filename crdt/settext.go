@@ -25,13 +25,14 @@ const (
 	planWord = "plan"
 )
 
-// Normalize makes Settings and the deprecated field Later agree. If Later was assigned since the last call it replaces Settings; otherwise it
-// follows them. NewSet normalizes its copy of each definition.
+// Normalize makes Settings and the deprecated field Later agree. If Later was changed since the last call, Settings is parsed from it. Otherwise
+// Later is updated from Settings. NewSet normalizes its copy of each definition.
 func (d *Definition) Normalize() {
-	switch parsed := parseWords(d.Later); {
+	parsed := parseWords(d.Later)
+	switch {
 	case d.Later != d.normalized:
 		d.Settings = parsed
-	case !d.sameKnown(parsed): // equivalent words keep their spelling, and so the set keeps its hash
+	case !d.sameKnown(parsed): // leave equivalent text as it is spelled, so that the set's hash does not change
 		d.Later = d.words()
 	}
 	d.normalized = d.Later
@@ -72,12 +73,13 @@ func parseWords(text string) (s Settings) {
 	var unknown []string
 	for word := range strings.FieldsSeq(text) {
 		var err error
-		switch name, value, _ := strings.Cut(word, "="); {
+		name, value, _ := strings.Cut(word, "=")
+		switch {
 		case name == "counts" && value != "":
 			s.Amount = value
 		case word == "in_flight":
 			s.InFlight = true
-		case word == "sized_by=caller": // implied by most
+		case word == "sized_by=caller": // implied by the word most=
 		case name == "most":
 			s.MaxRate, err = ParseRate(value)
 		case name == "exempt":
@@ -104,7 +106,7 @@ func parseNetworks(text string) (nets []netip.Prefix, err error) {
 	return nets, nil
 }
 
-// text returns all words of a normalized definition.
+// text returns the words that end a normalized definition in the text format.
 func (d *Definition) text() string {
 	var words []string
 	if d.Later != "" {
@@ -126,12 +128,15 @@ func (d *Definition) text() string {
 	return strings.Join(words, " ")
 }
 
-// setText is the reverse of text, and leaves the rest to Normalize. If text would not return the same words, a later version wrote them: then the
-// window and the warnings count as unknown words, so that the set keeps its bytes.
+// setText is the reverse of text. It parses the window and the warning thresholds, and stores the other words in Later for Normalize to parse. If the
+// result would not encode to the same text again, a later version wrote it. In that case the whole text is stored in Later, where the window and the
+// thresholds count as unknown words, so that the set's encoding does not change.
 func (d *Definition) setText(text string) {
-	read, rest := *d, []string(nil)
+	read := *d
+	var rest []string
 	for word := range strings.SplitSeq(text, " ") {
-		switch name, value, _ := strings.Cut(word, "="); name {
+		name, value, _ := strings.Cut(word, "=")
+		switch name {
 		case "window":
 			read.Window, _ = ParseWindow(value)
 		case "starts":
@@ -153,8 +158,9 @@ func (d *Definition) setText(text string) {
 	}
 }
 
-// fitText reports whether the text format can hold the normalized definitions. Before it gives up, it rewrites their words in the standard
-// spelling: a receiver of the tagged format knows no other, and has to reach the same result.
+// fitText reports whether the normalized definitions can be encoded in the text format. If they do not fit as written, it rewrites their Later fields
+// in the canonical spelling and checks again. A node that receives the tagged format only knows the canonical spelling, and must choose the same
+// format.
 func fitText(defs []Definition) bool {
 	tooLarge := func(d Definition) bool { return d.needsTags() || len(d.text()) > maxWords }
 	smallGroups := largestGroup(defs) <= MaxGroup

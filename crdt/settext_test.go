@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// What nodes of the first release do not know travels as words, and comes back as what it was. For such a node, the limit has no
-// window of its own, and no rate.
+// Settings that the first release does not support are encoded as words of the text format, and survive a round trip. A node of that release sees
+// such a limit as having neither a window nor a rate.
 func TestNewSettingsTravelAsWords(t *testing.T) {
 	quota := Definition{Name: "a", Capacity: Token, MaxBuckets: 1}
 	for words, change := range map[string]func(*Definition){
@@ -19,20 +19,21 @@ func TestNewSettingsTravelAsWords(t *testing.T) {
 			d.Window, d.Later, d.WarnAt, d.WarnMore = MonthFrom(2), "counts=tokens", 80, []uint8{95, 100}
 		},
 		"":                          func(d *Definition) { d.Window, d.WarnAt = Month, 80 },
-		"window=24h":                func(d *Definition) { d.Later = "window=24h" }, // as no version writes it
-		"window=90m":                func(d *Definition) { d.Later = "window=90m" }, // as a later version may
+		"window=24h":                func(d *Definition) { d.Later = "window=24h" }, // no version writes this spelling
+		"window=90m":                func(d *Definition) { d.Later = "window=90m" }, // a later version may write this
 		"starts=last":               func(d *Definition) { d.Later = "starts=last" },
 		"window=5h starts=17":       func(d *Definition) { d.Later = "window=5h starts=17" },
 		"warn_at=95,90":             func(d *Definition) { d.WarnAt, d.Later = 80, "warn_at=95,90" },
 		"warn_at=80":                func(d *Definition) { d.WarnAt, d.Later = 80, "warn_at=80" },
 		"warn_at=300":               func(d *Definition) { d.WarnAt, d.Later = 80, "warn_at=300" },
 		"sized_by=caller window=5h": func(d *Definition) { d.Later = "sized_by=caller"; d.Window, _ = ParseWindow("5h") },
-		"window=3h":                 func(d *Definition) { d.Rate, d.Later = Rate{1, 1}, "window=3h" }, // whatever that will mean
+		"window=3h":                 func(d *Definition) { d.Rate, d.Later = Rate{1, 1}, "window=3h" }, // a rate with a window has no meaning yet
 	} {
 		d := quota
 		change(&d)
 		d.Normalize()
-		window, later := d.Window.fixed(), d.text()
+		window := d.Window.fixed()
+		later := d.text()
 		if later != words || window >= windows {
 			t.Errorf("%q: window %d and %q travel", words, window, later)
 		}

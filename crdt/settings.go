@@ -11,8 +11,8 @@ import (
 // MaxExempt is the maximum number of exempt networks of one limit.
 const MaxExempt = 4000
 
-// Settings say what a limit counts and for whom. The zero value counts the requests of all callers. They are those that Definition.Later
-// mirrors, so new settings belong in Definition.
+// Settings describes what a limit counts and for whom. The zero value counts the requests of all callers. The struct holds exactly the settings that
+// the deprecated Definition.Later mirrors as text, so add new settings to Definition instead.
 type Settings struct {
 	Amount    string         // counts: the name of an amount that each call supplies; "": requests
 	InFlight  bool           // in_flight: a concurrency limit, which counts open reservations and has no buckets
@@ -36,18 +36,20 @@ func (s *Settings) Unknown() string {
 	return text
 }
 
-// ExemptsNetwork reports whether one of the exempt networks contains all of net. It needs a definition from a Set.
+// ExemptsNetwork reports whether one of the exempt networks contains all of net. The definition must come from a Set, because NewSet builds the index
+// that is searched.
 func (s *Settings) ExemptsNetwork(net netip.Prefix) bool { return s.exempt.contain(net) }
 
 // sameKnown reports whether the exported fields are equal.
 func (s *Settings) sameKnown(o Settings) bool {
-	return s.Amount == o.Amount && s.InFlight == o.InFlight && s.MaxRate == o.MaxRate && slices.Equal(s.Exempt, o.Exempt) &&
-		s.PlanEntry == o.PlanEntry && s.UnknownWords == o.UnknownWords
+	sameKind := s.Amount == o.Amount && s.InFlight == o.InFlight && s.MaxRate == o.MaxRate && s.PlanEntry == o.PlanEntry
+	return sameKind && slices.Equal(s.Exempt, o.Exempt) && s.UnknownWords == o.UnknownWords
 }
 
 // problem returns why the settings are invalid, or "".
 func (s *Settings) problem() string {
-	switch unknown := parseWords(s.UnknownWords); {
+	unknown := parseWords(s.UnknownWords)
+	switch {
 	case len(s.Amount) > MaxName || strings.ContainsFunc(s.Amount, unicode.IsSpace):
 		return fmt.Sprintf("counts must be one word of at most %d bytes", MaxName)
 	case len(s.Exempt) > MaxExempt:

@@ -63,7 +63,7 @@ func TestWordsKeepTheirSpelling(t *testing.T) {
 	}
 }
 
-// taggedGolden has every tag.
+// taggedGolden is the expected encoding of taggedExample, in hex.
 const taggedGolden = "93040192" + // format, number, two definitions
 	"9ea161cd03e892000000a0000001c0a0900050" + "97" + // the fixed fields, then seven tagged ones
 	"9201c406746f6b656e73" + "9202c400" + "9203c410000000000000000100000000000f4240" +
@@ -154,7 +154,7 @@ func TestExemptIndexMatchesAScan(t *testing.T) {
 	}
 }
 
-// Whatever decodes encodes to the same bytes again, also from the decoded definitions.
+// Every set that decodes must encode to the same bytes, also when it is rebuilt from its decoded definitions.
 func FuzzTaggedSet(f *testing.F) {
 	f.Add(taggedExample(f).Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -168,7 +168,7 @@ func FuzzTaggedSet(f *testing.F) {
 	})
 }
 
-// A peer can decode every set that a program makes from words, and gets the same settings.
+// Every set that a program builds from words in Definition.Later must decode to the same settings on a peer.
 func FuzzWords(f *testing.F) {
 	f.Add("plan", false)
 	f.Add("counts=a most=1/m x exempt=10.0.0.0/8,::/64 in_flight", true)

@@ -1,20 +1,22 @@
 package crdt
 
-// Several nodes can refund one reservation, and one of them corrects that later. The correction is exact only if no refund has stopped at zero
-// and no surplus was discarded. These notes of a quota say when its usage may be negative for that reason. They hold Unix milliseconds.
+// Several nodes can refund the same reservation, and one of them later corrects the duplicate. The correction is exact only if no refund was capped
+// at zero usage and no surplus (negative usage) was discarded in between. These notes in a quota's bucket record during which time a surplus must
+// therefore be kept. They hold Unix milliseconds.
 var (
-	lastCredit   = SlotID{Serial: 20} // the last credit that may have given back an estimate, or that nobody would correct
-	surplusSince = SlotID{Serial: 21} // when the latest of those reservations was made
-	surplusUntil = SlotID{Serial: 22} // when the last of them is forgotten
+	lastCredit   = SlotID{Serial: 20} // time of the last credit that may have refunded an estimate, or that no node would correct
+	surplusSince = SlotID{Serial: 21} // when the latest reservation that may be refunded twice was made
+	surplusUntil = SlotID{Serial: 22} // when the last such reservation is forgotten
 )
 
 // NoteCredit records the time of a credit after which a surplus may be permanent.
 func (b *Bucket) NoteCredit(at int64) { b.noteTime(lastCredit, at) }
 
-// CreditedAt returns the time of the last such credit or of the last reset, or 0.
+// CreditedAt returns the later of the times recorded by NoteCredit and NoteReset, in Unix milliseconds, or 0 if there is none.
 func (b *Bucket) CreditedAt() int64 { return max(b.timeOf(lastCredit), b.ResetAt()) }
 
-// KeepSurplus records that a change for a record with this lifetime may be a duplicate.
+// KeepSurplus records that another node may apply the same refund or charge, so a surplus must be kept for the correction. since is when the
+// reservation was made, and until is when it is forgotten, both in Unix milliseconds.
 func (b *Bucket) KeepSurplus(since, until int64) {
 	b.noteTime(surplusSince, since)
 	b.noteTime(surplusUntil, until)
@@ -25,10 +27,11 @@ func (b *Bucket) KeepsSurplus(now int64) bool {
 	return now <= b.timeOf(surplusUntil) && b.CreditedAt() < b.timeOf(surplusSince)
 }
 
-// Surplus returns by how much more has been given back than was taken.
+// Surplus returns the amount by which credits exceed takes, or 0.
 func (b *Bucket) Surplus() Milli { return max(0, b.Filled+Milli(b.sum)-b.ToppedUp()) }
 
-// CreditInFull is Credit for a bucket that has been advanced, and does not stop at zero. It leaves Touched alone.
+// CreditInFull is like Credit, but credits all of n even if the usage becomes negative, and does not update Touched. The bucket must have been
+// advanced.
 func (b *Bucket) CreditInFull(d *Definition, n Milli, id SlotID) {
 	touched := b.Touched
 	b.claim(d, id)

@@ -2,13 +2,13 @@ package crdt
 
 import "cmp"
 
-// A top-up allows a key to use more than the capacity of a quota, until the window ends. It is a credit in a slot of its own. So a node that does not
-// know top-ups sees that less is used, and allows as much.
+// A top-up allows a key to use more than the capacity of a quota, until the window ends. It is stored as a credit in a separate slot. A node that
+// does not support top-ups therefore sees a lower usage, and allows the same amount.
 
-// topUps marks the serial of a slot with top-ups.
+// topUps is the bit that is set in the serial of a slot that holds top-ups.
 const topUps = 1 << 31
 
-// TopUp allows n more in the present window, at reading r. id is the slot that a Take would open.
+// TopUp adds a top-up of n to the current window, at reading r. id is the slot ID that would be passed to Take.
 func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Advance(d, r)
 	id = b.inRound(id)
@@ -17,7 +17,7 @@ func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Touched = b.Mark
 }
 
-// Opener returns the slot that a Take would have opened in place of this one.
+// Opener returns the slot's ID without the top-up bit. For a top-up slot, that is the ID under which the same writer records takes.
 func (s *Slot) Opener() SlotID { return SlotID{s.Writer, s.Serial &^ topUps} }
 
 // ToppedUp returns the sum of all top-ups in this window.
@@ -30,14 +30,14 @@ func (b *Bucket) ToppedUp() (sum Milli) {
 	return sum
 }
 
-// left returns what may be taken if all slots and the refill add up to sum.
+// left returns the amount that may be taken, given sum, which is the refill plus all credits minus all takes.
 func (b *Bucket) left(d *Definition, sum Milli) Milli {
 	left := d.Capacity - d.Withheld
 	if sum <= 0 && d.Withheld == 0 {
 		return left + sum
 	}
 	more := b.ToppedUp()
-	if more > 0 && d.Withheld > 0 { // the other side of the partition may spend the same share of it
+	if more > 0 && d.Withheld > 0 { // in a partition, the same fraction of the top-ups is withheld as of the capacity
 		left -= Milli(float64(more) / float64(d.Capacity) * float64(d.Withheld))
 	}
 	return left + min(more, sum)

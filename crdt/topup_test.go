@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Nodes sell and use tokens of one quota, begin new generations at any time, and then tell each other everything: what is left is the
-// capacity and all top-ups, less what was used. The next window has the capacity alone.
+// Nodes top up and take from one quota, compact it at random times, and then exchange their buckets. The level must be the capacity plus all top-ups
+// minus the usage. The next window starts with only the capacity.
 func TestTopUpsCountOnceAndForOneWindow(t *testing.T) {
 	seeds.Run(t, 200, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -17,40 +17,30 @@ func TestTopUpsCountOnceAndForOneWindow(t *testing.T) {
 		now := time.Date(2026, 5, 5, 12, 0, 0, 0, time.UTC)
 		day.Present, _, _, _ = day.Span(now, time.UTC)
 		nodes := make([]Bucket, 3)
-		exchange := func() {
-			for range 2 {
-				for i := range nodes {
-					for j := range nodes {
-						if other := nodes[j].Clone(); i != j {
-							nodes[i].Join(&other)
-						}
-					}
-				}
-			}
-		}
 		var bought, used Milli
 		for range 40 {
 			i := r.IntN(len(nodes))
 			id := SlotID{Writer(i + 1), 1}
-			switch n := Milli(1+r.IntN(30)) * Token; r.IntN(4) {
+			n := Milli(1+r.IntN(30)) * Token
+			switch r.IntN(4) {
 			case 0:
 				nodes[i].TopUp(&day, 0, n, id)
 				bought += n
 			case 1:
 				nodes[i].Advance(&day, 0)
-				exchange()
-				if !nodes[i].Regenerate(&day, 0) { // on all at once, as nothing decides which node does it
+				joinEachOther(nodes)
+				if !nodes[i].Regenerate(&day, 0) { // two nodes compact concurrently, because nothing elects a single one
 					t.Fatal("no more generations")
 				}
 				nodes[(i+1)%3].Regenerate(&day, 0)
-				exchange()
+				joinEachOther(nodes)
 			default:
 				if _, ok := nodes[i].Take(&day, 0, n, id); ok {
 					used += n
 				}
 			}
 		}
-		exchange()
+		joinEachOther(nodes)
 		for i := range nodes {
 			if left := nodes[i].Level(&day); left != day.Capacity+bought-used || nodes[i].ToppedUp() != bought || nodes[i].Used() != used {
 				t.Fatalf("node %d: %d left, %d topped up, %d used; bought %d, used %d", i, left, nodes[i].ToppedUp(), nodes[i].Used(), bought, used)
@@ -63,7 +53,21 @@ func TestTopUpsCountOnceAndForOneWindow(t *testing.T) {
 	})
 }
 
-// Behind a partition, each side may spend its part of a top-up, too.
+// joinEachOther merges every node's copy of a bucket into all other copies, in two rounds.
+func joinEachOther(nodes []Bucket) {
+	for range 2 {
+		for i := range nodes {
+			for j := range nodes {
+				if i != j {
+					other := nodes[j].Clone()
+					nodes[i].Join(&other)
+				}
+			}
+		}
+	}
+}
+
+// In a partition, each side may spend the same share of a top-up as of the capacity.
 func TestATopUpIsDividedByAPartition(t *testing.T) {
 	d := Definition{Capacity: 100 * Token, Window: Lifetime, Present: Present{Withheld: 75 * Token}}
 	var b Bucket
@@ -73,7 +77,8 @@ func TestATopUpIsDividedByAPartition(t *testing.T) {
 	}
 }
 
-// Two nodes refund the same 60, and one of them is taken back. That must come to the same, whether or not a take has discarded the surplus.
+// Two nodes refund the same 60 tokens, and TakeBack corrects the duplicate. The result must be the same whether or not a take has discarded the
+// surplus in between.
 func TestTakingBackADoubleRefund(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
 	for _, discard := range []bool{false, true} {

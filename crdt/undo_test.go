@@ -2,7 +2,7 @@ package crdt
 
 import "testing"
 
-// A group takes from several buckets, and undoes that if one of them refuses.
+// A request to a group takes from several buckets, and undoes those takes if one of the limits denies it.
 func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 	d, id := terms(10*Token, rate(t, "1")), SlotID{1, 1}
 	for name, before := range map[string]func(b *Bucket){
@@ -37,7 +37,7 @@ func TestAChargeRefillsTheBucketFirst(t *testing.T) {
 	}
 }
 
-// What has come back by refill is not given back a second time.
+// A credit does not return tokens that the refill has already restored.
 func TestACreditRefillsTheBucketFirst(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)
@@ -51,7 +51,7 @@ func TestACreditRefillsTheBucketFirst(t *testing.T) {
 	}
 }
 
-// Credits of two nodes may lift a bucket above its capacity. A refill takes nothing of that away: what has come back only grows.
+// Concurrent credits on two nodes can lift a bucket above its capacity. A refill must not remove that surplus, because Filled may only grow.
 func TestARefillLowersNoBucket(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)
