@@ -6,14 +6,14 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Balance is the state of a bucket at one moment. Every view of a bucket starts from it.
+// Balance is the state of a bucket at one moment. Everything that reports on a bucket derives its figures from a Balance.
 type Balance struct {
-	Level crdt.Milli // what this node may take; in a partition, that can be less than what is left
+	Level crdt.Milli // what this node may take; in a partition, this can be less than the unused amount
 	Used  crdt.Milli
 	Debt  crdt.Milli // the part of Used that exceeds the capacity and the top-ups
 }
 
-// BalanceOf reads a bucket at reading r. The limit must have the numbers of the bucket's customer: see Of.
+// BalanceOf returns the balance of a bucket at reading r. l must be the variant for the bucket's customer, as returned by Of.
 func (l *Limit) BalanceOf(b *crdt.Bucket, r crdt.Instant) Balance {
 	now := Balance{Level: b.LevelAt(&l.Definition, r), Used: b.UsedAt(&l.Definition, r)}
 	if now.Used > l.Effective() {
@@ -28,9 +28,10 @@ func (b Balance) IsEmpty() bool { return b.Level < crdt.Token }
 // IsLive reports whether the bucket is in use.
 func (b Balance) IsLive() bool { return b.Used > 0 || b.IsEmpty() }
 
-// CapacityFrom returns what sets the capacity of a bucket, without its top-ups: "default", "plan", "override" or "caller".
+// CapacityFrom returns the source of a bucket's capacity, not counting top-ups: "default", "plan", "override" or "caller".
 func (l *Limit) CapacityFrom(key string) string {
-	switch s := l.standing(key); {
+	s := l.standing(key)
+	switch {
 	case l.Sized():
 		return "caller"
 	case s.Flags&plan.HasOverride != 0 && setsCapacity(l.overrideOf(l.partsOf(key))):

@@ -51,10 +51,13 @@ func (l *Limit) InPath(text string) string {
 //
 // Deprecated: The calls of node.Node check blocks before they hash a key.
 func (l *Limit) HidesAddress(bucket string) bool {
-	return len(l.Keys) > 1 && l.plans != nil && l.plans.customers.HasBlockedNetworks() && !strings.ContainsAny(bucket, ".:") && l.ByAddress()
+	if len(l.Keys) <= 1 || l.plans == nil || !l.plans.customers.HasBlockedNetworks() {
+		return false
+	}
+	return !strings.ContainsAny(bucket, ".:") && l.ByAddress()
 }
 
-// PartsInPath returns the normalized parts of a composite key that a URL path names, before they are hashed for their length.
+// PartsInPath returns the normalized parts of a composite key in a URL path. Unlike InPath, it does not hash the parts of a long key.
 //
 // Deprecated: The calls of node.Node check blocks before they hash a key.
 func (l *Limit) PartsInPath(text string) []string {
@@ -65,7 +68,7 @@ func (l *Limit) PartsInPath(text string) []string {
 	return parts
 }
 
-// HeldOfRemoved counts the buckets of limits that are not in force.
+// HeldOfRemoved returns the number of buckets that belong to removed limits.
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (f *InForce) HeldOfRemoved() (n int64) {
@@ -77,8 +80,8 @@ func (f *InForce) HeldOfRemoved() (n int64) {
 	return n
 }
 
-// AddRemoved adds a limit that is not in force, by what a store says of its buckets. It returns f if there is one, and no limit after too many
-// names.
+// AddRemoved returns a copy of f with an inactive limit added, for stored buckets that d describes. If f already has that limit, it returns f and the
+// existing limit. It returns a nil limit if the process has used too many limit names.
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
@@ -97,14 +100,16 @@ func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InFo
 	if known := f.At(l.ID); known != nil {
 		return f, known
 	}
-	l.Present, l.Removed, l.Counts = d.Present, true, new(Counts)
+	l.Present = d.Present
+	l.Removed = true
+	l.Counts = new(Counts)
 	next := *f
 	next.byID = append(slices.Clone(f.byID), make([]*Limit, len(g.indices)*idsPerName-len(f.byID))...)
 	next.byID[l.ID] = l
 	return &next, l
 }
 
-// CountsOf returns the counts of a limit's present buckets.
+// CountsOf returns the counters of the buckets in a limit's current window.
 //
 // Deprecated: Use Limit.Counts.
 func (f *InForce) CountsOf(l *Limit) []*Counts { return []*Counts{l.Counts} }

@@ -8,32 +8,37 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Nobody writes anything when an override expires, so there is no single node that adapts the customer's token buckets, as there is for a
-// downgrade. Each node adapts each copy that has not been refilled since the expiry. Refill merges by its maximum, so that counts once.
+// When a customer is downgraded, the node that handles the change adjusts the customer's token buckets. An override expires without any write, so
+// there is no such node. Instead, every node adjusts each copy of a bucket that has not been refilled since the expiry. The adjustment raises Filled,
+// which merges by its maximum, so it counts only once.
 
 const (
 	// expiryMargin is how long after an expiry some node may still have used the override.
 	expiryMargin = time.Second
 
-	// sweptWithin is how long it takes at most until a node has looked at all of its buckets.
+	// sweptWithin is the longest time that a node takes to sweep all of its buckets.
 	sweptWithin = 20 * time.Second
 )
 
-// EndOverrides adapts a bucket that refills to the overrides of its key that have expired since its mark: it is refilled at the override's rate
-// up to the expiry, and then owes no more than before. now is the present reading of the bucket's clock. It reports whether it has forgiven usage.
-// It is for use within this module.
+// EndOverrides adjusts a token bucket for the overrides of its key that have expired since the bucket's Mark. It refills the bucket at the override's
+// rate up to the expiry, and then forgives usage so that the change of capacity does not increase the debt. now is the current reading of the
+// bucket's refill clock. EndOverrides reports whether it forgave any usage. It is for use within this module.
 func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
 	return l.endOverrides(key, b, now, false)
 }
 
-// EndNewOverrides is EndOverrides for a copy that has been adapted to all overrides that it was used under. A second adaptation would cancel the
-// debt that the first has kept. It is for use within this module.
+// EndNewOverrides is like EndOverrides, for a bucket that has already been adjusted for all overrides under which it was used. It skips those,
+// because a second adjustment would cancel the debt that the first one kept. It is for use within this module.
 func EndNewOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
 	return l.endOverrides(key, b, l.Reading(), true)
 }
 
 func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapted bool) (forgave bool) {
-	if l.plans == nil || !l.plans.customers.HasExpired() || l.Rate == (crdt.Rate{}) || l.sizes != nil || l.beside || l.Stale(b) || IsOverflow(key) {
+	if l.plans == nil || !l.plans.customers.HasExpired() {
+		return false
+	}
+	isConfiguredTokenBucket := l.Rate != (crdt.Rate{}) && l.sizes == nil && !l.beside
+	if !isConfiguredTokenBucket || l.Stale(b) || IsOverflow(key) {
 		return false
 	}
 	var room [maxParts]string
@@ -44,43 +49,47 @@ func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapt
 			continue
 		}
 		base := l.plans.at(l.standingOf(key, parts).Plan)
-		was, next := base.with(l.overrideAt(parts, end-1), topUps{}), base.with(l.overrideAt(parts, end), topUps{})
+		was := base.with(l.overrideAt(parts, end-1), topUps{})
+		next := base.with(l.overrideAt(parts, end), topUps{})
 		b.Advance(&was.Definition, at)
 		forgave = CarryDebt(next, b, was.Capacity) || forgave
-		b.Advance(&next.Definition, min(now, at+2*margin)) // beyond the margin, so that it is not adapted again
+		b.Advance(&next.Definition, min(now, at+2*margin)) // move the mark past the margin, so that the bucket is not adjusted again
 	}
 	return forgave
 }
 
-// nextEnded returns the first expiry after a time, among the overrides of a key's parts that have ended; 0: there is none.
+// nextEnded returns the earliest expiry later than after among the expired overrides of a key's parts, or 0 if there is none.
 func (l *Limit) nextEnded(parts []string, after crdt.Stamp) (first crdt.Stamp) {
 	for i, value := range parts {
-		if o, now := l.plans.customers.Override(l.Keys[i], value, l.Name); o.Ended(now) && o.Until > after && (first == 0 || o.Until < first) {
+		o, now := l.plans.customers.Override(l.Keys[i], value, l.Name)
+		if o.Ended(now) && o.Until > after && (first == 0 || o.Until < first) {
 			first = o.Until
 		}
 	}
 	return first
 }
 
-// readingAt estimates what the refill clock read at a past time, and by how much it may have been more. If the clock has paused since, the result
-// is too low, and a bucket keeps a debt rather than lose later usage.
+// readingAt estimates the reading of the refill clock at a past wall-clock time. The true reading may be up to margin higher. If the clock has paused
+// since then, the estimate is too low, which errs on the safe side: a bucket keeps a debt instead of losing later usage.
 func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.Instant) {
-	elapsed, slack := max(0, l.plans.customers.Now().Sub(past.Time())), expiryMargin
+	elapsed := max(0, l.plans.customers.Now().Sub(past.Time()))
+	slack := expiryMargin
 	if elapsed < sweptWithin && !l.Strict { // a partition slows the clock down
 		elapsed -= l.plans.withheld(l.Policy, elapsed)
 	}
-	if l.step != nil { // its clock moves by whole windows
+	if l.step != nil { // a step clock advances by whole windows
 		length := l.step.window.Length()
-		elapsed, slack = min(l.End().Sub(past.Time())-1, elapsed+length-1)/length*length, 0
+		elapsed = min(l.End().Sub(past.Time())-1, elapsed+length-1) / length * length
+		slack = 0
 	}
 	return now - crdt.Instant(max(0, elapsed)), crdt.Instant(slack)
 }
 
-// Expires tells whether the limit has the numbers of an override that will end. It is for use within this module.
+// Expires reports whether the limit's capacity and rate come from an override that has an expiry. It is for use within this module.
 func (l *Limit) Expires() bool { return l.expires }
 
-// AfterOverride returns when the override that applies to a key ends, and the limit with the numbers that apply then. It returns nil if there is
-// no such override. It is for use within this module.
+// AfterOverride returns when the override that applies to a key expires, and the variant of the limit that applies from then on. next is nil if the
+// key has no expiring override. It is for use within this module.
 func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 	if !l.expires {
 		return end, nil
@@ -95,14 +104,15 @@ func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 	if o.Until == 0 {
 		return end, nil
 	}
-	end, bought := o.Until.Time(), l.topUps
+	end = o.Until.Time()
+	bought := l.topUps
 	if !end.Before(l.End()) { // top-ups end with their window
 		bought = topUps{}
 	}
 	return end, l.plans.at(s.Plan).with(l.overrideAt(parts, o.Until), bought)
 }
 
-// noteSpeeds records which refill clocks run in real time.
+// noteSpeeds updates fullSpeedAt for each refill clock that currently runs at full speed.
 func (g *Registry) noteSpeeds() {
 	for p, speed := range g.authority().Speeds {
 		if speed == 1 {
@@ -111,8 +121,8 @@ func (g *Registry) noteSpeeds() {
 	}
 }
 
-// withheldFrom estimates by how much a refill clock has fallen behind during the last d. A starting node has the reading of its peers, whose
-// clocks have run.
+// withheldFrom estimates how far the refill clock of policy p has fallen behind real time during the last d. It returns 0 if the clock has not yet
+// run at full speed in this process, because a starting node adopts the reading of its peers, whose clocks kept running.
 func (g *Registry) withheldFrom(p crdt.Policy, d time.Duration) time.Duration {
 	at := g.fullSpeedAt[p].Load()
 	if at == 0 {

@@ -8,22 +8,23 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// InForce is the limits that hold now. It is immutable, and replaced as a whole. The zero value has none.
+// InForce is the set of active limits. It is immutable, and a reload or a new quota window replaces it as a whole. The zero value has no limits.
 type InForce struct {
 	Set       *crdt.Set
-	All       []*Limit      // by ID
-	Plans     []string      // names, sorted
-	Tick      time.Duration // how often the refill clock has to tick for them
-	HasStrict bool          // one of them is strict
+	All       []*Limit      // sorted by ID
+	Plans     []string      // the names of the plans, sorted
+	Tick      time.Duration // the tick interval of the refill clock that these limits need
+	HasStrict bool          // at least one limit is strict
 
 	byName map[string]*Limit
-	named  map[string][]*Limit // by name or group, in the order of their names
-	byID   []*Limit            // with those that were removed: as they were last in force
-	locks  map[string]*Limit   // by name: see Limit.Locks
+	named  map[string][]*Limit // by limit or group name; each list is sorted by limit name
+	byID   []*Limit            // indexed by ID; includes the last version of each removed limit
+	locks  map[string]*Limit   // the hidden lockout limits (see Limit.Locks), by their own names
 	steps  []*stepClock
 }
 
-// newInForce takes the limits of a set in the order of their names. Those of old that are missing are removed from now on.
+// newInForce indexes the limits of a set, which must be sorted by name. Limits that only old has stay available through At, marked as Removed. names
+// is the number of limit names that the Registry has indexed.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set),
@@ -31,11 +32,12 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForc
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
-		f.byID[l.ID], f.byName[l.Name] = l, l
-		f.byID[l.ID+1], f.byID[l.ID+2] = l.previous, l.next
+		f.byName[l.Name] = l
+		f.byID[l.ID], f.byID[l.ID+1], f.byID[l.ID+2] = l, l.previous, l.next
 		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
-			f.byID[l.Locks.ID], f.locks[l.Locks.Name] = l.Locks, l.Locks
+			f.byID[l.Locks.ID] = l.Locks
+			f.locks[l.Locks.Name] = l.Locks
 		}
 		if l.step != nil && !slices.Contains(f.steps, l.step) {
 			f.steps = append(f.steps, l.step)
@@ -61,7 +63,8 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForc
 	return f
 }
 
-// Find is the limit of a name; nil: there is none. Most clusters have so few that it takes half the time to look at each.
+// Find returns the active limit with the given name, or nil. Most clusters have so few limits that a linear search takes half the time of a map
+// lookup.
 func (f *InForce) Find(name string) *Limit {
 	if len(f.All) > 4 {
 		return f.byName[name]
@@ -74,10 +77,11 @@ func (f *InForce) Find(name string) *Limit {
 	return nil
 }
 
-// Named is the limits that a name stands for: those of a group, or one. nil: none.
+// Named returns the limits of the group with the given name, or the single limit with that name. It returns nil if the name is unknown.
 func (f *InForce) Named(name string) []*Limit { return f.named[name] }
 
-// Of is the limit of this name, if it has this policy or is a quota, whose buckets do not depend on one; nil: none is in force.
+// Of returns the active limit, or hidden lockout limit, that has the given name and partition policy, or nil. A quota matches any policy, because its
+// buckets do not depend on a refill clock.
 func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	if l := f.byName[name]; l != nil && (l.Policy == p || l.Window != crdt.NoWindow) {
 		return l
@@ -88,7 +92,7 @@ func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	return nil
 }
 
-// At is the limit with this ID, in force or removed; nil: this node has never met it.
+// At returns the active or removed limit with the given ID, or nil if this process has never had such a limit.
 func (f *InForce) At(id uint16) *Limit {
 	if int(id) < len(f.byID) {
 		return f.byID[id]
@@ -96,30 +100,30 @@ func (f *InForce) At(id uint16) *Limit {
 	return nil
 }
 
-// Names is how many names of limits this node has met. Each Limit.Index is below.
+// Names returns the number of distinct limit names that this process has used. Every Limit.Index is less than this number.
 func (f *InForce) Names() int { return len(f.byID) / idsPerName }
 
-// The refill clock ticks no more often than some limit needs: it is what wakes an idle node.
+// The refill clock ticks only as often as the limits require, because each tick wakes an otherwise idle node.
 const (
 	finestTick   = 5 * time.Millisecond
 	coarsestTick = 20 * time.Millisecond
-	ticksToFill  = 8 // at least: a bucket that fills whole within a tick wastes what is beyond
+	ticksToFill  = 8 // minimum ticks to fill an empty bucket; refill beyond the capacity within one tick is lost
 )
 
-// ticksAhead is for how many ticks a take may spend the refill in advance. A caller that has waited as long as Retry-After says
-// would otherwise be refused again, as the clock stands still between two ticks.
+// ticksAhead is the number of ticks of refill that a take may spend in advance. The clock stands still between ticks, so without this, a caller that
+// has waited exactly as long as Retry-After says could be denied again.
 const ticksAhead = 2
 
-// TwoTicks is after how long the clock of a node has surely ticked.
+// TwoTicks is a duration within which a node's refill clock is certain to tick.
 const TwoTicks = ticksAhead * coarsestTick
 
-// tickOf is how often the refill clock has to tick for a set of limits.
+// tickOf returns the tick interval of the refill clock that a set of limits needs.
 func tickOf(set *crdt.Set) time.Duration {
 	tick := coarsestTick
 	for i := range set.Limits {
 		l := &set.Limits[i]
 		if l.Capacity > 0 {
-			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // a hundred years without a rate
+			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // without a rate, Time returns 100 years, which has no effect
 		}
 		if l.Backup != nil {
 			tick = min(tick, l.Backup.Rate.Time(l.Backup.Capacity)/ticksToFill)
@@ -128,8 +132,8 @@ func tickOf(set *crdt.Set) time.Duration {
 	return max(tick, finestTick)
 }
 
-// early returns the limit's Early. Nothing is spent in advance of a short window, which starts on time, or of a limit that must never be
-// exceeded: a sliding window or a strict limit.
+// early returns the value for the limit's Early field, the refill that a take may spend in advance. It is 0 for a short window, which starts on time,
+// and for sliding windows and strict limits, which must never be exceeded.
 func (l *Limit) early(tick time.Duration) crdt.Milli {
 	if l.refillsPer() > 0 || l.Strict {
 		return 0
@@ -137,7 +141,7 @@ func (l *Limit) early(tick time.Duration) crdt.Milli {
 	return early(l.Rate, tick)
 }
 
-// early is how much of a limit's refill a take may spend before it has come.
+// early returns the refill that a take may spend in advance at rate r. It is that of ticksAhead ticks, but always less than one token.
 func early(r crdt.Rate, tick time.Duration) crdt.Milli {
 	return min(r.Fill(0, crdt.Instant(ticksAhead*tick)), crdt.Token-1)
 }

@@ -1,21 +1,23 @@
-// Package limit says what a limit in force is: how its buckets are called, and which numbers hold for whom, and when. It holds no buckets.
+// Package limit turns the definitions in the config into active limits. It determines the keys of a limit's buckets, and the capacity, rate and
+// window that apply to a given customer at a given time. It holds no buckets and decides no requests: see package limiter for that.
 //
-//	limit.go     Limit, and the keys of its buckets
-//	measure.go   what it counts, and whose addresses pass
-//	sized.go     numbers that each call brings
-//	plans.go     other numbers for some customers, and who is blocked
-//	network.go   customers that are networks
-//	custom.go    numbers for one customer: overrides and top-ups
-//	expiry.go    overrides that end
-//	window.go    quotas, and when they begin anew
-//	step.go      windows shorter than a minute
-//	step_restart.go  how those continue after a restart
-//	chain.go     quotas that are spent in order
-//	balance.go   what a bucket holds, as views show it
-//	lockout.go   where locked keys are kept
-//	inforce.go   the limits that hold now
-//	registry.go  how they are made
-//	deprecated.go  released functions that the node no longer uses
+//	limit.go         Limit, and the keys of its buckets
+//	inforce.go       InForce, the set of active limits
+//	registry.go      Registry, which builds that set from definitions
+//	measure.go       exempt addresses, and errors for limits that a take cannot use
+//	sized.go         limits whose capacity and rate the caller supplies
+//	plans.go         the capacity and rate of each plan, and blocked customers
+//	network.go       customers that are IP networks
+//	custom.go        overrides and top-ups of individual customers
+//	expiry.go        adjusting buckets when an override expires
+//	window.go        quotas and their windows
+//	step.go          windows shorter than a minute
+//	step_restart.go  resuming short windows after a restart
+//	chain.go         spending chains: quotas that are spent in order
+//	balance.go       the level, usage and debt of a bucket, for reporting
+//	lockout.go       the hidden limit that stores lockouts
+//	derived.go       values that front ends cache for each limit
+//	deprecated.go    released functions that the node no longer uses
 package limit
 
 import (
@@ -29,59 +31,65 @@ import (
 	"github.com/openclaw/edge/node/internal/match"
 )
 
-// Limit is a limit in force. It is immutable: a reload puts another in its place. A take that still uses the old one does no harm, as no
-// bucket depends on it.
+// Limit is an active limit: a definition plus the state derived from it. It is immutable, and a reload replaces it with a new Limit. A take may
+// safely finish with the old one, because buckets do not refer to a Limit.
+//
+// One configured limit can have several Limit values that share its buckets but differ in capacity and rate: one for each plan, override or
+// caller-supplied size. Of and For select the one that applies to a key.
 type Limit struct {
-	Rule       *match.Rule   // its compiled conditions; nil: it has none
-	shown      *atomic.Int64 // the refill clock that its buckets live on
-	plans      *byPlan       // nil: there can be none
-	sizes      *sizes        // nil: the limit has numbers of its own
-	Index      int           // of its counters; a name keeps its index for good
-	ID         uint16        // see InForce.At
-	Series     uint32        // identifies its buckets in this process; for use within this module
-	Removed    bool          // not in force any more, or not yet
-	Unlimited  bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
-	expires    bool          // its numbers are those of an override with an expiry
-	keepsSteps bool          // it is the Locks of a limit whose lockouts get longer
-	Locks      *Limit        // holds the keys that are locked out; nil: there is no lockout
-	step       *stepClock    // nil: it has no short window
-	plan       string        // whose numbers these are; "": everybody's
-	size       Size          // that a caller brought
+	Rule       *match.Rule   // the compiled When and Unless conditions; nil if there are none
+	shown      *atomic.Int64 // the current reading of the refill clock that the limit's buckets use
+	plans      *byPlan       // the limit's variant for each plan; nil if the Registry has no Customers
+	sizes      *sizes        // the variants for caller-supplied sizes; nil unless callers size the limit
+	Index      int           // index of the limit's counters; fixed for a name for the life of the process
+	ID         uint16        // identifies the limit, or one window of a quota; see InForce.At
+	Series     uint32        // identifies the limit's buckets in this process; for use within this module
+	Removed    bool          // the limit is no longer active, or not yet
+	Unlimited  bool          // the limit counts usage but denies nothing; Capacity is crdt.MaxCapacity
+	expires    bool          // the capacity and rate come from an override that has an expiry
+	keepsSteps bool          // this is the Locks of a limit with escalating lockouts
+	Locks      *Limit        // the hidden limit whose buckets are the lockouts; nil if there is no lockout
+	step       *stepClock    // nil unless the window is shorter than a minute
+	plan       string        // the plan that sets the capacity and rate; "" for the defaults
+	size       Size          // the caller-supplied size; zero if there is none
 	topUps     topUps
-	plainUpTo  int64 // see Plain
-	*Counts          // of its series
+	plainUpTo  int64 // the largest cost for which Plain is true; 0 if the limit has no fast path
+	*Counts          // shared by all limits with the same Series
 	crdt.Definition
-	hash    uint64   // of the name: for segments
-	Keys    []string // what callers call the parts of its key
+	hash    uint64   // hash of Name, used by Segment
+	Keys    []string // the names of the key's parts, such as org and user
 	KeySpec key.Spec // the parsed Key, for use within this module
-	Places  []string // where requests carry each: header=X-Org
-	AsGiven bool     // keys in paths count as they are
-	span             // of its window, if it has one
+	Places  []string // the source of each key part in a request, such as header=X-Org
+	AsGiven bool     // keys in URL paths are used verbatim, without normalization
+	span             // the current window, if the limit is a quota
 
-	Offered crdt.Milli   // by refill on this node's reading, up to Since
-	Since   crdt.Instant // a reading of shown
+	Offered crdt.Milli   // the total refill that this node had offered to a bucket at Since, for statistics
+	Since   crdt.Instant // the refill-clock reading at which this Limit was created
 
-	derived *derivedValues // nil: there may be thousands of limits like this one
+	derived *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands
 }
 
-// Counts are what takes of one series count at once, and not under the lock of a shard. They have a cache line of their own.
+// Counts holds the counters of one bucket series that are updated atomically instead of under a shard's lock. It is padded to fill a cache line.
 type Counts struct {
-	Held     atomic.Int64  // buckets that this node has
-	Repeated atomic.Uint64 // takes that were refused as the one before (node/refusal)
+	Held     atomic.Int64  // the number of buckets on this node
+	Repeated atomic.Uint64 // denials answered without a bucket, mostly repeats of the last one (see node/refusal)
 	_        [48]byte
 }
 
-// Reading is R as takes on this limit's buckets see it now: one load an operation, so that
-// all of it happens at one reading.
+// Reading returns the current reading of the limit's refill clock. An operation should call it once and reuse the result, so that all its steps see
+// the same time.
 func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
-// Plain tells whether a take of this cost depends on nothing but its bucket and the customer's account: the limit counts requests in buckets of
-// its own size, exempts nobody, and the cost fits its capacity.
+// Plain reports whether a take of this cost can use the fast path, because it depends only on its bucket and the customer's account. That requires a
+// cost from 1 up to the capacity, and a limit without any setting for which NeedsFullDecision is true, such as exemptions, a lockout or
+// caller-supplied sizes.
 func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
 
-// setCapacity sets a capacity, which may be crdt.Unlimited, and what follows from it.
+// setCapacity sets the capacity, which may be crdt.Unlimited. It also sets the fields that depend on the capacity: Unlimited, the rate of a sliding
+// or short window, and the default TTL of an unlimited limit.
 func (l *Limit) setCapacity(capacity crdt.Milli) {
-	l.Capacity, l.Unlimited = min(capacity, crdt.MaxCapacity), capacity == crdt.Unlimited
+	l.Capacity = min(capacity, crdt.MaxCapacity)
+	l.Unlimited = capacity == crdt.Unlimited
 	if length := l.refillsPer(); length > 0 {
 		l.Rate, _ = crdt.RateOf(uint64(max(1, min(l.Capacity, l.LargestCapacity()).Whole())), length)
 	}
@@ -103,7 +111,7 @@ func (l *Limit) LargestCapacity() crdt.Milli {
 	return min(l.Definition.LargestCapacity(), l.Quota().MaxCapacity())
 }
 
-// configured returns the capacity as setCapacity takes it.
+// configured returns the capacity without top-ups, or crdt.Unlimited. That is the form that setCapacity accepts.
 func (l *Limit) configured() crdt.Milli {
 	if l.Unlimited {
 		return crdt.Unlimited
@@ -111,7 +119,8 @@ func (l *Limit) configured() crdt.Milli {
 	return l.Base()
 }
 
-// WarnsAt is the largest share in warn_at, in percent, of which more is used at a level; 0: none.
+// WarnsAt returns the highest warn_at threshold, in percent of the capacity, that the usage exceeds when a bucket is at level. It returns 0 if the
+// usage exceeds none.
 func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
 	capacity := l.Effective()
 	used := (capacity - l.Withheld - level) * 100
@@ -126,21 +135,21 @@ func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
 	return share
 }
 
-// Stores keep buckets in 64 segments, by a hash that is the same on every node and for good.
+// Persistent stores divide buckets into 64 segments. The hash that selects the segment is the same on every node, and must never change.
 const (
 	segmentBits = 6
 	Segments    = 1 << segmentBits
 )
 
-// Segment is the segment of a key, 0 to 63.
+// Segment returns the storage segment of a key's bucket, from 0 to 63.
 func (l *Limit) Segment(key string) int {
 	return int(crdt.Mix(l.hash, xxhash.Sum64String(key)) >> (64 - segmentBits))
 }
 
-// GlobalKey is the key of the bucket that all requests share, where a limit says so.
+// GlobalKey is the key of the single bucket of a limit with `key: global`, which all requests share.
 const GlobalKey = key.Everyone
 
-// spec returns KeySpec, which a Limit lacks if a program has built it from the released fields.
+// spec returns KeySpec. If an external program has built the Limit without setting KeySpec, spec parses Places instead.
 func (l *Limit) spec() key.Spec {
 	if len(key.Parts(l.KeySpec)) < len(l.Places) {
 		return key.Parse(l.Places)
@@ -148,7 +157,8 @@ func (l *Limit) spec() key.Spec {
 	return l.KeySpec
 }
 
-// Stored returns the key that a stored bucket or reservation belongs to.
+// Stored converts the key of a stored bucket or reservation to the key under which the limit counts it now. The two differ if the key was stored
+// without the current normalization, such as hashing.
 func (l *Limit) Stored(bucket string) string {
 	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(bucket) {
 		return bucket
@@ -157,11 +167,11 @@ func (l *Limit) Stored(bucket string) string {
 	return key.FromStored(l.spec(), shown) + bucket[len(shown):]
 }
 
-// OverflowBuckets is how many buckets of a limit serve the keys that it has no memory for: beyond
-// max_buckets, and gone when they are full again.
+// OverflowBuckets is the number of overflow buckets of a limit. Keys for which there is no room share these buckets. They do not count against
+// max_buckets, and are removed when they are full again.
 const OverflowBuckets = 4096
 
-var overflowKeys = func() string { // one string, so that a take allocates none
+var overflowKeys = func() string { // all keys in one string, so that OverflowKey can slice it without allocating
 	var b []byte
 	for i := range OverflowBuckets {
 		b = append(b, key.OverflowMark, byte(i>>8), byte(i))
@@ -169,12 +179,12 @@ var overflowKeys = func() string { // one string, so that a take allocates none
 	return string(b)
 }()
 
-// OverflowKey is the key of the overflow bucket that serves a key, the same on every node. It is no
-// UTF-8, as every key of a request is.
+// OverflowKey returns the key of the overflow bucket that serves a key. The result is the same on every node. It is not valid UTF-8, so it cannot
+// collide with the key of a request.
 func OverflowKey(bucket string) string {
 	i := xxhash.Sum64String(bucket) % OverflowBuckets * key.OverflowBytes
 	return overflowKeys[i : i+key.OverflowBytes]
 }
 
-// IsOverflow tells whether a key is that of an overflow bucket.
+// IsOverflow reports whether a bucket key belongs to an overflow bucket.
 func IsOverflow(bucket string) bool { return key.IsOverflow(bucket) }

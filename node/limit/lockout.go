@@ -9,19 +9,20 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// A limit with a lockout has a hidden second limit, Limit.Locks, whose buckets are its locked keys: see crdt.Bucket.Lock. Requests cannot name it.
+// A limit with a lockout has a hidden second limit, Limit.Locks, with one bucket for each key that is locked out (see crdt.Bucket.Lock). Requests
+// cannot refer to the hidden limit.
 
-// locksMark is in the name of such a limit, and in no name that a config file allows.
+// locksMark is part of the name of every hidden lockout limit. Config files do not allow it in a name.
 const locksMark = "!"
 
-// IsLocksName tells whether buckets with this name of a limit hold lockouts.
+// IsLocksName reports whether name is the name of a hidden lockout limit.
 func IsLocksName(name string) bool { return strings.Contains(name, locksMark) }
 
-// HasTooManySteps reports whether the Locks of a limit must forget keys whose lockout has ended. Those are kept for their steps, but only in half
-// of its buckets, so that there is always room for max_buckets running lockouts.
+// HasTooManySteps reports whether a hidden lockout limit must evict keys whose lockout has ended. Such keys are kept to remember their lockout count,
+// but may fill only half of the limit's buckets, so that there is always room for max_buckets running lockouts.
 func (l *Limit) HasTooManySteps() bool { return l.keepsSteps && l.Held.Load() > int64(l.MaxBuckets)/2 }
 
-// addLocks gives a limit with a lockout its Locks.
+// addLocks creates l.Locks if the limit has a lockout.
 func (g *Registry) addLocks(l *Limit) (err error) {
 	if l.Lockout == 0 {
 		return nil
@@ -38,8 +39,9 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 		return err
 	}
 	g.setSeries(l.Locks, l)
-	l.Locks.beside, l.Locks.keepsSteps = true, keepsSteps
-	if g.Customers != nil { // for erasures
+	l.Locks.beside = true
+	l.Locks.keepsSteps = keepsSteps
+	if g.Customers != nil { // needed to look up erasures of customers
 		l.Locks.plans = &byPlan{customers: g.Customers, limits: []*Limit{l.Locks}}
 	}
 	return nil

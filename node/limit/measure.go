@@ -10,12 +10,13 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// MustGiveBack is the refusal of a take from a limit of calls in flight: nobody would say when the call ends.
+// MustGiveBack returns the error for a take from a concurrency limit. Such a limit needs a reservation, because a take never reports when the call
+// ends.
 func (l *Limit) MustGiveBack() error {
 	return api.Refuse("%s is a concurrency limit; acquire it with /v1/reserve and release it with /v1/settle", l.Name)
 }
 
-// Unsupported is the refusal of a limit that this version cannot keep to; nil: it can.
+// Unsupported returns an error with status 501 if the limit has settings that this version cannot enforce, and otherwise nil.
 func (l *Limit) Unsupported() error {
 	unknown := l.Unknown()
 	if unknown == "" {
@@ -24,13 +25,13 @@ func (l *Limit) Unsupported() error {
 	return &api.Refusal{Status: http.StatusNotImplemented, Detail: fmt.Sprintf("%s uses %s, which this node's version does not support; no tokens were taken. Upgrade the node or, if all nodes are upgraded, increase version in the config", l.Name, unknown)}
 }
 
-// Exempts is ExemptsCustomer for a bucket's key.
+// Exempts is like ExemptsCustomer, but takes a bucket key.
 func (l *Limit) Exempts(bucket string) bool {
 	var room [key.MaxParts]string
 	return len(l.Exempt) > 0 && l.ExemptsCustomer(l.appendParts(room[:0], bucket))
 }
 
-// ExemptsCustomer tells whether the limit exempts the address among the parts of a normalized key.
+// ExemptsCustomer reports whether the client address in the parts of a normalized key is exempt from the limit.
 func (l *Limit) ExemptsCustomer(parts []string) bool {
 	if len(l.Exempt) == 0 {
 		return false
@@ -39,8 +40,8 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 	if at < 0 || at >= len(parts) {
 		return false
 	}
-	var net netip.Prefix                  // invalid, and in no exempt network, unless it can be parsed
-	if strings.Contains(parts[at], "/") { // of IPv6, a network counts
+	var net netip.Prefix                  // stays invalid, and so not exempt, if parsing fails
+	if strings.Contains(parts[at], "/") { // clients can be counted by network, as is usual for IPv6
 		net, _ = netip.ParsePrefix(parts[at])
 	} else if a, err := netip.ParseAddr(parts[at]); err == nil {
 		net = netip.PrefixFrom(a, a.BitLen())
@@ -48,5 +49,5 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 	return l.ExemptsNetwork(net)
 }
 
-// ByAddress tells whether a limit counts by the client's address, alone or with more.
+// ByAddress reports whether the client address is the limit's key or a part of it.
 func (l *Limit) ByAddress() bool { return key.AddressIndex(l.spec()) >= 0 }

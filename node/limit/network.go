@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// ParseNetwork reads a network in CIDR notation, and masks its host bits. IPv4 addresses that are embedded in IPv6 become IPv4, as limits count them.
+// ParseNetwork parses a network in CIDR notation, and masks its host bits. An IPv4 network that is embedded in IPv6 is converted to IPv4, because
+// limits count such addresses as IPv4.
 func ParseNetwork(text string) (network netip.Prefix, ok bool) {
 	if !strings.Contains(text, "/") {
 		return network, false
@@ -19,8 +20,10 @@ func ParseNetwork(text string) (network netip.Prefix, ok bool) {
 		return network, false
 	}
 	const embeddedAt = 128 - 32
-	if network = network.Masked(); network.Bits() >= embeddedAt {
-		if a, err := netip.ParseAddr(string(api.AppendNet(nil, network.Addr().Unmap(), 128))); err == nil { // IPv6 would have a prefix length
+	network = network.Masked()
+	if network.Bits() >= embeddedAt {
+		// fails for true IPv6, to which AppendNet adds a prefix length
+		if a, err := netip.ParseAddr(string(api.AppendNet(nil, network.Addr().Unmap(), 128))); err == nil {
 			return netip.PrefixFrom(a, network.Bits()-embeddedAt), true
 		}
 	}
@@ -38,7 +41,7 @@ func (l *Limit) ClientBits(part int, a netip.Addr) (bits int, ok bool) {
 
 func (l *Limit) isAddress(part int) bool { return key.Parts(l.spec())[part].Source == key.IP }
 
-// normalize returns what a value counts as in a part of the limit's key.
+// normalize returns the normalized form of a value for the given part of the limit's key.
 func (l *Limit) normalize(part int, value string) (string, error) {
 	value, err := key.Value(l.spec(), part, value, nil)
 	if err != nil {
@@ -47,10 +50,11 @@ func (l *Limit) normalize(part int, value string) (string, error) {
 	return value, nil
 }
 
-// countedNetwork returns what a part of the limit's key, which must be the address, counts a network as: the client that contains it, or the network
-// itself if it contains several.
+// countedNetwork returns the customer value for a network in the given part of the limit's key, which must be the client address. If the network lies
+// within one client's prefix (see ClientBits), the result is that client. If it contains several clients, the result is the network itself.
 func (l *Limit) countedNetwork(part int, network netip.Prefix) (string, error) {
-	switch bits, _ := l.ClientBits(part, network.Addr()); {
+	bits, _ := l.ClientBits(part, network.Addr())
+	switch {
 	case network.Bits() == 0:
 		return "", api.Refuse("the network %s contains every address; specify a smaller one, or set capacity: 0 on the limit to deny everybody", network)
 	case network.Bits() < bits:
@@ -59,7 +63,8 @@ func (l *Limit) countedNetwork(part int, network netip.Prefix) (string, error) {
 	return l.normalize(part, network.Addr().String())
 }
 
-// CountedValue returns what a part of the limit's key counts a customer's value as. For the address, the value may be a network.
+// CountedValue returns the normalized form of a customer's value for the given part of the limit's key. If that part is the client address, the value
+// may also be a network in CIDR notation.
 func (l *Limit) CountedValue(part int, value string) (string, error) {
 	if !l.isAddress(part) || !strings.Contains(value, "/") {
 		return l.normalize(part, value)
@@ -71,7 +76,7 @@ func (l *Limit) CountedValue(part int, value string) (string, error) {
 	return l.countedNetwork(part, network)
 }
 
-// networkBlock returns the blocked network that contains the address among the parts of a normalized key. It is zero if there is none.
+// networkBlock returns the blocked network that contains the client address in the parts of a normalized key, or the zero value if there is none.
 func (l *Limit) networkBlock(parts []string) (c crdt.Customer) {
 	if !l.plans.customers.HasBlockedNetworks() {
 		return c

@@ -13,14 +13,14 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Each plan that says something of a limit has a Limit of its own: the same buckets, with other numbers. No state depends on a capacity, so
-// another plan converts nothing.
+// Each plan that configures a limit gets its own Limit, a variant that uses the same buckets with a different capacity and rate. Buckets store usage
+// and not a capacity, so they need no conversion when a customer changes plans.
 
-// byPlan is a limit with the numbers of each plan, which all of them share.
+// byPlan holds the variants of one limit for all plans. All variants point to the same byPlan.
 type byPlan struct {
 	customers *plan.Customers
-	limits    []*Limit                                           // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
-	tick      time.Duration                                      // of the refill clock
+	limits    []*Limit                                           // indexed by plan ID; index 0 is the default, which also applies for nil entries
+	tick      time.Duration                                      // the tick interval of the refill clock
 	withheld  func(p crdt.Policy, d time.Duration) time.Duration // see Registry.withheldFrom
 	customs   customs
 }
@@ -32,27 +32,31 @@ func (p *byPlan) at(id uint16) *Limit {
 	return p.limits[0]
 }
 
-// has tells whether a plan has numbers for the limit.
+// has reports whether the plan with this ID configures the limit.
 func (p *byPlan) has(id uint16) bool { return p.at(id) != p.limits[0] }
 
-// add adds a limit with the numbers of a plan.
+// add registers l as the variant for the plan with this ID.
 func (p *byPlan) add(id uint16, l *Limit) {
 	for len(p.limits) <= int(id) {
 		p.limits = append(p.limits, nil)
 	}
-	l.plans, p.limits[id] = p, l
+	p.limits[id] = l
+	l.plans = p
 }
 
-// Customer is what a bucket remembers of whose it is, until somebody's plan changes. So a take looks nobody up.
+// Customer caches the account status of a bucket's customer in the bucket, so that a take needs no account lookup. The cache is valid until any
+// account changes.
 type Customer struct {
 	plan.Standing
-	Asked uint32 // plan.Customers.Changes when it was looked up; 0: nobody had a plan
+	Asked uint32 // the value of PlanChanges at the time of the lookup
 }
 
-// Varies tells whether numbers depend on the key. Otherwise a take need not ask Of.
+// Varies reports whether the limit's capacity and rate can depend on the key.
+//
+// Deprecated: Call [Limit.Of] or [Limit.For] unconditionally. They handle limits that do not vary, and on a node, Varies is true for every limit.
 func (l *Limit) Varies() bool { return l.plans != nil || l.sizes != nil }
 
-// PlanChanges is another number after each change of somebody's plan. 0: there was none.
+// PlanChanges returns a counter that changes whenever cached account lookups become invalid. It returns 0 as long as no customer has an account.
 func (l *Limit) PlanChanges() uint32 {
 	if l.plans == nil {
 		return 0
@@ -60,7 +64,8 @@ func (l *Limit) PlanChanges() uint32 {
 	return l.plans.customers.Changes()
 }
 
-// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. It does not change the bucket.
+// Of returns the variant of the limit that applies to bucket b, with the customer's plan, override and top-ups, and reports whether the customer is
+// blocked. It refreshes the cache c if that is out of date, and does not change b.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
 		*c = Customer{l.standing(key), now}
@@ -83,7 +88,7 @@ func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked b
 
 const isCustom = plan.HasOverride | plan.HasGrant
 
-// custom returns the limit with the numbers of a customer's plan, override and top-ups.
+// custom returns the variant of the limit for a customer's plan, override and top-ups. slots is the sum of the top-ups stored in the bucket's slots.
 func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.Milli) *Limit {
 	var override ledger.Override
 	if s.Flags&plan.HasOverride != 0 {
@@ -99,33 +104,35 @@ func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.M
 // overrideOf returns the override that applies to a key.
 func (l *Limit) overrideOf(parts []string) ledger.Override { return l.overrideAt(parts, 0) }
 
-// overrideAt returns the override that applies to a key at a time; 0: now. The first customer that has numbers for this limit decides, as in
-// standingOf.
+// overrideAt returns the override that applies to a key at a given time, or now if at is 0. As in standingOf, the last part of the key whose override
+// or plan configures this limit takes precedence.
 func (l *Limit) overrideAt(parts []string, at crdt.Stamp) (o ledger.Override) {
 	for i, value := range slices.Backward(parts) {
 		stored, now := l.plans.customers.Override(l.Keys[i], value, l.Name)
-		if o = stored.AsOf(cmp.Or(at, now)); o.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
+		o = stored.AsOf(cmp.Or(at, now))
+		if o.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
 			break
 		}
 	}
 	return o
 }
 
-// For is the limit with the numbers that hold for a bucket's key, but for top-ups in the bucket's slots.
+// For returns the variant of the limit that applies to a bucket key. Unlike Of, it does not read the bucket, so it omits top-ups that are stored in
+// the bucket's slots.
 func (l *Limit) For(key string) *Limit {
 	if l.sizes != nil {
 		return l.sizedBy(key)
 	}
 	if l.PlanChanges() == 0 {
-		return l.Default() // without splitting the key
+		return l.Default() // avoids the cost of splitting the key
 	}
 	var room [maxParts]string
 	l, _ = l.ForCustomer(key, l.appendParts(room[:0], key))
 	return l
 }
 
-// ForCustomer is For, and tells whether the customer is blocked. It goes by the parts of the normalized key, in the order of Keys, and leaves
-// a sized limit as it is.
+// ForCustomer is like For, and also reports whether the customer is blocked. It identifies the customer by parts, the parts of the normalized key in
+// the order of Keys. It returns a caller-sized limit unchanged.
 func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool) {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return l.Default(), false
@@ -137,14 +144,14 @@ func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool)
 	return l.custom(s, key, parts, 0), s.Blocked
 }
 
-// HasAccount tells whether a key's customer has a plan, an override or a grant. Such a key always gets a bucket of its own.
+// HasAccount reports whether a key's customer has a plan, an override or a grant. Such a key always gets its own bucket, never an overflow bucket.
 func (l *Limit) HasAccount(key string) bool { return Customer{Standing: l.standing(key)}.HasAccount() }
 
-// HasAccount is Limit.HasAccount, as of the last call of Limit.Of.
+// HasAccount is like Limit.HasAccount, but uses the status that the last call of Limit.Of has cached.
 func (c Customer) HasAccount() bool { return c.Flags&(plan.HasPlan|isCustom) != 0 }
 
-// Slowest returns the limit in the plan that takes longest to refill a given amount. For a bucket's key whose plan is not known, it
-// underestimates the refill.
+// Slowest returns the plan variant with the lowest refill rate. Using it for a key whose plan is not known never overestimates the refill that a plan
+// gives.
 func (l *Limit) Slowest(key string) *Limit {
 	if l.sizes != nil || l.plans == nil {
 		return l.For(key)
@@ -158,7 +165,7 @@ func (l *Limit) Slowest(key string) *Limit {
 	return slowest
 }
 
-// Default returns the limit with the numbers for customers without a plan.
+// Default returns the variant of the limit for customers without a plan.
 func (l *Limit) Default() *Limit {
 	if l.plans == nil || l.sizes != nil {
 		return l
@@ -176,7 +183,7 @@ func (l *Limit) appendParts(room []string, bucket string) []string {
 	return key.Split(len(l.Keys), l.Shown(bucket), room)
 }
 
-// standing is standingOf for a bucket's key.
+// standing is like standingOf, but splits the bucket key itself.
 func (l *Limit) standing(key string) (all plan.Standing) {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return all
@@ -185,11 +192,13 @@ func (l *Limit) standing(key string) (all plan.Standing) {
 	return l.standingOf(key, l.appendParts(room[:0], key))
 }
 
-// standingOf finds the plan that holds for a key: of several parts the last one whose plan has numbers for this limit. A block of any part holds.
+// standingOf combines the account status of all parts of a key. The plan is that of the last part whose plan configures this limit. The key is
+// blocked if any part is blocked.
 func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 	for i, value := range slices.Backward(parts) {
 		s := l.plans.customers.Of(l.Keys[i], value)
-		all.Blocked, all.Flags = all.Blocked || s.Blocked, all.Flags|s.Flags
+		all.Blocked = all.Blocked || s.Blocked
+		all.Flags |= s.Flags
 		if all.Plan == 0 && l.plans.has(s.Plan) {
 			all.Plan = s.Plan
 		}
@@ -201,18 +210,20 @@ func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 	return all
 }
 
-// Customer is who has the plan that holds for a key, or is blocked.
+// Customer returns the blocked customer among the parts of a key, or if there is none, the customer whose plan applies. It returns the zero value if
+// there is neither.
 func (l *Limit) Customer(key string) crdt.Customer { return l.CustomerOf(l.partsOf(key)) }
 
-// CustomerOf is Customer for the parts of a normalized key.
+// CustomerOf is like Customer, but takes the parts of a normalized key.
 func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 	if l.plans == nil {
 		return c
 	}
 	for i, value := range slices.Backward(parts) {
 		one := l.plans.customers.Look(l.Keys[i], value)
-		if name, stored, _ := strings.Cut(one.Name, "="); stored != value && key.Parts(l.spec())[i].Hash {
-			one.Name = name + "=" + value // the account is from before the key was hashed, and has the secret in its name
+		name, stored, _ := strings.Cut(one.Name, "=")
+		if stored != value && key.Parts(l.spec())[i].Hash {
+			one.Name = name + "=" + value // the account predates hashing of this key, so its name contains the secret; show the hash
 		}
 		switch {
 		case one.Blocked != "":
@@ -227,7 +238,7 @@ func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 	return c
 }
 
-// Blocked refuses a blocked customer.
+// Blocked returns an error if the key's customer is blocked, and otherwise nil.
 func (l *Limit) Blocked(key string) error {
 	if !l.standing(key).Blocked {
 		return nil
@@ -236,16 +247,17 @@ func (l *Limit) Blocked(key string) error {
 	return api.Blocked(c.Name, c.Blocked)
 }
 
-// Differs tells whether buckets have to be brought up to now before l holds instead of was, for some plan or for everybody.
+// Differs reports whether existing buckets must be adjusted with Adopt before l replaces was, because the default variant or that of any plan has
+// changed.
 func (l *Limit) Differs(was *Limit) bool {
 	if l.plans == nil || was.plans == nil {
 		return l.differs(was)
 	}
 	if l.Window == crdt.NoWindow && l.Policy == was.Policy && !slices.Equal(l.Keys, was.Keys) {
-		return true // plans and overrides go by the names of the keys, so any bucket may get other numbers
+		return true // plans and overrides are looked up by key name, so any bucket's capacity and rate may change
 	}
 	for id := range uint16(max(len(l.plans.limits), len(was.plans.limits))) {
-		// A plan that gains or loses its numbers changes which part of a key decides.
+		// If a plan starts or stops configuring the limit, a different part of a composite key may determine the plan.
 		if l.plans.at(id).differs(was.plans.at(id)) || l.Rate != (crdt.Rate{}) && l.plans.has(id) != was.plans.has(id) {
 			return true
 		}
@@ -253,24 +265,32 @@ func (l *Limit) Differs(was *Limit) bool {
 	return false
 }
 
+// differs is Differs for a single variant.
 func (l *Limit) differs(was *Limit) bool {
-	return l.Window == crdt.NoWindow && l.Policy == was.Policy && (l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota() || l.Shadow && !was.Shadow)
+	if l.Window != crdt.NoWindow || l.Policy != was.Policy {
+		return false
+	}
+	entersShadow := l.Shadow && !was.Shadow
+	return l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota() || entersShadow
 }
 
-// Adopt brings a bucket from the numbers of was to those of l. What has come back so far did so at the old rate. A key that used more
-// than the new capacity is empty, and owes no more than before. What was used of a quota stays used, also if a slip lowers it for a moment.
+// Adopt adjusts a bucket whose limit changes from was to l. It first refills the bucket up to now at the old rate. If the key has used more than the
+// new capacity, the bucket becomes empty, but its debt does not grow. A quota's usage is never changed, so it survives a capacity that is briefly
+// lowered by mistake.
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
 		b.Advance(&was.Definition, l.Reading())
-		if was.Steps() { // its clock is ahead, and the step that it shows is owed. A mark at that step would stall the bucket
+		// The step clock of a short window runs ahead of the refill clock, and the refill up to its current step is due. Forgive that amount
+		// directly, because advancing the bucket's mark to the step would stall its refill.
+		if was.Steps() {
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
 		carryDebt(l, b, was.Capacity, was.Sliding > 0)
 	}
 }
 
-// CarryDebt forgives usage of a token bucket whose capacity has become that of l, so that it owes no more than it did with its former capacity.
-// It reports whether it has forgiven any. It is for use within this module.
+// CarryDebt adjusts a token bucket whose capacity has changed from former to that of l. It forgives as much usage as is needed to keep the bucket's
+// debt from growing, and reports whether it forgave any. It is for use within this module.
 func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
 	return carryDebt(l, b, former, b.HasCells())
 }
@@ -285,7 +305,7 @@ func carryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli, cellsHoldTakes bool)
 	return b.Forgive(min(l.MostUsed(), kept))
 }
 
-// InPlan is the limit with the numbers of a plan, or itself if that says nothing of it.
+// InPlan returns the variant of the limit for the named plan, or the default variant if the plan does not configure the limit.
 func (l *Limit) InPlan(name string) *Limit {
 	if l.plans == nil {
 		return l
@@ -293,5 +313,5 @@ func (l *Limit) InPlan(name string) *Limit {
 	return l.plans.at(l.plans.customers.ID(name))
 }
 
-// Plan is whose numbers these are; "": everybody's.
+// Plan returns the name of the plan that this variant belongs to, or "" for the default variant.
 func (l *Limit) Plan() string { return l.plan }

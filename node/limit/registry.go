@@ -16,39 +16,47 @@ import (
 	"github.com/openclaw/edge/node/timeofday"
 )
 
-// Registry makes limits of definitions. It gives each name an index, for good. It is for one goroutine at a time.
+// Registry builds active limits from definitions. It assigns each limit name an index that stays the same for the life of the process. It is not safe
+// for concurrent use.
 type Registry struct {
 	Refill    *refill.Clock
 	Time      *timeofday.Clock
-	Customers *plan.Customers // who has which plan; nil: there are no plans
-	NewSlots  func()          // makes buckets open new slots: generations may come again, and this node has forgotten what it took in them
+	Customers *plan.Customers // the customers' plans; nil if there are no plans
 
-	// SeriesOf returns the Series and the Counts of a new limit. owner is the limit whose lockouts it holds, or nil. It may be nil, and is for use
-	// within this module.
+	// NewSlots makes this node use new slots in all buckets. It is called when a bucket generation may recur, for example after the clock was
+	// corrected. The node has forgotten what it took in that generation, so it would write too low a value to its old slot.
+	NewSlots func()
+
+	// SeriesOf returns the Series and the Counts of a new limit l. If l is a hidden lockout limit, owner is the limit that it belongs to, and
+	// otherwise nil. SeriesOf may be nil, and is for use within this module.
 	SeriesOf func(l, owner *Limit) (uint32, *Counts)
 
 	now     time.Time      // read once for each set, so that all plans of a limit are in one window
-	indices map[string]int // by name
+	indices map[string]int // Limit.Index by limit name
 	steps   map[stepKey]*stepClock
 
-	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran in real time, in Unix nanoseconds; 0: not since the start
+	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran at full speed, in Unix nanoseconds; 0 if it has not yet
 }
 
-// idsPerName: a limit has an ID, and so do the previous and the next window of a quota.
+// idsPerName is the number of IDs reserved for each limit name: one for the limit itself, and one each for a quota's previous and next window.
 const idsPerName = 3
 
-// maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
-// counters.
+// maxNames is the maximum number of distinct limit names over the life of a process. Indices are never reused, and each costs 4 kB of counters, so
+// the bound caps that memory at about 30 MB.
+//
+// The exact value has no significance: it is 65536/9, the most that would fit in Limit.ID with nine IDs per name. Any value works as long as
+// maxNames*idsPerName fits in a uint16.
 const maxNames = 7281
 
-// errNames refuses limits with one name too many.
+// errNames is returned for a set of limits that would exceed maxNames.
 var errNames = fmt.Errorf("node: more than %d distinct limit names have been used since this node started; restart it", maxNames)
 
-// indexOf gives a name its index.
+// indexOf returns the index of a limit name, and assigns the next free index to a new name.
 func (g *Registry) indexOf(name string) (int, error) {
 	i, ok := g.indices[name]
 	if !ok {
-		if i = len(g.indices); i == maxNames {
+		i = len(g.indices)
+		if i == maxNames {
 			return 0, errNames
 		}
 		if g.indices == nil {
@@ -59,15 +67,17 @@ func (g *Registry) indexOf(name string) (int, error) {
 	return i, nil
 }
 
-// Apply makes the limits of a set, from now on in the place of old.
+// Apply builds the active limits for a set of definitions. The result is meant to replace old.
 func (g *Registry) Apply(set *crdt.Set, old *InForce) (*InForce, error) {
 	return g.renew(set, old, func(*Limit) bool { return true })
 }
 
-// Roll begins the windows that are due. all: the time was wrong until now, and no window is sure. It returns f if there is nothing to do.
+// Roll returns f with the quotas rebuilt whose window or spendable share is out of date, or f itself if there are none. If all is true, Roll rebuilds
+// every quota. Callers set it after the clock was corrected, when any window may be wrong.
 func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 	g.noteSpeeds()
-	now, a := g.Time.Now(), g.authority()
+	now := g.Time.Now()
+	a := g.authority()
 	isDue := func(l *Limit) bool { return l.Window != crdt.NoWindow && (all || l.isLate(now, a)) }
 	if !slices.ContainsFunc(f.All, isDue) {
 		return f, nil
@@ -75,7 +85,7 @@ func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 	return g.renew(f.Set, f, isDue)
 }
 
-// renew makes the limits of a set, but for those of old that are not due.
+// renew builds the active limits for a set. It reuses a limit of old unless isDue returns true for it.
 func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool) (_ *InForce, err error) {
 	var limits []*Limit
 	g.now = g.Time.Now()
@@ -104,7 +114,8 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 	return next, g.addPlans(next, old)
 }
 
-// addPlans gives new limits the numbers of each plan.
+// addPlans creates a variant for each plan that sets a capacity and rate for a limit of next. It skips limits that were reused from old, which
+// already have their variants.
 func (g *Registry) addPlans(next, old *InForce) error {
 	for _, d := range next.Set.Limits {
 		name, planName, ofPlan := d.OfPlan()
@@ -121,13 +132,17 @@ func (g *Registry) addPlans(next, old *InForce) error {
 		if err != nil {
 			return err
 		}
-		l.plan, l.Count, l.Locks, l.Series, l.Counts = planName, base.Count, base.Locks, base.Series, base.Counts
+		l.plan = planName
+		// The variant shares the buckets and lockouts of the base limit.
+		l.Series, l.Counts = base.Series, base.Counts
+		l.Count = base.Count
+		l.Locks = base.Locks
 		base.plans.add(g.Customers.ID(planName), l)
 	}
 	return nil
 }
 
-// newLimit is a limit from now on. was is the one of its name before, if there is one.
+// newLimit builds a Limit from a definition. was is the Limit that it replaces, or nil.
 func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (*Limit, error) {
 	index, err := g.indexOf(d.Name)
 	if err != nil {
@@ -137,11 +152,13 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		Definition: d, Index: index, ID: uint16(index * idsPerName), hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
-	if l.Strict = d.Strict && !d.Shadow; l.Strict { // a limit in shadow mode denies nothing, so it must not fail closed
+	l.Strict = d.Strict && !d.Shadow // a limit in shadow mode denies nothing, so it must not fail closed
+	if l.Strict {
 		l.shown = &g.Refill.Steady
 	}
 	if d.Interval().Short() {
-		l.step, l.Window = g.stepClockOf(d.Interval(), l.shown), crdt.NoWindow
+		l.Window = crdt.NoWindow // it is enforced as a token bucket; see step.go
+		l.step = g.stepClockOf(d.Interval(), l.shown)
 		l.shown = &l.step.shown
 	}
 	l.setCapacity(d.Capacity)
@@ -155,10 +172,12 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if !l.NeedsFullDecision() {
 		l.plainUpTo = l.Capacity.Whole()
 	}
-	l.Since, l.derived = l.Reading(), new(derivedValues)
+	l.Since = l.Reading()
+	l.derived = new(derivedValues)
 	now := g.now
 	if was != nil && was.Zone == l.Zone {
-		l.zone, l.Offered = was.zone, was.Offered
+		l.zone = was.zone
+		l.Offered = was.Offered
 	} else if l.zone, err = time.LoadLocation(d.Zone); err != nil {
 		return nil, fmt.Errorf("node: limit %s: %w", d.Name, err)
 	}
@@ -181,10 +200,10 @@ func (g *Registry) setSeries(l, owner *Limit) {
 	}
 }
 
-// authority is what quotas go by.
+// authority returns the partition state that determines which share of each quota this node may spend.
 func (g *Registry) authority() *refill.Authority {
 	if !g.Time.Known() {
-		return new(refill.Authority) // nothing may be spent
+		return new(refill.Authority) // without the time, the window is unknown, so nothing may be spent
 	}
 	return g.Refill.State.Load()
 }

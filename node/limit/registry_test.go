@@ -11,11 +11,11 @@ import (
 	"github.com/openclaw/edge/node/timeofday"
 )
 
-// Names of limits come from files: a process gives so many of them an index, and no more.
+// Every reload can introduce new limit names, and a process accepts at most maxNames of them.
 func TestNamesOfLimitsAreBounded(t *testing.T) {
 	clock := refill.New(refill.Config{})
 	g := Registry{Refill: clock, Time: &timeofday.Clock{Config: timeofday.Config{Wall: time.Now, Refill: clock}}}
-	for i := range maxNames - 1 { // those of earlier reloads
+	for i := range maxNames - 1 { // simulate the names of earlier reloads
 		g.indexOf(fmt.Sprint("gone-", i))
 	}
 	for _, c := range []struct {

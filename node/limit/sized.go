@@ -11,27 +11,27 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Callers size some limits: each call brings a capacity and a rate, say from a database. The rate is a part of the bucket's key, so that all
-// nodes refill a bucket alike. The capacity is not, as no bucket stores one.
+// For a caller-sized limit, each call supplies the capacity and the rate, for example from a database. The rate is appended to the bucket's key, so
+// that all nodes refill the bucket at the same rate. The capacity is not, because buckets do not depend on a capacity. An example of such a key:
 //
-//	tenant-7 NUL 1/100000    10 tokens a second, in thousandths a nanosecond
+//	tenant-7 NUL 1/100000    10 tokens per second, written in thousandths of a token per nanosecond
 
-// Size is what a caller brings.
+// Size is the capacity and refill rate that a caller supplies.
 type Size struct {
 	Capacity crdt.Milli
 	Rate     crdt.Rate
 }
 
-// sizes is a limit in the sizes that were asked for lately.
+// sizes caches the variants of a caller-sized limit for recently requested sizes.
 type sizes struct {
-	most Size // what a caller may ask for
+	most Size // the largest capacity and rate that a caller may supply
 	mu   sync.RWMutex
-	by   map[Size]*Limit // nil values were asked for before a reload
+	by   map[Size]*Limit // a nil value keeps a rate from before a reload known to Rates
 
-	overflowed atomic.Bool // by has been cleared, so buckets may have rates that it lacks
+	overflowed atomic.Bool // the map was cleared at some point, so buckets may have rates that it lacks
 }
 
-// newSizes remembers the sizes of the limit's previous definition, if there is one.
+// newSizes returns an empty cache that still knows the rates requested from was, the limit's previous version, which may be nil.
 func newSizes(most Size, was *Limit) *sizes {
 	s := &sizes{most: most, by: map[Size]*Limit{}}
 	if was != nil && was.sizes != nil {
@@ -54,19 +54,19 @@ func (l *Limit) Rates() []crdt.Rate {
 	return slices.Collect(maps.Keys(rates))
 }
 
-// KnowsAllRates tells whether Rates has the rate of every bucket.
+// KnowsAllRates reports whether the result of Rates includes the rate of every bucket of the limit.
 func (l *Limit) KnowsAllRates() bool { return !l.sizes.overflowed.Load() }
 
-// FillsQuickly tells whether a caller's size refills within a few ticks of the refill clock. The tick is chosen for the configured limits, and
-// is too coarse for such a bucket: takes have to interpolate between ticks.
+// FillsQuickly reports whether a bucket of this caller-supplied size refills completely within a few ticks of the refill clock. The tick is chosen
+// for the configured limits and is too coarse for such a bucket, so takes have to interpolate between ticks.
 func (l *Limit) FillsQuickly() bool {
 	return l.sizes != nil && l.Rate.Time(l.Capacity) < ticksToFill*coarsestTick
 }
 
-// maxSizes bounds those that are remembered, at some 500 bytes each. With more, they are made anew.
+// maxSizes is the maximum number of cached variants of one limit, at about 500 bytes each. When the cache is full, it is cleared.
 const maxSizes = 10_000
 
-// sized is the limit in a size.
+// sized returns the variant of the limit for a size, from the cache if possible.
 func (l *Limit) sized(size Size) *Limit {
 	if l.size == size {
 		return l
@@ -79,9 +79,12 @@ func (l *Limit) sized(size Size) *Limit {
 		return known
 	}
 	next := *l
-	next.size, next.Capacity, next.Rate, next.Early, next.derived = size, size.Capacity, size.Rate, early(size.Rate, coarsestTick), nil
+	next.size = size
+	next.Capacity, next.Rate = size.Capacity, size.Rate
+	next.derived = nil
+	next.Early = early(size.Rate, coarsestTick)
 	if next.FillsQuickly() || next.Strict {
-		next.Early = 0 // there is no tick to wait for
+		next.Early = 0 // a bucket that fills quickly interpolates between ticks, and a strict limit must never be exceeded
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +96,7 @@ func (l *Limit) sized(size Size) *Limit {
 	return &next
 }
 
-// sizedBy is the limit that a bucket's key belongs to: in the largest size of its rate.
+// sizedBy returns the variant of the limit for a bucket key. It has the rate encoded in the key, and the maximum capacity.
 func (l *Limit) sizedBy(key string) *Limit {
 	size := l.sizes.most
 	if i := strings.LastIndexByte(key, 0); i >= 0 {
@@ -104,9 +107,9 @@ func (l *Limit) sizedBy(key string) *Limit {
 	return l.sized(size)
 }
 
-// AppendSized appends the key of a bucket that refills at a rate. A long one is hashed, to leave room for it.
+// AppendSized appends to b the bucket key for a caller's key and rate. A long key is replaced by its hash, to leave room for the rate.
 func AppendSized(b []byte, key string, rate crdt.Rate) []byte {
-	const maxSuffix = 1 + 20 + 1 + 20 // bytes of a rate
+	const maxSuffix = 1 + 20 + 1 + 20 // NUL, numerator, slash, denominator
 	if len(key) > crdt.MaxKey-maxSuffix {
 		b = api.AppendHash(b, key)
 	} else {
@@ -115,7 +118,7 @@ func AppendSized(b []byte, key string, rate crdt.Rate) []byte {
 	return rate.AppendExact(append(b, 0))
 }
 
-// Shown is a bucket's key as people know it.
+// Shown returns a bucket key as it is shown to users, which is without the rate suffix of a caller-sized limit.
 func (l *Limit) Shown(key string) string {
 	if l.sizes == nil {
 		return key
@@ -126,7 +129,7 @@ func (l *Limit) Shown(key string) string {
 	return key
 }
 
-// MostRate is how fast the limit refills, or the most that callers may ask for.
+// MostRate returns the limit's refill rate, or for a caller-sized limit the highest rate that callers may supply.
 func (l *Limit) MostRate() crdt.Rate {
 	if l.sizes != nil {
 		return l.sizes.most.Rate
@@ -134,7 +137,7 @@ func (l *Limit) MostRate() crdt.Rate {
 	return l.RefillRate()
 }
 
-// SizedBy is who brings the limit's numbers, in the word of the config; "": nobody.
+// SizedBy returns the limit's sized_by setting, which is "caller" or "".
 func (l *Limit) SizedBy() string {
 	if l.sizes != nil {
 		return "caller"
@@ -142,10 +145,10 @@ func (l *Limit) SizedBy() string {
 	return ""
 }
 
-// Sized tells whether callers bring the limit's numbers.
+// Sized reports whether callers supply the limit's capacity and rate.
 func (l *Limit) Sized() bool { return l.sizes != nil }
 
-// In is the limit in a caller's size, or a refusal.
+// In returns the variant of a caller-sized limit for a size. It returns an *api.Refusal if the size is outside the configured range.
 func (l *Limit) In(size Size) (*Limit, error) {
 	most := l.sizes.most
 	switch {
@@ -157,8 +160,8 @@ func (l *Limit) In(size Size) (*Limit, error) {
 	return l.sized(size), nil
 }
 
-// Clamped is In for callers that cannot handle an error: a capacity or rate above the configured maximum becomes that maximum. So does a
-// rate of zero. With a capacity of zero, every cost exceeds the capacity.
+// Clamped is like In, for callers that cannot handle an error. It replaces a capacity or rate above the configured maximum, and a rate of zero, with
+// that maximum. It accepts a capacity of zero, which every cost exceeds.
 func (l *Limit) Clamped(size Size) *Limit {
 	most := l.sizes.most
 	if size.Rate == (crdt.Rate{}) || size.Rate.Above(most.Rate) {
@@ -168,8 +171,8 @@ func (l *Limit) Clamped(size Size) *Limit {
 	return l.sized(size)
 }
 
-// Asked is the limit with the numbers that hold for a caller's key, and the key of its bucket. A sized limit has its largest size, until the
-// caller says another one.
+// Asked returns the variant of the limit that applies to a caller's key, and the key of its bucket. For a caller-sized limit, it uses the maximum
+// size, which applies unless the caller supplies another.
 func (l *Limit) Asked(key string) (*Limit, string) {
 	if l.sizes == nil {
 		return l.For(key), key
@@ -178,7 +181,7 @@ func (l *Limit) Asked(key string) (*Limit, string) {
 	return l, l.SizedKey(key)
 }
 
-// SizedKey is the key of the bucket that serves a caller's key in this size.
+// SizedKey returns the bucket key for a caller's key at this variant's rate.
 func (l *Limit) SizedKey(key string) string {
 	var room [crdt.MaxKey + 1]byte
 	return string(AppendSized(room[:0], key, l.Rate))

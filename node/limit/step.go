@@ -10,27 +10,30 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A window shorter than a minute lasts only a few gossip rounds. If its buckets began anew like those of other quotas, every window would be
-// overshot, and nothing would pay for that. So such a limit is a token bucket that refills one capacity per window, on a clock that moves only
-// at the start of each window. Usage up to the capacity is then gone, and any excess is deducted from the following windows.
+// A window shorter than a minute lasts only a few gossip rounds. If its buckets were reset at each boundary like those of other quotas, the nodes
+// together would overshoot in every window, and the excess would never be repaid. So such a limit is implemented as a token bucket that refills one
+// capacity per window, on a clock that moves only at the start of each window. Each step of that clock clears usage up to the capacity, and any
+// excess is deducted from the following windows.
 
-// stepClock is a refill clock, rounded up to a multiple of a window's length and held until the next window starts. The time of day only decides
-// when it steps. How far it steps follows the refill clock, so partitions and wrong clocks affect it like any other token bucket.
+// stepClock is the clock of a short window. Its reading, called the step, is that of a refill clock rounded up to a multiple of the window's length,
+// and stays constant until the next window starts. The wall clock only decides when it advances. How far it advances follows the refill clock, so
+// partitions and wrong clocks affect a short window like any other token bucket.
 type stepClock struct {
 	window crdt.Interval
 	clocks *refill.Clock
-	refill *atomic.Int64 // the one of them that it follows
-	shown  atomic.Int64
-	end    atomic.Int64 // of the present window, in Unix seconds
+	refill *atomic.Int64 // the reading in clocks that this clock follows
+	shown  atomic.Int64  // the current step, in nanoseconds
+	end    atomic.Int64  // the end of the current window, in Unix seconds
 
 	mu       sync.Mutex // serializes writes to shown and end, and guards what follows
 	nearEnd  bool       // a peer may have started the next window
-	anchor   stepAnchor // of the present window; until resumed, of the previous run
+	anchor   stepAnchor // the anchor of the current window; until resumed is set, that of the previous run
 	fromFile bool       // RestoreSteps has found an anchor
 	resumed  bool       // see ResumeSteps
 }
 
-// restartError is how much a refill clock may gain in a restart. That must not round up, or only some nodes would leave out a step.
+// restartError is how much a refill clock may gain during a restart. Such a gain must not round up to an extra step, because only some of the nodes
+// would take that step.
 const restartError = int64(5 * time.Millisecond)
 
 type stepKey struct {
@@ -57,9 +60,12 @@ func (c *stepClock) advance(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	start, end := c.window.Around(now, time.UTC)
-	length, held, last := int64(c.window.Length()), c.shown.Load(), time.Unix(c.end.Load(), 0)
+	length := int64(c.window.Length())
+	held := c.shown.Load()
+	last := time.Unix(c.end.Load(), 0)
 	due := c.due(now, start)
-	switch moved := end.Sub(last); {
+	moved := end.Sub(last)
+	switch {
 	case moved.Abs() > 2*c.window.Length(): // the first call, or the time was set
 	case moved == c.window.Length() && due.Reading > held && due.Reading < held+length+restartError:
 		due.Step = held + length
@@ -72,9 +78,10 @@ func (c *stepClock) advance(now time.Time) {
 	c.show(due, end)
 }
 
-// due returns the step that the refill clock gives the window with this start. Caller holds mu.
+// due returns the anchor for the window that begins at start, with the step computed from the refill clock. The caller must hold mu.
 func (c *stepClock) due(now, start time.Time) stepAnchor {
-	length, reading := int64(c.window.Length()), c.refill.Load()-int64(now.Sub(start))
+	length := int64(c.window.Length())
+	reading := c.refill.Load() - int64(now.Sub(start))
 	step := (reading + length - 1) / length * length
 	if exact, ok := c.anchor.at(start); ok && !c.resumed && reading < exact.Reading+stepJitter {
 		step = min(step, exact.Step) // jitter must not round up, which would add a reset
@@ -82,10 +89,10 @@ func (c *stepClock) due(now, start time.Time) stepAnchor {
 	return stepAnchor{start.Unix(), step, reading}
 }
 
-// show moves the clock forward to a step, and holds it until end. Caller holds mu.
+// show advances the clock to due.Step, unless it is already further, and keeps it there until end. The caller must hold mu.
 func (c *stepClock) show(due stepAnchor, end time.Time) {
 	due.Step = max(due.Step, c.shown.Load())
-	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down then
+	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down during shutdown, which would skew the anchor
 		c.anchor = due
 	}
 	c.nearEnd = false
@@ -93,10 +100,11 @@ func (c *stepClock) show(due stepAnchor, end time.Time) {
 	c.end.Store(end.Unix())
 }
 
-// mergeAt returns the reading at which to merge a bucket with this mark. Nodes whose refill clocks differ slightly can round to different
-// steps. The one that is behind catches up here, or its takes would look refilled to the others.
+// mergeAt returns the reading at which to merge a peer's bucket with the given mark. Nodes whose refill clocks differ slightly can round to different
+// steps. A node that is one step behind catches up here, because its peers would otherwise treat its takes as already refilled.
 func (c *stepClock) mergeAt(mark int64) int64 {
-	length, held := int64(c.window.Length()), c.shown.Load()
+	length := int64(c.window.Length())
+	held := c.shown.Load()
 	if mark != held+length {
 		return held
 	}
@@ -119,8 +127,9 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	return crdt.MergeAt(l.Reading(), mark, maxAhead)
 }
 
-// ErasedBefore returns the reading before which an erasure covers the limit's buckets. A step can lag the refill clock by up to a window, and
-// what is used after the erasure must count. So a copy from the window of the erasure is discarded only while that is in progress.
+// ErasedBefore returns the reading before which the limit's buckets count as erased by e. For a short window, the result is one window earlier,
+// because a step can lag the refill clock by that much, and usage after the erasure must still count. As a result, a copy from the window of the
+// erasure is discarded only while the erasure is in progress.
 func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 	before := e.Clock[l.Policy]
 	if l.Strict {
@@ -132,10 +141,11 @@ func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 	return before
 }
 
-// Steps tells whether the limit has a window shorter than a minute. Its Window is then NoWindow, as its buckets refill: see Quota.
+// Steps reports whether the limit has a window shorter than a minute. Such a limit is enforced as a token bucket, so its Window field is NoWindow.
+// Quota returns the configured window.
 func (l *Limit) Steps() bool { return l.step != nil }
 
-// Quota returns the window in the config.
+// Quota returns the configured window, including one shorter than a minute. It returns the zero Interval if the limit has no fixed window.
 func (l *Limit) Quota() crdt.Interval {
 	if l.step != nil {
 		return l.step.window
@@ -143,7 +153,7 @@ func (l *Limit) Quota() crdt.Interval {
 	return l.Interval()
 }
 
-// RefillRate returns the rate in the config, which is zero for all windows.
+// RefillRate returns the configured refill rate. It is zero for every kind of window, even those that use Rate internally.
 func (l *Limit) RefillRate() crdt.Rate {
 	if l.refillsPer() > 0 {
 		return crdt.Rate{}

@@ -9,30 +9,32 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// The refill clock counts a downtime late, and errs on the short side. That costs a token bucket a second, but would cost a short window a whole
-// reset. So a starting node continues from the last window of its previous run, with one step for each window that has started since.
+// After a restart, the refill clock adds the downtime late, and underestimates it. A token bucket loses about a second of refill that way, but a
+// short window would lose a whole reset. So a starting node continues from the last window of its previous run, and adds one step for each window
+// that has started since.
 
-// stepAnchor ties a step to the time of day. The zero value is no anchor.
+// stepAnchor relates a step of a stepClock to wall-clock time. The zero value means that there is no anchor.
 type stepAnchor struct {
-	Start   int64 `json:"start"`   // of a window, in Unix seconds
-	Step    int64 `json:"step"`    // that the clock showed in it
-	Reading int64 `json:"reading"` // of the refill clock at Start
+	Start   int64 `json:"start"`   // the start of a window, in Unix seconds
+	Step    int64 `json:"step"`    // the step during that window, in nanoseconds
+	Reading int64 `json:"reading"` // the reading of the refill clock at Start
 }
 
 const (
-	stepJitter   = int64(250 * time.Millisecond) // by which the readings of nodes differ
-	stopLag      = int64(time.Second)            // by which the refill clock of a stopping node falls behind
-	maxAnchorAge = 30 * 24 * 60 * 60             // in seconds; the refill clock counts no longer downtime
+	stepJitter   = int64(250 * time.Millisecond) // how much the refill clocks of nodes may differ
+	stopLag      = int64(time.Second)            // how far the refill clock of a stopping node may fall behind
+	maxAnchorAge = 30 * 24 * 60 * 60             // in seconds; the longest downtime that the refill clock accounts for
 )
 
-// at returns the anchor of a later window, had the clock run without a pause. It returns false if that is unknown.
+// at extrapolates the anchor to the window that begins at start, assuming that the clock ran without a pause. It returns false if start is before the
+// anchor, or more than maxAnchorAge after it.
 func (a stepAnchor) at(start time.Time) (stepAnchor, bool) {
 	age := start.Unix() - a.Start
 	passed := age * int64(time.Second)
 	return stepAnchor{start.Unix(), a.Step + passed, a.Reading + passed}, age >= 0 && age <= maxAnchorAge
 }
 
-// name identifies the clock in the clock file.
+// name returns the key under which the clock's anchor is saved in the node's clock file.
 func (c *stepClock) name() string {
 	for p := range crdt.Policy(crdt.Policies) {
 		if c.refill == &c.clocks.Shown[p] {
@@ -42,7 +44,8 @@ func (c *stepClock) name() string {
 	return fmt.Sprint(c.window.Length(), " strict")
 }
 
-// SaveSteps returns what RestoreSteps needs, or nil if there are no short windows. It is for use within this module.
+// SaveSteps encodes the anchors of all short windows for RestoreSteps. It returns nil if there are no short windows. It is for use within this
+// module.
 func SaveSteps(f *InForce) json.RawMessage {
 	if len(f.steps) == 0 {
 		return nil
@@ -53,15 +56,15 @@ func SaveSteps(f *InForce) json.RawMessage {
 		anchors[c.name()] = c.anchor
 		c.mu.Unlock()
 	}
-	saved, _ := json.Marshal(anchors) // integers cannot fail
+	saved, _ := json.Marshal(anchors) // encoding integers cannot fail
 	return saved
 }
 
-// RestoreSteps gives the short windows of a starting node the result of SaveSteps in its previous run. It is for use within this module.
+// RestoreSteps loads the anchors that SaveSteps encoded in the node's previous run. It is for use within this module.
 func RestoreSteps(f *InForce, saved json.RawMessage) {
 	var anchors map[string]stepAnchor
 	if json.Unmarshal(saved, &anchors) != nil {
-		return // there is none, and InferStep takes over
+		return // nothing valid was saved, so InferStep will derive the anchors
 	}
 	for _, c := range f.steps {
 		c.mu.Lock()
@@ -72,8 +75,9 @@ func RestoreSteps(f *InForce, saved json.RawMessage) {
 	}
 }
 
-// InferStep replaces RestoreSteps on a new disk and after an upgrade. mark is that of a bucket which was stored at a time and at these readings.
-// It is for use within this module.
+// InferStep derives the anchor of a short window from a stored bucket, for when RestoreSteps has none, as on a new disk or after an upgrade. mark is
+// the bucket's Mark, and stored and readings are the wall-clock time and the refill-clock readings at which the bucket was stored. It is for use
+// within this module.
 func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Readings) {
 	c := l.step
 	if c == nil {
@@ -81,20 +85,22 @@ func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Read
 	}
 	start, _ := c.window.Around(stored, time.UTC)
 	a := stepAnchor{start.Unix(), int64(mark), int64(readings[l.Policy]) - int64(stored.Sub(start))}
-	length, lead := int64(c.window.Length()), a.Step-a.Reading
+	length := int64(c.window.Length())
+	lead := a.Step - a.Reading
 	if a.Step%length != 0 || lead < -stepJitter || lead > length*3/2+2*stopLag {
 		return // the mark is from an earlier window or another definition
 	}
 	a.Reading += min(max(0, lead-length+stepJitter/2), stopLag) // so that it rounds up to the mark
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.resumed && !c.fromFile && (a.Start > c.anchor.Start || a.Start == c.anchor.Start && a.Step > c.anchor.Step) {
+	isNewer := a.Start > c.anchor.Start || a.Start == c.anchor.Start && a.Step > c.anchor.Step
+	if !c.resumed && !c.fromFile && isNewer {
 		c.anchor = a
 	}
 }
 
-// ResumeSteps counts the windows that have started since the previous run. Call it with each tick, once the node knows the time, its stored
-// buckets and its peers' clocks. It is for use within this module.
+// ResumeSteps advances each step clock by the windows that have started since the node's previous run. Call it on every tick once the node knows the
+// time, its stored buckets and its peers' clocks. It is for use within this module.
 func ResumeSteps(f *InForce, now time.Time) {
 	for _, c := range f.steps {
 		c.resume(now)
@@ -110,7 +116,7 @@ func (c *stepClock) resume(now time.Time) {
 	start, end := c.window.Around(now, time.UTC)
 	due := c.due(now, start)
 	if exact, ok := c.anchor.at(start); ok && due.Step < exact.Step {
-		// Later steps follow the refill clock, and so do peers without an anchor.
+		// Move the refill clock forward too, because later steps are computed from it, as are the steps of peers that have no anchor.
 		if !refill.CatchUp(c.clocks, c.refill, crdt.Instant(exact.Reading)+crdt.Instant(now.Sub(start))) {
 			return
 		}

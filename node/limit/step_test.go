@@ -10,7 +10,7 @@ import (
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// runTo advances a clock to an offset after noon, at which the refill clock is ahead of that offset by lead. It returns the step in seconds.
+// runTo advances the clock to the wall-clock time noon+offset, with the refill clock reading offset+lead. It returns the step in seconds.
 func (c *stepClock) runTo(offset, lead time.Duration) int64 {
 	c.refill.Store(int64(offset + lead))
 	c.advance(noon.Add(offset))
@@ -40,7 +40,8 @@ func TestAStoppedRefillClockStopsTheWindows(t *testing.T) {
 }
 
 func TestANodeThatRoundsLowerCatchesUpWithItsPeers(t *testing.T) {
-	ahead, behind := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}, &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
+	ahead := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
+	behind := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
 	const lead = time.Hour + 40*time.Millisecond
 	if ahead.runTo(0, lead) == behind.runTo(0, lead-80*time.Millisecond) {
 		t.Fatal("both round alike")

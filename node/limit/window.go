@@ -9,24 +9,25 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A limit with a window is a quota: 1,000 a day. Its buckets say which window they are of, so nothing has to be reset: one of
-// yesterday counts as unused (crdt.Present). Which window it is follows from the wall clock alone. A partition does not move
-// midnight. It only decides how much of a new quota each side may spend.
+// A limit with a window is a quota, such as 1,000 a day. A bucket's generation identifies its window, so nothing has to be reset at a boundary:
+// yesterday's bucket simply counts as unused (see crdt.Present). The current window depends only on the wall clock. A partition does not change when
+// a window starts, only how much of the new quota each side may spend.
 
-// span is the window that a limit is in.
+// span describes the current window of a quota.
 type span struct {
 	zone       *time.Location
-	start, end time.Time // zero: it has none
-	until      time.Time // when to look again
-	spendable  float64   // the part of the quota that this side of a partition may spend
+	start, end time.Time // zero if the limit is not a quota
+	until      time.Time // when Registry.Roll has to rebuild the limit
+	spendable  float64   // the fraction of the quota that this side of a partition may spend
 
 	previous, next *Limit // see addWindows
-	beside         bool   // this is the previous or the next window of a quota, or holds lockouts
+	beside         bool   // the limit is a quota's previous or next window, or a hidden lockout limit
 }
 
 // keepsPrevious reports whether a quota keeps its previous window, for billing: it does if the window is a day or longer.
 func (l *Limit) keepsPrevious() bool {
-	switch length := l.Interval().Length(); {
+	length := l.Interval().Length()
+	switch {
 	case length > 0:
 		return length >= 24*time.Hour
 	case l.Window == crdt.Lifetime:
@@ -35,7 +36,8 @@ func (l *Limit) keepsPrevious() bool {
 	return l.Window >= crdt.Day
 }
 
-// addWindows gives a quota its previous window if it keeps that, and its next one if another node may have begun it.
+// addWindows creates the limits for the windows adjacent to a quota's current one. It sets l.previous if the quota keeps its previous window, and
+// l.next if the next window is so close that another node may have started it.
 func (g *Registry) addWindows(l *Limit) {
 	if l.Window == crdt.NoWindow {
 		return
@@ -45,11 +47,13 @@ func (g *Registry) addWindows(l *Limit) {
 	beside := func(id uint16, at time.Time) *Limit {
 		other := *l
 		other.ID += id
-		other.span, other.derived, other.Withheld = span{zone: l.zone, beside: true, spendable: 1}, new(derivedValues), 0
+		other.derived = new(derivedValues)
+		other.Withheld = 0
+		other.span = span{zone: l.zone, beside: true, spendable: 1}
 		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
 		g.setSeries(&other, nil)
-		if l.plans != nil { // it has the grants of its own window
+		if l.plans != nil { // so that grants are looked up for that window
 			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}}
 		}
 		return &other
@@ -62,16 +66,19 @@ func (g *Registry) addWindows(l *Limit) {
 	}
 }
 
-// Previous returns the limit of a quota's previous window, or nil if it keeps none. It knows that window's grants, but no plans.
+// Previous returns the limit for a quota's previous window, or nil if the quota does not keep it. That limit includes the window's grants, but has no
+// plan variants.
 func (l *Limit) Previous() *Limit { return l.Default().previous }
 
-// IsPresent tells whether takes go to this limit's buckets. It is false for the windows before and after the present one.
+// IsPresent reports whether takes use this limit's buckets. It is false for a quota's previous and next window, and for a hidden lockout limit.
 func (l *Limit) IsPresent() bool { return !l.beside }
 
-// Holding returns the limit whose buckets have this generation: the limit itself, or a window beside it. nil: that window is not kept.
+// Holding returns the limit that holds buckets of generation gen, which is l itself or its previous or next window. It returns nil if the generation
+// belongs to none of them.
 func (l *Limit) Holding(gen uint32) *Limit {
 	b := &crdt.Bucket{Gen: gen}
-	switch base := l.Default(); {
+	base := l.Default()
+	switch {
 	case l.Window == crdt.NoWindow && b.IsQuota():
 	case !l.Stale(b):
 		return l
@@ -83,7 +90,8 @@ func (l *Limit) Holding(gen uint32) *Limit {
 	return nil
 }
 
-// HeldAt reports whether a quota kept the buckets of a generation around a time. If Holding finds no limit for them now, their window has ended.
+// HeldAt reports whether the quota kept buckets of generation gen at about the time at. If it did, and Holding now returns nil for gen, the window of
+// those buckets has ended since.
 func (l *Limit) HeldAt(gen uint32, at time.Time) bool {
 	if l.Window == crdt.NoWindow {
 		return false
@@ -92,18 +100,22 @@ func (l *Limit) HeldAt(gen uint32, at time.Time) bool {
 	if l.keepsPrevious() {
 		start, _ = l.Interval().Around(start.Add(-time.Second), l.zone)
 	}
-	for last := at.Add(2 * time.Minute); !start.After(last); _, start = l.Interval().Around(start, l.zone) {
+	last := at.Add(2 * time.Minute)
+	for !start.After(last) {
 		if crdt.Generation(start)/crdt.Generations == gen/crdt.Generations {
 			return true
 		}
 		if l.Window == crdt.Lifetime {
 			break
 		}
+		_, end := l.Interval().Around(start, l.zone)
+		start = end
 	}
 	return false
 }
 
-// setWindow brings a limit up to a time. Within a window, the part of the quota that this side may spend never shrinks.
+// setWindow sets the limit's window to the one that contains now, and updates the share of the quota that this side of a partition may spend. That
+// share never shrinks within a window.
 func (l *Limit) setWindow(now time.Time, a *refill.Authority) {
 	before := l.start
 	l.Present, l.start, l.end, l.until = l.Span(now, l.zone)
@@ -122,25 +134,27 @@ func (l *Limit) withheld() crdt.Milli {
 	return crdt.Milli(float64(l.Capacity) * (1 - l.spendable))
 }
 
-// isLate tells whether a quota has to be brought up to now: its window is over, or has not begun, as the clock was wrong by more than nodes
-// differ. Or this side may spend more of it.
+// isLate reports whether a quota has to be rebuilt. That is the case if its window has ended or is about to, if the window starts further in the
+// future than clock skew explains, or if this side of a partition may now spend a larger share.
 func (l *Limit) isLate(now time.Time, a *refill.Authority) bool {
 	return !now.Before(l.until) || l.start.Sub(now) > time.Minute || l.spendable < a.Speeds[l.Policy]
 }
 
-// Spread is how long after the next window begins a refused caller should come back: when this node's clock has surely ticked, and
-// after a long window not all callers at once.
+// Spread returns the delay to add to the Retry-After of a caller that waits for the next window. The delay ensures that this node's clock has ticked.
+// For windows of an hour or more, it has a random part, so that callers do not all return at once.
 func (l *Limit) Spread() time.Duration {
-	switch length := l.Interval().Length(); {
+	length := l.Interval().Length()
+	switch {
 	case l.Window == crdt.NoWindow:
 		return 0
 	case l.Window == crdt.Minute || length > 0 && length < time.Hour:
 		return TwoTicks
 	}
-	return TwoTicks + 6*time.Duration(rand.Uint32()) // up to 26 s: each refusal asks for it, and rand.N takes twice as long
+	return TwoTicks + 6*time.Duration(rand.Uint32()) // up to 26 s; every denial calls this, and rand.N takes twice as long
 }
 
-// Period is the time in which a bucket fills, or that its quota is for: api.Never for a lifetime, and for calls at once.
+// Period returns the length of the limit's window, or for a token bucket the time to refill from empty. It returns api.Never for a lifetime quota and
+// for a concurrency limit.
 func (l *Limit) Period() time.Duration {
 	switch {
 	case l.InFlight || l.Window == crdt.Lifetime:
@@ -153,7 +167,7 @@ func (l *Limit) Period() time.Duration {
 	return l.end.Sub(l.start)
 }
 
-// Start is when the present quota began; zero: it refills.
+// Start returns the start of the current window, or the zero time if the limit has no fixed window.
 func (l *Limit) Start() time.Time {
 	if l.step != nil {
 		return l.End().Add(-l.step.window.Length())
@@ -161,7 +175,7 @@ func (l *Limit) Start() time.Time {
 	return l.start
 }
 
-// End is when a quota begins anew; zero: it refills.
+// End returns the end of the current window, or the zero time if the limit has no fixed window.
 func (l *Limit) End() time.Time {
 	if l.step != nil {
 		return time.Unix(l.step.end.Load(), 0)
