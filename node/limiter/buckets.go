@@ -9,10 +9,10 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Segments is in how many segments stores keep buckets.
+// Segments is the number of segments into which persistent stores divide the buckets.
 const Segments = limit.Segments
 
-// Buckets is all buckets as a collection (node/replica), as gossip and the stores see them.
+// Buckets exposes all buckets of a Limiter as a replicated collection (see node/replica), for gossip and the persistent stores.
 type Buckets struct {
 	collection
 	limiter *Limiter
@@ -20,11 +20,11 @@ type Buckets struct {
 
 type collection = store.Collection
 
-// Buckets makes the collection.
+// Buckets returns the limiter's buckets as a replicated collection.
 func (n *Limiter) Buckets() *Buckets { return &Buckets{n.store.Collection(n.limits, n.hear), n} }
 
-// SlidingBuckets returns the buckets of sliding windows as a collection that is only stored. Gossip sends them with all other buckets.
-// It is for use within this module.
+// SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent stores. Gossip does not use it, and sends these
+// buckets together with all others. It is for use within this module.
 func SlidingBuckets(n *Limiter) *Buckets {
 	b := n.Buckets()
 	store.SelectCells(&b.collection)
@@ -42,7 +42,8 @@ func (b *Buckets) Load(batch []byte, made time.Time, clock crdt.Readings) error 
 	return b.collection.Load(batch, made, clock)
 }
 
-// hear handles a set of limits from a peer. While this node starts, it applies the set at once, as the buckets that follow in the batch need it.
+// hear handles a set of limits received from a peer. While this node is starting, it applies the set immediately, because the buckets that follow in
+// the same batch depend on it.
 func (n *Limiter) hear(set *crdt.Set) {
 	if n.CaughtUp() {
 		n.limits.Offer(set)
@@ -59,15 +60,17 @@ func (n *Limiter) Readings() crdt.Readings { return n.refill.Readings() }
 // PurgeErased removes the buckets that erased customers have not used since their erasure, in all windows and of removed limits too.
 func (n *Limiter) PurgeErased() { n.store.PurgeErased() }
 
-// Erasure returns the latest erasure of a key's customers. The limit need not be in force.
+// Erasure returns the latest erasure of the customers in a key. It also works for a limit that is not active.
 func (n *Limiter) Erasure(limit, key string) ledger.Erasure { return n.store.Erasure(limit, key) }
 
-// KeepsWindow reports whether the usage of a quota's window is active or set aside. Its top-ups must not expire before that usage.
+// KeepsWindow reports whether the node still keeps the usage of a quota's window, either active or set aside by a config edit. The window's top-ups
+// must not expire while it does.
 func (n *Limiter) KeepsWindow(name string, window uint32) bool {
 	return n.store.KeepsWindow(name, window)
 }
 
-// ReachedAllFor returns for how long this node has had all stored data and has reached every member, or 0 if it does not now.
+// ReachedAllFor returns for how long this node has continuously had all stored data loaded and every member reachable. It returns 0 if that is not
+// the case now.
 func (n *Limiter) ReachedAllFor() time.Duration { return n.store.ReachedAllFor() }
 
 type bucketOf struct {
@@ -75,7 +78,7 @@ type bucketOf struct {
 	key   string
 }
 
-// pack returns the buckets that exist, in batches of at most size bytes.
+// pack encodes the given buckets in batches of at most size bytes, and skips those that do not exist.
 func (n *Limiter) pack(size int, buckets ...bucketOf) (batches [][]byte) {
 	var p crdt.Packer
 	p.Reset(n.Edition())

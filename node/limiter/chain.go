@@ -8,20 +8,23 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// A spending chain is one Ask, that of its first quota. A take reads all its quotas, splits the cost, and draws the shares as it would a group.
+// A spending chain is a list of quotas that are spent in order (see crdt.Definition.Then). A request has a single Ask for the whole chain, whose
+// Limit is the first quota. A take reads the levels of all quotas, splits the cost into one share per quota, and takes the shares atomically, as it
+// does for a group.
 
-// Chain is the result of an Ask whose limit has Then. The Level and the waits of that Ask are those of the whole chain. Arrays are in the order of
-// limit.InForce.AppendChain. It is for use within this module.
+// Chain holds the additional results of an Ask whose limit starts a spending chain. The Level and the waits of such an Ask describe the whole chain.
+// The arrays have one element per quota, in the order of limit.InForce.AppendChain. It is for use within this module.
 type Chain struct {
-	Spent              [crdt.MaxChain]int64
-	Former             *api.Spent           // in a replay or a refund: the shares of quotas that an edit has taken out of the chain
-	Capacity, ToppedUp crdt.Milli           // sums; the capacity includes the top-ups
+	Spent              [crdt.MaxChain]int64 // the tokens taken from each quota
+	Former             *api.Spent           // for a replay or a refund: the shares of quotas that a config edit has removed from the chain
+	Capacity, ToppedUp crdt.Milli           // sums over all quotas; Capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
-	Unlimited          bool                 // one of the quotas is
-	RenewsFirst        uint8                // the position of the quota that renews first, or 0
-	Summed             bool                 // the result describes the chain; that of a credit, a top-up or a reset describes one quota
+	Unlimited          bool                 // at least one quota is unlimited
+	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
+	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
 
-	// ReachesStrict says that the request needs a strict quota, and permits this node to use it. A call that has to set it does nothing else.
+	// ReachesStrict means that the request needs tokens from a strict quota, and permits this node to take them. A take that reaches a strict quota
+	// while the flag is false only sets the flag and takes nothing, so that the caller can forward the request to the coordinator.
 	ReachesStrict bool
 }
 
@@ -37,10 +40,10 @@ func hasChain(asks []Ask) bool {
 	return false
 }
 
-// balances is what the quotas of a chain have left for one key.
+// balances holds the levels of one key in all quotas of a chain. n is the number of quotas.
 type balances struct {
 	n      int
-	limits [crdt.MaxChain]*Limit // with the customer's numbers
+	limits [crdt.MaxChain]*Limit // the variants for the key's customer
 	levels [crdt.MaxChain]crdt.Milli
 }
 
@@ -50,7 +53,7 @@ func (n *Limiter) balancesOf(a *Ask) (c balances) {
 	return c
 }
 
-// left returns the whole tokens of a quota, including those that a partition withholds. A debt counts as none.
+// left returns the whole tokens left in quota i, including those that a partition withholds. It returns 0 for a quota in debt.
 func (c *balances) left(i int) int64 {
 	if c.limits[i].Unlimited {
 		return crdt.MaxUsed + 1
@@ -58,19 +61,21 @@ func (c *balances) left(i int) int64 {
 	return max(0, c.levels[i]+c.limits[i].Withheld).Whole()
 }
 
-// split divides a cost in order, and puts the rest on the last quota. It reports whether it has reached a strict one. A share can include
-// withheld tokens, so that its take is denied instead of being paid for.
+// split divides a cost among the quotas in order, and assigns whatever does not fit to the last one. It also reports whether it reached a strict
+// quota. A share can include tokens that a partition withholds, so that the take is denied instead of being paid for by a later quota.
 func (c *balances) split(cost int64) (shares [crdt.MaxChain]int64, strict bool) {
 	for i := 0; i < c.n && cost > 0; i++ {
 		shares[i] = min(cost, c.left(i))
 		if i == c.n-1 {
 			shares[i] = cost
 		}
-		cost, strict = cost-shares[i], strict || c.limits[i].Strict
+		cost -= shares[i]
+		strict = strict || c.limits[i].Strict
 	}
 	return shares, strict
 }
 
+// covers reports whether every quota can pay its share now.
 func (c *balances) covers(shares *[crdt.MaxChain]int64) bool {
 	for i, l := range c.limits[:c.n] {
 		if shares[i] > 0 && !l.Unlimited && shares[i] > c.levels[i].Whole() {
@@ -80,22 +85,30 @@ func (c *balances) covers(shares *[crdt.MaxChain]int64) bool {
 	return true
 }
 
-// deduct removes what other asks of the same request take from the same buckets. One that does not fit takes nothing.
+// deduct lowers the levels by what the other asks of the same request will take from the same buckets. It ignores an ask whose cost does not fit,
+// because that ask takes nothing.
 func (c *balances) deduct(key string, others []Ask) {
 	for i := range others {
-		for k := 0; k < c.n && others[i].Key == key && !others[i].Exempt; k++ {
-			if c.limits[k].Series == others[i].Limit.Series && others[i].Cost <= c.levels[k].Whole() {
-				c.levels[k] -= crdt.Milli(others[i].Cost) * crdt.Token
+		other := &others[i]
+		if other.Key != key || other.Exempt {
+			continue
+		}
+		for k := range c.n {
+			if c.limits[k].Series == other.Limit.Series && other.Cost <= c.levels[k].Whole() {
+				c.levels[k] -= crdt.Milli(other.Cost) * crdt.Token
 			}
 		}
 	}
 }
 
-// exceedsChain reports whether a cost is above the capacity of a whole chain. It never is with a prepaid quota.
+// exceedsChain reports whether an ask's cost exceeds the total capacity of its chain, and if so, fills in the ask's result. It is always false if the
+// chain has a prepaid quota, which is one with a base capacity of 0.
 func (n *Limiter) exceedsChain(a *Ask) bool {
-	c, rest := n.balancesOf(a), max(1, a.Cost)
+	c := n.balancesOf(a)
+	rest := max(1, a.Cost)
 	for _, l := range c.limits[:c.n] {
-		if rest -= l.Effective().Whole(); l.Base() == 0 || rest <= 0 {
+		rest -= l.Effective().Whole()
+		if l.Base() == 0 || rest <= 0 {
 			return false
 		}
 	}
@@ -103,21 +116,25 @@ func (n *Limiter) exceedsChain(a *Ask) bool {
 	return true
 }
 
-// drawnChain is where the shares of an ask are among the parts of a draw.
+// drawnChain tracks one chain during drawChains. ask is the index of its Ask in the request, and parts[from:to] are the asks for its shares.
 type drawnChain struct {
 	balances
 	ask, from, to int
 	shares        [crdt.MaxChain]int64 // zero if the chain does not cover the cost
 }
 
-// maxSplits bounds the attempts of one take. Each failed one means that another take has emptied a quota.
+// maxSplits is the maximum number of attempts to split and take one request. An attempt is repeated only if a concurrent take has drained one of the
+// quotas.
 const maxSplits = 100
 
-// drawChains is DrawHere for asks with chains. If another take gets in between the split and the draw, it splits again.
+// drawChains implements DrawHere for a request that includes spending chains. If a concurrent take changes a level between splitting the cost and
+// taking the shares, it splits the cost again.
 func (n *Limiter) drawChains(asks []Ask) bool {
-	parts, chains := make([]Ask, 0, crdt.MaxChain), make([]drawnChain, 0, 1)
+	parts := make([]Ask, 0, crdt.MaxChain)
+	chains := make([]drawnChain, 0, 1)
 	for try := 1; ; try++ {
-		if parts, chains = n.splitAll(asks, parts[:0], chains[:0]); parts == nil {
+		parts, chains = n.splitAll(asks, parts[:0], chains[:0])
+		if parts == nil {
 			return false
 		}
 		ok := n.drawBuckets(parts)
@@ -127,7 +144,8 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 		plain := parts
 		for i := range asks {
 			if asks[i].Limit.Then == "" {
-				asks[i], plain = plain[0], plain[1:]
+				asks[i] = plain[0]
+				plain = plain[1:]
 			}
 		}
 		for i := range chains {
@@ -141,7 +159,8 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 	}
 }
 
-// splitAll appends the asks without a chain to parts, and then the shares of the others. It returns nil if they need the coordinator.
+// splitAll appends to parts the asks that have no chain, followed by one ask for each share of the others, and describes each chain in chains. It
+// returns nil slices if the request has to go to the coordinator.
 func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []drawnChain) {
 	for i := range asks {
 		if asks[i].Limit.Then == "" {
@@ -157,13 +176,14 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 		chains = append(chains, drawnChain{balances: n.balancesOf(a), ask: i, from: len(parts)})
 		c := &chains[len(chains)-1]
 		c.deduct(a.Key, parts)
-		switch shares, strict := c.split(max(1, a.Cost)); {
+		shares, strict := c.split(max(1, a.Cost))
+		switch {
 		case a.Blocked || a.Exempt || a.TooLarge:
 			parts = append(parts, *a)
 		case strict && !a.Chain.ReachesStrict && !deniedOutright(asks):
 			a.Chain.ReachesStrict = true
 			return nil, nil
-		case !c.covers(&shares): // the first quota denies it, and counts the denial
+		case !c.covers(&shares): // ask the first quota for the whole cost, so that it denies and counts the request
 			parts = append(parts, *a)
 		default:
 			for k, share := range shares[:c.n] {
@@ -185,25 +205,32 @@ func lostRace(parts []Ask, chains []drawnChain) bool {
 	}
 	for i := range chains {
 		c := &chains[i]
-		if slices.ContainsFunc(parts[c.from:c.to], func(a Ask) bool {
-			return !a.Allowed && (c.shares == [crdt.MaxChain]int64{} || !a.hasBucket || a.Shared || a.Blocked)
-		}) {
+		wasCovered := c.shares != [crdt.MaxChain]int64{}
+		deniedForOtherReason := func(a Ask) bool {
+			mayHaveRaced := wasCovered && a.hasBucket && !a.Shared && !a.Blocked
+			return !a.Allowed && !mayHaveRaced
+		}
+		if slices.ContainsFunc(parts[c.from:c.to], deniedForOtherReason) {
 			return false
 		}
 	}
 	return true
 }
 
-// gather sets the result of a chain from those of its shares.
+// gather combines the results of a chain's shares into the result of its ask. taken says whether the request as a whole was allowed.
 func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
-	a.Allowed, a.Chain.Spent = true, [crdt.MaxChain]int64{}
+	a.Allowed = true
+	a.Chain.Spent = [crdt.MaxChain]int64{}
 	for i := range parts {
 		p := &parts[i]
-		a.Allowed, a.Blocked, a.Undecided = a.Allowed && p.Allowed, a.Blocked || p.Blocked, a.Undecided || p.Undecided
+		a.Allowed = a.Allowed && p.Allowed
+		a.Blocked = a.Blocked || p.Blocked
+		a.Undecided = a.Undecided || p.Undecided
 		a.Shared = a.Shared || p.Shared && len(parts) == 1
 		for k, l := range c.limits[:c.n] {
 			if taken && !p.Exempt && l.Series == p.Limit.Series {
-				a.Chain.Spent[k], c.levels[k] = p.Cost, p.Level
+				a.Chain.Spent[k] = p.Cost
+				c.levels[k] = p.Level
 			}
 		}
 	}
@@ -216,18 +243,23 @@ func ReadChain(n *Limiter, a *Ask) {
 	n.conclude(a, &c)
 }
 
+// conclude sets the level, the sums, the warnings and the waits of an ask from the balances of its chain.
 func (n *Limiter) conclude(a *Ask, c *balances) {
-	a.Limit, a.Level, a.Chain = c.limits[0], 0, Chain{Spent: a.Chain.Spent, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
+	a.Limit = c.limits[0]
+	a.Level = 0
+	a.Chain = Chain{Spent: a.Chain.Spent, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
 	var resetsFirst *Limit
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])
-		a.Chain.Capacity, a.Chain.ToppedUp = a.Chain.Capacity+l.Effective(), a.Chain.ToppedUp+l.ToppedUp()
+		a.Chain.Capacity += l.Effective()
+		a.Chain.ToppedUp += l.ToppedUp()
 		a.Chain.Unlimited = a.Chain.Unlimited || l.Unlimited
 		if !a.Exempt {
 			a.Chain.WarnsAt[i] = l.WarnsAt(c.levels[i])
 		}
 		if renews(l) && (resetsFirst == nil || l.End().Before(resetsFirst.End())) {
-			resetsFirst, a.Chain.RenewsFirst = l, uint8(i)
+			resetsFirst = l
+			a.Chain.RenewsFirst = uint8(i)
 		}
 	}
 	a.noteChainWarning()
@@ -248,9 +280,11 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 
 // noteChainWarning makes Decision.WarnsAt describe the chain, for Go callers that get only the Decision.
 func (a *Ask) noteChainWarning() {
-	a.ofChain, a.chainWarnsAt = a.Chain.Summed, slices.Max(a.Chain.WarnsAt[:])
+	a.ofChain = a.Chain.Summed
+	a.chainWarnsAt = slices.Max(a.Chain.WarnsAt[:])
 }
 
+// renews reports whether a quota gets new tokens when its window ends.
 func renews(l *Limit) bool { return l.Window != crdt.Lifetime && l.Base() > 0 }
 
 // ChargeReachesStrict reports whether the charge of an ask would reach a strict quota of its chain. It is for use within this module.
@@ -263,7 +297,7 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 	return strict
 }
 
-// ChargeChain charges this node's buckets for an ask with a chain. It is for use within this module.
+// ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's buckets. It is for use within this module.
 func ChargeChain(n *Limiter, a *Ask) {
 	if a.Blocked && a.Limit.Exempts(a.Key) { // a blocked ask is never marked as exempt
 		return
@@ -275,7 +309,8 @@ func ChargeChain(n *Limiter, a *Ask) {
 	for i, l := range c.limits[:c.n] {
 		n.AdjustAt(l, a.Key, shares[i])
 	}
-	a.Chain.Spent, a.Chain.ReachesStrict = shares, a.Chain.ReachesStrict || strict
+	a.Chain.Spent = shares
+	a.Chain.ReachesStrict = a.Chain.ReachesStrict || strict
 }
 
 // predictChain is Predict for an ask with a chain.

@@ -5,13 +5,13 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// chainTotal counts the keys of one spending chain, as if its quotas were one limit.
+// chainTotal accumulates the statistics of one spending chain, as if its quotas were one limit.
 type chainTotal struct {
 	quotas []*Limit
 	stats  LimitStats
 }
 
-// chainTotals has a total for each limit with Then. Both slices are indexed by Limit.Index.
+// chainTotals holds a chainTotal for each limit that starts a chain. Both slices are indexed by Limit.Index.
 type chainTotals struct {
 	startingAt []*chainTotal
 	containing [][]*chainTotal
@@ -32,7 +32,7 @@ func newChainTotals(force *limit.InForce) chainTotals {
 	return all
 }
 
-// add counts the key of an open bucket in the chains of its limit.
+// add counts the key of an open bucket in every chain that contains the bucket's limit.
 func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 	for _, total := range all.containing[b.Limit.Index] {
 		if balance, isFirst := s.ChainBalance(b, total.quotas); isFirst {
@@ -41,14 +41,16 @@ func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 	}
 }
 
-// fill sets the figures that include the chain. The limit's own must be complete.
+// fill sets the fields of st that cover the whole chain starting at l. The fields for l alone must already be set.
 func (all *chainTotals) fill(st *LimitStats, l *Limit) {
 	total := all.startingAt[l.Index]
 	if total == nil {
 		st.SpendableTokens, st.ChainLive, st.ChainDry = st.CurrentTokens, st.Live, st.Dry
 		return
 	}
-	st.SpendableTokens, st.ChainLive, st.ChainDry = total.stats.CurrentTokens, total.stats.Live, total.stats.Dry
+	st.SpendableTokens = total.stats.CurrentTokens
+	st.ChainLive = total.stats.Live
+	st.ChainDry = total.stats.Dry
 	if st.ChainLive == 0 {
 		for _, quota := range total.quotas {
 			st.SpendableTokens += quota.Capacity.Whole()

@@ -7,15 +7,15 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// waitForChain sets the waits of a denial: until the first end of a window or an override at which the cost fits, or until enough estimates
-// have expired.
+// waitForChain sets the waits of an ask that a spending chain has denied. It picks the earliest event after which the cost fits: the end of a window,
+// the expiry of an override, or the expiry of enough open reservations.
 func (n *Limiter) waitForChain(a *Ask, c *balances) {
 	consider := func(wait, spread time.Duration) {
 		if wait < a.ResetAfter {
 			a.ResetAfter, a.RetryAfter = wait, wait+spread
 		}
 	}
-	if missing := c.missingAt(time.Time{}, a); missing <= 0 { // a partition withholds it
+	if missing := c.missingAt(time.Time{}, a); missing <= 0 { // the tokens exist, but a partition withholds them
 		consider(n.cfg.Lease, 0)
 	} else if at, ok := n.freedInChain(c, a.Key, missing); ok {
 		consider(max(0, at.Sub(n.Now()))+limit.TwoTicks, 0)
@@ -30,9 +30,11 @@ func (n *Limiter) waitForChain(a *Ask, c *balances) {
 	}
 }
 
-// missingAt returns how much of an ask's cost will be missing at a time, if nothing is taken until then.
+// missingAt returns how many tokens the chain will lack for an ask's cost at a given time, assuming no further takes. The result is 0 or negative if
+// the cost will fit. The zero time means now.
 func (c *balances) missingAt(at time.Time, a *Ask) int64 {
-	cost, then := max(1, a.Cost), *c
+	cost := max(1, a.Cost)
+	then := *c
 	for i, l := range c.limits[:c.n] {
 		if end, next := l.AfterOverride(a.Key); next != nil && !end.After(at) {
 			then.limits[i] = next
@@ -47,15 +49,19 @@ func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 	return cost
 }
 
-// freedInChain is Config.FreedBy for the sum of a chain's quotas. Of k quotas with estimates, the one that first frees a k-th of the missing
-// tokens cannot do so later than the result. Each round counts those tokens, so the number of rounds is logarithmic.
+// freedInChain is like Config.FreedBy for all quotas of a chain together: it returns when expiring reservations will have refunded the missing
+// tokens.
+//
+// If k quotas have reservations, at least one of them must refund a k-th of the missing tokens by that time. So each round finds the quota that does
+// so first, and counts those tokens as refunded. The number of rounds is logarithmic in missing.
 func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.Time, ok bool) {
 	if n.freedBy == nil {
 		return at, false
 	}
 	var counted [crdt.MaxChain]int64
 	frees := func(i int, more int64) (time.Time, bool) {
-		l, tokens := c.limits[i], counted[i]+more
+		l := c.limits[i]
+		tokens := counted[i] + more
 		if c.left(i)+tokens > l.Effective().Whole() { // no refund raises a bucket above its capacity
 			return time.Time{}, false
 		}
@@ -68,7 +74,8 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 		}
 	}
 	for missing > 0 && len(holders) > 0 {
-		step, first := max(1, missing/int64(len(holders))), -1
+		step := max(1, missing/int64(len(holders)))
+		first := -1
 		for _, i := range holders {
 			if t, enough := frees(i, step); enough && (first < 0 || t.Before(at)) {
 				at, first = t, i
@@ -77,7 +84,8 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 		if first < 0 {
 			break
 		}
-		counted[first], missing = counted[first]+step, missing-step
+		counted[first] += step
+		missing -= step
 	}
 	return at, missing == 0
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// What has been used cannot be refused. Charges count it beyond the capacity, as a debt, and credits take them back.
+// A charge reports usage that has already happened, so it cannot be denied. Usage beyond the capacity becomes a debt. A credit reverses a take or a
+// charge.
 
-// Charge counts tokens that have been used already, whatever is left. The error is ErrUnknownLimit or an *api.Refusal, and then nothing
-// was counted. On a node, Level, Used and Debt of a spending chain are sums.
+// Charge records tokens that have already been used, even if the bucket has fewer left. If it returns an error, which is ErrUnknownLimit or an
+// *api.Refusal, nothing was charged. For a spending chain on a node, the result's Level, Used and Debt are sums over the chain.
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	a, err := n.askBucket(limit, key, cost)
 	if err == nil {
@@ -35,8 +36,8 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	return n.LookAt(a.Limit, a.Key), nil
 }
 
-// MayCharge refuses a charge of a quota while this node does not know the time: it would begin a window that a take would not begin.
-// A strict limit needs the time too, to count for how long the node was stopped.
+// MayCharge returns an error if l cannot be charged because this node does not know the cluster time yet. Charging a quota could then start a window
+// that a take would not start. A strict limit needs the time too, to account for how long the node was stopped.
 func (n *Limiter) MayCharge(l *Limit) error {
 	if l == nil || l.Window == crdt.NoWindow && !l.Strict || n.KnowsTime() {
 		return nil
@@ -44,7 +45,8 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; nothing was counted; retry in a second or on another node"}
 }
 
-// Credit gives up to tokens back to the bucket, and no more than was used. The answer's Cost is what it gave.
+// Credit returns up to the given number of tokens to a key's bucket, but no more than were used. The Cost of the result is the number of tokens
+// actually credited.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	a, err := n.askBucket(limit, key, tokens)
 	if err != nil {
@@ -58,13 +60,17 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	return asks[0].Decision, err
 }
 
-// creditHere gives back the Cost of an ask, and sets it to what was given.
+// creditHere credits up to a.Cost tokens to this node's copy of the bucket, and sets a.Cost to the number actually credited.
 func (n *Limiter) creditHere(a *Ask) {
 	d := &a.Decision
-	r, amount, given := d.Limit.Reading(), crdt.Milli(d.Cost)*crdt.Token, crdt.Milli(0)
+	r := d.Limit.Reading()
+	amount := crdt.Milli(d.Cost) * crdt.Token
+	var given crdt.Milli
 	b := n.store.Open(d.Limit, a.Key, store.Find)
 	d.pass()
-	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or the usage is in an overflow bucket, which other keys share
+	// A key without a bucket gets no credit. Either it has used nothing, or its usage is in an overflow bucket, which other keys share.
+	if b.Bucket != nil {
+		l := b.Limit
 		if l.Sliding > 0 && a.TakenAt != 0 {
 			given = refundTake(&b, amount, a.TakenAt)
 		} else {
@@ -73,15 +79,16 @@ func (n *Limiter) creditHere(a *Ask) {
 		if given > 0 {
 			n.noteCredit(&b)
 		}
-		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
+		d.Limit = l
+		d.Level = b.LevelAt(&l.Definition, r)
 	}
 	b.Close()
 	d.Cost = int64((given + crdt.Token - 1) / crdt.Token)
 	n.waitsOf(d, a.Key)
 }
 
-// Adjust counts so many tokens more as used, whatever is left, or below 0 gives them back: no more than was used. A limit that was
-// removed has no bucket.
+// Adjust changes a key's usage by more tokens. A positive value is charged even if the bucket has fewer tokens left. A negative value is credited, up
+// to the current usage. Adjust does nothing if the limit has been removed.
 func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
 
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
@@ -89,12 +96,12 @@ func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return
 	}
-	if l.Strict && !n.CaughtUp() && n.KnowsTime() { // or the time for which this node was stopped would repay the charge
+	if l.Strict && !n.CaughtUp() && n.KnowsTime() { // start the clock first, or the refill for this node's downtime would repay the charge
 		n.refill.StartSteady(n.Now())
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
-	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory: it uses up what is left in the bucket that the key shares
+	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead, without a debt
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
 		key = limit.OverflowKey(key)
 		l = l.For(key)
@@ -102,7 +109,8 @@ func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	}
 }
 
-// AdjustPrevious is Adjust in the previous window of a quota, if it keeps that and the window contains the given time.
+// AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if at is before the
+// window's start.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	l := n.Find(name)
 	if l == nil || more == 0 || l.Previous() == nil || at.Before(l.Previous().Start()) {
@@ -113,10 +121,13 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	}
 }
 
-// adjust charges a bucket up to the most that may be used of it, or credits it. false: there is no memory for it.
+// adjust charges a bucket if more is positive, up to a total usage of most, and credits it if more is negative. It returns false if there is no
+// memory for the bucket.
 func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool {
-	r, amount, mode := l.Reading(), crdt.Milli(more)*crdt.Token, store.Create
-	if l.Strict { // it has no overflow buckets
+	r := l.Reading()
+	amount := crdt.Milli(more) * crdt.Token
+	mode := store.Create
+	if l.Strict { // a strict limit has no overflow buckets to fall back on
 		mode = store.Admit
 	}
 	b := n.store.Open(l, key, mode)
@@ -128,7 +139,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 		refund(&b, -amount)
 	} else {
 		b.Advance(&l.Definition, r)
-		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // only then can a surplus pay for takes
+		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // a surplus could only pay for takes in the current window
 			b.Discard()
 		}
 		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), b.OwnSlot())
@@ -136,7 +147,8 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 	return true
 }
 
-// CheckTopUp rejects a top-up that a limit cannot take. l has the key's earlier top-ups, as the limit of LookAt does.
+// CheckTopUp returns an error if l does not accept a top-up of the given number of tokens. l must include the key's earlier top-ups, as the Limit in
+// the result of LookAt does.
 func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
@@ -154,7 +166,7 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	return n.MayCharge(l)
 }
 
-// TopUp lets a key use so many tokens more of a quota, until its window ends. The error is an *api.Refusal, and then nothing has changed.
+// TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which is an *api.Refusal, nothing has changed.
 //
 // It keeps the top-up in the bucket, where all releases understand it. Unlike a top-up through the node's API, it is not idempotent and is not
 // written to disk at once.

@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// What has been used counts, whatever was left, and is stored. The next quota owes nothing.
+// A charge is counted and stored even if it exceeds what is left. The debt does not carry over to the next window.
 func TestAChargeIsNeverRefused(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.take(60, true, 40)
@@ -30,7 +30,7 @@ func TestAChargeIsNeverRefused(t *testing.T) {
 	q.take(1, true, 99)
 }
 
-// A quota can owe the largest capacity, and peers accept that.
+// A quota's debt can be as large as the maximum capacity, and peers accept such a bucket.
 func TestAQuotaOwesAllThatWasUsed(t *testing.T) {
 	a, b := newQuotas(t, crdt.Quorum), newQuotas(t, crdt.Quorum)
 	from := a.Buckets()
@@ -44,7 +44,7 @@ func TestAQuotaOwesAllThatWasUsed(t *testing.T) {
 	}
 }
 
-// A limit that refills owes a day's refill, or its capacity if that is more. In shadow mode it owes nothing.
+// A token bucket's debt is capped at a day's refill, or at its capacity if that is more. In shadow mode it has no debt.
 func TestAMistakenChargeBlocksAKeyForADay(t *testing.T) {
 	for _, c := range []struct {
 		rate   string
@@ -65,7 +65,7 @@ func TestAMistakenChargeBlocksAKeyForADay(t *testing.T) {
 	}
 }
 
-// Another capacity or rate changes nothing about what a key owes.
+// Changing a limit's capacity or rate does not change a key's debt.
 func TestADebtOutlivesAChangeOfItsLimit(t *testing.T) {
 	n := quietNode(t, 100, "1/m", 10)
 	if _, err := n.Charge("bench", "alice", 150); err != nil {
@@ -79,7 +79,7 @@ func TestADebtOutlivesAChangeOfItsLimit(t *testing.T) {
 	wantLevel(t, n, "alice", -50)
 }
 
-// If there is no memory for a key, what it has used is taken from the bucket that it shares: all that is left, and no debt for others.
+// If there is no memory for a key's bucket, the charge empties its overflow bucket, but leaves no debt for the other keys that share it.
 func TestAChargeWithoutMemoryUsesUpTheSharedBucket(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 1)
 	n.Take("bench", "alice", 50)
@@ -92,11 +92,11 @@ func TestAChargeWithoutMemoryUsesUpTheSharedBucket(t *testing.T) {
 	wantLevel(t, n, "alice", 50)
 }
 
-// A node that does not know the time would begin a window that a take does not begin.
+// A node that does not know the time rejects charges to a quota, because a charge could start a window that a take would not start.
 func TestANodeThatDoesNotKnowTheTimeChargesNoQuota(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.reach(1)
-	q.wall = q.wall.Add(time.Hour) // somebody sets the clock while nobody can be asked
+	q.wall = q.wall.Add(time.Hour) // the clock jumps while no peer is reachable to confirm it
 	q.Tick(true)
 	_, err := q.Charge("bench", "alice", 900)
 	var refusal *api.Refusal
@@ -108,7 +108,7 @@ func TestANodeThatDoesNotKnowTheTimeChargesNoQuota(t *testing.T) {
 	q.take(1, true, 99)
 }
 
-// A credit says what it gave, of a charge by mistake too.
+// A credit reports how many tokens it actually returned, also after a mistaken charge above the capacity.
 func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 10)
 	for _, c := range []struct{ charged, credited, given int64 }{{0, 50, 0}, {30, 50, 30}, {5000, 4000, 200}, {3, 1, 1}} {
@@ -123,12 +123,12 @@ func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 	}
 }
 
-// What a partition under open left as debts is forgiven when it is over. Nothing else is.
+// Debts from a partition under the policy open are forgiven when the partition ends. Other debts are not.
 func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 	for _, c := range []struct {
 		policy crdt.Policy
-		apart  time.Duration // for so long after the start, a member was not reached
-		whole  time.Duration // ago
+		apart  time.Duration // how long a member was unreachable
+		whole  time.Duration // how long ago the partition ended
 		used   crdt.Milli
 	}{
 		{crdt.Quorum, time.Minute, time.Second, 5000},
@@ -164,7 +164,7 @@ func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 	}
 }
 
-// More than anything ever has is refused, and overflows nothing.
+// A charge above the maximum capacity is rejected, and causes no integer overflow.
 func TestAHugeChargeIsRefused(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 10)
 	n.Take("bench", "alice", 30)

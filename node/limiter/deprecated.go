@@ -6,10 +6,10 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// These released calls work on the keys of buckets, which they do not normalize. No front end uses them.
+// The released functions in this file take bucket keys, which they do not normalize. No front end uses them.
 
-// Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the key of its bucket. The error is ErrUnknownLimit, an
-// *api.Refusal or that of keyOf.
+// Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the bucket key for a limit. The error is ErrUnknownLimit, an
+// *api.Refusal, or an error from keyOf.
 //
 // Deprecated: Use node.Node.Decide.
 func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
@@ -37,7 +37,7 @@ func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, err
 	return asks, nil
 }
 
-// TakeFrom takes from a bucket. d has the limit and the cost, and receives the decision.
+// TakeFrom takes tokens from a bucket. The caller sets d.Limit and d.Cost, and TakeFrom writes the decision to d.
 //
 // Deprecated: Use Take.
 func (n *Limiter) TakeFrom(d *Decision, bucket string) {
@@ -50,7 +50,7 @@ func (n *Limiter) TakeFrom(d *Decision, bucket string) {
 	LogDenials(n, []Ask{{Key: bucket, Decision: *d}}, nil)
 }
 
-// TakeTogether is Draw, after Screen for each ask.
+// TakeTogether calls Screen on each ask, and then Draw.
 //
 // Deprecated: Use node.Node.Decide.
 func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
@@ -71,13 +71,15 @@ func (a *Ask) Screen() {
 	a.Exempt = !a.Blocked && a.Limit.Exempts(a.Key)
 }
 
-// Resize gives an ask for a caller-sized limit its capacity and rate.
+// Resize sets the capacity and rate of an ask for a caller-sized limit.
 //
 // Deprecated: Set Capacity and RefillRate in the request to node.Node.Decide.
 func (a *Ask) Resize(size limit.Size) error {
 	l, err := a.Limit.In(size)
 	if err == nil {
-		a.Limit, a.Key, a.TooLarge = l, l.SizedKey(l.Shown(a.Key)), false
+		a.Limit = l
+		a.Key = l.SizedKey(l.Shown(a.Key))
+		a.TooLarge = false
 	}
 	return err
 }
@@ -98,8 +100,8 @@ func Impossible(asks []Ask) error {
 	return nil
 }
 
-// ChargeTogether charges all that asks names, or on an error nothing. The asks may be as old as the work that is charged, so it charges the limits
-// that have their names now.
+// ChargeTogether charges all asks, or none if it returns an error. The asks may predate a reload, because they were made before the work that is
+// being charged, so it looks up their limits again by name.
 //
 // Deprecated: Use Charge for each limit.
 func (n *Limiter) ChargeTogether(asks []Ask) error {
@@ -117,7 +119,8 @@ func (n *Limiter) ChargeTogether(asks []Ask) error {
 	return nil
 }
 
-// CreditTo answers d, which names a limit and a cost, as Credit does. If a strict limit has no coordinator, d is not Allowed.
+// CreditTo is like Credit, but reads the limit and the amount from d, and writes the result to d. If a strict limit has no coordinator, d.Allowed is
+// false.
 //
 // Deprecated: Use Credit.
 func (n *Limiter) CreditTo(d *Decision, key string) {
@@ -127,7 +130,7 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 	d.Allowed = err == nil
 }
 
-// Settled is CaughtUp, by the name that was released. It is not about reservations.
+// Settled is the released name of CaughtUp. It has nothing to do with settling reservations.
 //
 // Deprecated: Use CaughtUp.
 func (n *Limiter) Settled() bool { return n.CaughtUp() }

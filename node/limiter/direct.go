@@ -11,16 +11,20 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// This file has the calls for Go programs, which node.Node promotes. They name one limit and one key. Like node/internal/decision, which serves
-// the other front ends, they validate the key with package key and screen the customer with Ask.Prepare.
+// This file has the methods for Go programs that embed a node, which node.Node promotes. Each takes one limit name and one key. Like
+// node/internal/decision, which serves the other front ends, they validate the key with package key, and apply the customer's plan, block and
+// exemption with Ask.Prepare.
 
-// Take takes cost whole tokens from the key's bucket, or tells how long to wait. It does no I/O, and on a known key allocates nothing. An empty
-// bucket is a Decision that is not Allowed. The error is ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a
-// cost above the capacity: these are denials, and a caller must not fail open on them.
+// Take takes cost whole tokens from the bucket of the key text in the named limit. If the bucket has too few tokens, Take returns a nil error and a
+// Decision that is not Allowed and says how long to wait. Unless the limit is strict, Take does no I/O. On the fast path, it does not allocate for a
+// key that already has a bucket.
 //
-// The parts of a composite key are joined by |. A key with another number of parts is blocked and exempted as its first part.
+// The error wraps ErrUnknownLimit or is an *api.Refusal. The refusal's Reason is set for a blocked customer and for a cost above the capacity. Those
+// two errors are denials, and a caller must not fail open on them.
+//
+// The parts of a composite key are joined by |. If a key has the wrong number of parts, blocks and exemptions are checked against its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
-	set := n.store.InForce() // InForce is not inlined
+	set := n.store.InForce() // avoids a call, as Limiter.InForce is not inlined
 	d.Limit, d.Cost = set.Find(name), cost
 	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
 		return n.takeSlowly(set, name, text, cost)
@@ -34,7 +38,8 @@ func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 	return d, nil
 }
 
-// takeSlowly is Take for a key that needs normalization, or a limit without a fast path.
+// takeSlowly handles the calls of Take that the fast path cannot, such as those with invalid arguments, a key that needs normalization, or a limit
+// that needs the full decision.
 func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) (Decision, error) {
 	if n.cfg.Decide != nil {
 		return n.cfg.Decide(name, text, cost)
@@ -55,7 +60,8 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 			a.Exempt = true
 		}
 		asks := [1]Ask{a}
-		if n.Draw(asks[:]) && a.Limit.Strict && !a.Exempt && !NeedsCoordinator(asks[:]) { // an unlimited customer's take was counted here
+		// the customer is unlimited, so the take was counted locally; send it to the coordinator
+		if n.Draw(asks[:]) && a.Limit.Strict && !a.Exempt && !NeedsCoordinator(asks[:]) {
 			n.Share(asks[:], nil)
 		}
 		a = asks[0]
@@ -64,7 +70,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 	return a.Decision, a.refusal(&k)
 }
 
-// Check returns the error that Take would return, and takes nothing.
+// Check returns the error that Take would return, without taking any tokens.
 func (n *Limiter) Check(name, text string, cost int64) error {
 	a, err := n.AskOne(name, text, cost)
 	if err == nil && a.Limit.InFlight && !a.Limit.Shadow {
@@ -73,7 +79,8 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 	return err
 }
 
-// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take. With a denial, it also returns the Ask.
+// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. It returns the same errors as Take. If the error is a denial (a
+// blocked customer or a cost above the capacity), the Ask is valid too.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	a, k, err := newAsk(n.InForce(), name, text, cost)
 	if skipsShadow(&a, err) {
@@ -85,7 +92,8 @@ func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	return a, a.refusal(&k)
 }
 
-// askBucket is AskOne for the calls that need a bucket, and that neither a block nor the capacity stops.
+// askBucket is like AskOne, for operations such as Look, Charge and Credit. These need a bucket, so it rejects a concurrency limit. They also apply
+// to blocked customers and to amounts above the capacity, so it clears Blocked and TooLarge.
 func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	a, k, err := newAsk(n.InForce(), name, text, cost)
 	switch {
@@ -99,7 +107,8 @@ func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	return a, nil
 }
 
-// newAsk validates the arguments of a Go call. If the name and the cost are valid, the Ask has its Limit even with an error.
+// newAsk validates the arguments of a Go call, and returns the Ask and the parsed key. If the name and the cost are valid, a.Limit is set even if
+// there is an error.
 func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
 	l := set.Find(name)
 	switch {
@@ -120,12 +129,13 @@ func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key
 	case l.Sized():
 		a.Limit, a.Key = l.Asked(k.Bucket)
 	case l.InFlight:
-		a.Cost = 1 // one call
+		a.Cost = 1 // a request occupies one slot of a concurrency limit, whatever its cost
 	}
 	return a, k, nil
 }
 
-// refusal returns the denials that Go calls report as errors: a blocked customer, and a cost above the capacity.
+// refusal returns an error for the two denials that the Go API reports as errors: a blocked customer, and a cost above the capacity. Otherwise it
+// returns nil.
 func (a *Ask) refusal(k *key.Key) error {
 	switch {
 	case a.Blocked:
@@ -141,7 +151,8 @@ func errNeedsReserve(name string) error {
 	return api.Refuse("%s is a concurrency limit; acquire it with Reserve and release it with Settle", name)
 }
 
-// notOne returns the error for the name of a group, or for an unknown name if group is nil.
+// notOne returns the error for a name that is not that of a single limit. group holds the limits of the group with that name, or is nil if the name
+// is unknown.
 func notOne(name string, group []*Limit) error {
 	if group != nil {
 		names := make([]string, len(group))
@@ -157,7 +168,8 @@ func unknown(name string) error {
 	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, api.Redact(name))
 }
 
-// skipsShadow makes an ask exempt if err, from newAsk, says that a limit in shadow mode cannot judge it.
+// skipsShadow reports whether a request that newAsk rejected with err must be let through, because its limit is in shadow mode. It sets a.Exempt to
+// the result.
 func skipsShadow(a *Ask, err error) bool {
 	a.Exempt = err != nil && a.Limit != nil && a.Limit.Shadow
 	return a.Exempt

@@ -7,7 +7,7 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// without is a node whose file lacks the limit bench for now.
+// without removes the limit "bench" from the node's config, and returns a function that restores it.
 func without(t testing.TB, n *Limiter) (back func()) {
 	def := n.Find("bench").Definition
 	other := def
@@ -29,7 +29,7 @@ func sweepAll(n *Limiter) {
 	}
 }
 
-// A limit is missing from the file until somebody mends it. What was used of it still counts.
+// If a limit is removed from the config and later restored, its earlier usage still counts.
 func TestALimitThatIsMissingForAWhileKeepsItsCounts(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 1000)
 	n.Take("bench", "alice", 30)
@@ -39,7 +39,7 @@ func TestALimitThatIsMissingForAWhileKeepsItsCounts(t *testing.T) {
 	wantLevel(t, n, "alice", 70)
 }
 
-// Nor does a restart without it lose them: they are loaded, stored again, and there when it is back.
+// A node that restarts without a limit still loads and stores the limit's buckets, so their usage counts when the limit is restored.
 func TestARestartWithoutALimitKeepsItsCounts(t *testing.T) {
 	first, second, third := quietNode(t, 100, "1/h", 1000), quietNode(t, 100, "1/h", 1000), quietNode(t, 100, "1/h", 1000)
 	first.Take("bench", "alice", 30)

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// BucketKeys returns up to most keys that have a bucket of the limit in its window, without overflow buckets. from is 0, or the next of an earlier call.
-// next is 0 after the last key. A bucket that exists throughout is listed exactly once, as it keeps its place in the table.
+// BucketKeys returns up to most keys that have a bucket in the limit's window, without overflow buckets. from is a cursor: 0 to start, or the next
+// that an earlier call returned. next is 0 after the last key. A bucket that exists during the whole listing is returned exactly once, because it
+// keeps its position in the table.
 func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, next uint32) {
 	next = n.store.Keys(l, from, func(key string) bool {
 		if !limit.IsOverflow(key) {
@@ -28,7 +29,7 @@ func (n *Limiter) has(l *Limit, key string) bool {
 	return b.Bucket != nil
 }
 
-// IdleGrantees returns the keys that have grants in the limit's window, and no bucket there.
+// IdleGrantees returns the keys that have grants but no bucket in the limit's window.
 func (n *Limiter) IdleGrantees(l *Limit) []string {
 	if n.registry.Customers == nil {
 		return nil
@@ -36,7 +37,8 @@ func (n *Limiter) IdleGrantees(l *Limit) []string {
 	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool { return n.has(l, key) })
 }
 
-// IdleLockouts returns the keys that have been locked out of a limit, and have no bucket there. As a method, it would be part of the public API.
+// IdleLockouts returns the keys that have a lockout record for l, but no bucket in l itself. It is a function because node.Node would promote a
+// method into its public API.
 func IdleLockouts(n *Limiter, l *Limit) []string {
 	if l.Locks == nil || !l.IsPresent() {
 		return nil
@@ -45,24 +47,30 @@ func IdleLockouts(n *Limiter, l *Limit) []string {
 	return slices.DeleteFunc(keys, func(key string) bool { return n.has(l, key) })
 }
 
-// anyWindow reports whether the current or the previous window of a limit matches that counts by this key alone.
+// anyWindow reports whether match is true for the current or previous window of any limit whose only key part has the name key.
 func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	return slices.ContainsFunc(n.store.InForce().All, func(l *Limit) bool {
-		return len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], key) && (match(l) || l.Previous() != nil && match(l.Previous()))
+		if len(l.Keys) != 1 || !strings.EqualFold(l.Keys[0], key) {
+			return false
+		}
+		return match(l) || l.Previous() != nil && match(l.Previous())
 	})
 }
 
-// HasBucket tells whether a limit that counts by this key alone has a bucket for a value as responses show it, in the current or the previous window.
+// HasBucket reports whether any limit whose only key part has the name key has a bucket for value, in its current or previous window. value must be
+// normalized, as it is in responses.
 func (n *Limiter) HasBucket(key, value string) bool {
 	return n.anyWindow(key, func(l *Limit) bool { return n.has(l, value) })
 }
 
-// KnowsCustomer is like HasBucket, but also true for a customer that has or had an account, or has a top-up in such a limit.
+// KnowsCustomer is like HasBucket, but is also true for a customer that has or had an account, or that has a top-up in one of the limits that
+// HasBucket checks.
 func (n *Limiter) KnowsCustomer(key, value string) bool {
 	customers := n.registry.Customers
 	if found := n.HasBucket(key, value); found || customers == nil {
 		return found
 	}
-	a := customers.Account(key, value) // it is also found by the hash of its value
-	return a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value) || n.anyWindow(key, func(l *Limit) bool { return customers.Granted(l.Name, value, l.First) > 0 })
+	a := customers.Account(key, value) // Account also matches by the value's hash, hence the check of the name
+	hasAccount := a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value)
+	return hasAccount || n.anyWindow(key, func(l *Limit) bool { return customers.Granted(l.Name, value, l.First) > 0 })
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// lockout returns how long a key is still locked out of a limit, and the position of its last lockout in the limit's list, counted from 1.
-// That is 0 if none is remembered, or there is no list.
+// lockout returns how long a key is still locked out of a limit, and the position of its last lockout in the limit's list of durations, counted from
+// 1. step is 0 if no lockout is remembered, or if the limit has only one duration.
 func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	if l.Locks == nil || l.Shadow || l.Unlimited {
 		return 0, 0
@@ -26,8 +26,8 @@ func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	return lockoutLeft(&b), min(step, 1+len(l.LockoutMore))
 }
 
-// lockoutLeft reads the bucket of a lockout. That ends two ticks early, so that a client that has waited as long as Retry-After says is not denied
-// by a clock that has yet to tick.
+// lockoutLeft returns the remaining time of the lockout in bucket b. It treats the last two ticks as already over, so that a client that has waited
+// as long as Retry-After says is not denied by a clock that has yet to tick.
 func lockoutLeft(b *store.Handle) time.Duration {
 	if left := b.LockedFor(&b.Limit.Definition, b.Limit.Reading()); left > limit.TwoTicks {
 		return left
@@ -35,28 +35,36 @@ func lockoutLeft(b *store.Handle) time.Duration {
 	return 0
 }
 
-// A lockout must not deny a client that returns when Retry-After says. So the bucket of a lockout also records the latest such time, and until then,
-// denials start no lockout unless a request has been allowed in between. Locking until the tokens are there was rejected: one request that is too
-// large for the rest of a monthly quota would lock out all smaller ones for the month.
+// A lockout must not deny a client that returns when Retry-After says. So a lockout's bucket also records the latest retry time that was announced.
+// Until that time, denials start no new lockout, unless a request has been allowed in between.
+//
+// The alternative, locking the key until the tokens are available, was rejected: one request that is too large for the rest of a monthly quota would
+// lock out all smaller requests for the month.
 
 // retrySlack covers the rounding of Retry-After to whole seconds.
 const retrySlack = time.Second
 
-// locks tells whether the outcome of an ask can start a lockout.
+// locks reports whether the outcome of an ask can start a lockout.
 func (a *Ask) locks() bool {
 	l := a.Limit
-	return l.Locks != nil && !l.Shadow && !l.Unlimited && !a.Report && a.usesBucket() && !a.Shared && a.hasBucket
+	if l.Locks == nil || l.Shadow || l.Unlimited {
+		return false
+	}
+	return !a.Report && a.usesBucket() && !a.Shared && a.hasBucket
 }
 
-// isExhausted tells whether an ask was denied for lack of tokens. In a partition, the rest of a quota may only be withheld.
+// isExhausted reports whether an ask was denied because the key has used up its tokens. It is false if the tokens exist but a partition withholds
+// them.
 func (a *Ask) isExhausted() bool { return !a.Allowed && a.want() > a.Level+a.Limit.Withheld }
 
-// waitForLockout makes an ask wait for the end of its lockout.
+// waitForLockout extends an ask's waits to the end of its lockout, and reports its level as 0.
 func (a *Ask) waitForLockout() {
 	if a.Level >= a.want() {
 		a.RetryAfter, a.ResetAfter = 0, 0
 	}
-	a.Level, a.RetryAfter, a.ResetAfter = 0, max(a.RetryAfter, a.LockedFor), max(a.ResetAfter, a.LockedFor)
+	a.Level = 0
+	a.RetryAfter = max(a.RetryAfter, a.LockedFor)
+	a.ResetAfter = max(a.ResetAfter, a.LockedFor)
 }
 
 // updateLockouts records the final outcome of a request in the lockouts of its limits. Only a denial as rate_limited starts one.
@@ -78,10 +86,13 @@ func (n *Limiter) updateLockouts(asks []Ask, allowed bool) {
 			n.startLockout(a, wait)
 		}
 	}
-	if wait = longestWait(asks); wait == api.Never {
+	wait = longestWait(asks) // now including the new lockouts
+	if wait == api.Never {
 		return
 	}
-	for i := range asks { // also where another limit has denied, unless the bucket is full: that cannot be exhausted before a request is allowed
+	// Record the retry time even in limits that did not deny the request. Skip those whose bucket is full, because it cannot be exhausted before a
+	// request is allowed.
+	for i := range asks {
 		if a := &asks[i]; a.locks() && (!a.Allowed || a.Level+a.Limit.Withheld < a.Limit.Effective()) {
 			n.noteRetry(a, wait)
 		}
@@ -98,7 +109,8 @@ func longestWait(asks []Ask) (wait time.Duration) {
 	return wait
 }
 
-// startLockout locks the key of an ask, unless a client is waiting for it. wait is how long the request would have to wait without a lockout.
+// startLockout locks out the key of an ask, unless a client is still waiting for a retry time that it was given earlier. wait is how long the request
+// would have to wait without a lockout.
 func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	l := a.Limit
 	r := l.Locks.Reading()
@@ -109,8 +121,10 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		return
 	}
 	retry, waiting := b.Retry()
-	switch left, promised := b.LockedFor(&l.Locks.Definition, r), time.Duration(retry-r); {
-	case left > limit.TwoTicks: // a concurrent request has started it
+	promised := time.Duration(retry - r) // until the announced retry time; negative if it has passed
+	left := b.LockedFor(&l.Locks.Definition, r)
+	switch {
+	case left > limit.TwoTicks: // a concurrent request has already started the lockout
 		a.LockedFor = left
 	case waiting && promised > -retrySlack:
 		return
@@ -118,7 +132,9 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		steps, _ := b.Steps(r)
 		a.LockedFor = l.LockoutAfter(steps)
 		// A quota can allow small requests while a large one waits for the next window. Their lockout must not outlast that wait.
-		if l.Quota().Window != crdt.NoWindow && a.LockedFor < l.Period() && promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack {
+		shorterThanWindow := l.Quota().Window != crdt.NoWindow && a.LockedFor < l.Period()
+		waitWasPromised := promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack
+		if shorterThanWindow && waitWasPromised {
 			a.LockedFor = min(a.LockedFor, wait)
 		}
 		b.Lock(&l.Locks.Definition, r, a.LockedFor)
@@ -129,7 +145,8 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	a.waitForLockout()
 }
 
-// noteRetry records that a client waits for the key of an ask. Repeated denials differ by a tick or two, which is not worth sending to peers.
+// noteRetry records that a client was told to retry the ask's key after wait. It ignores a retry time within two ticks of the recorded one, because
+// repeated denials differ by that much, and the change is not worth sending to peers.
 func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
 	locks := a.Limit.Locks
 	r := locks.Reading()
@@ -143,7 +160,7 @@ func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
 	}
 }
 
-// endWait lets the next denial of a key start a lockout.
+// endWait records that a key's request was allowed, so that its next denial can start a lockout.
 func (n *Limiter) endWait(l *Limit, key string) {
 	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
 	defer b.Close()

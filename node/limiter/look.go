@@ -9,24 +9,24 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// SlotInfo is one writer's part of a bucket.
+// SlotInfo describes what one writer has taken from and credited to a bucket.
 type SlotInfo struct {
 	Node, Writer    string
 	Taken, Credited crdt.Milli
 }
 
-// Bucket is what Look sees.
+// Bucket is a snapshot of a bucket's state, as returned by Look.
 type Bucket struct {
 	Limit       *Limit
 	Level, Used crdt.Milli
-	Debt        crdt.Milli // used beyond the capacity
-	ToppedUp    crdt.Milli // what may be used beyond it in this window
+	Debt        crdt.Milli // the usage beyond the capacity and the top-ups
+	ToppedUp    crdt.Milli // the sum of the top-ups in the current window
 	Slots       []SlotInfo
-	LockedFor   time.Duration // what is left of a lockout
-	LockoutStep int           // of the last lockout in the limit's list, counted from 1; 0: the next one is the first
+	LockedFor   time.Duration // the remaining duration of a lockout
+	LockoutStep int           // position of the last lockout in the limit's list, from 1; 0 if none is remembered
 }
 
-// Look reads a bucket without taking. A key that was never met has a full bucket.
+// Look returns the state of a key's bucket without taking any tokens. An unknown key is reported as a full bucket.
 func (n *Limiter) Look(limit, key string) (Bucket, error) {
 	a, err := n.askBucket(limit, key, 1)
 	if err != nil {
@@ -35,13 +35,14 @@ func (n *Limiter) Look(limit, key string) (Bucket, error) {
 	return n.LookAt(a.Limit, a.Key), nil
 }
 
-// LookAt is Look, of the bucket that has this key.
+// LookAt is like Look, but takes a resolved limit and a normalized bucket key.
 func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	r := l.Reading()
 	b := crdt.NewBucket(r)
 	here := n.store.Open(l, key, store.Find)
 	if here.Bucket != nil {
-		l, b = here.Limit, here.Clone()
+		l = here.Limit
+		b = here.Clone()
 		b.Advance(&l.Definition, r)
 	} else if !l.Sized() {
 		l = l.For(key)
@@ -53,8 +54,8 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: lockedFor, LockoutStep: step}
 }
 
-// Predict returns the answer that a take of one token would get from a bucket that was just read. It takes nothing, counts nothing, and starts
-// no lockout. Its RetryAfter has no random part. It is for use within this module.
+// Predict returns the decision that a take of one token would get from b, a bucket that was just read. It takes no tokens, updates no counters, and
+// starts no lockout. The result's RetryAfter has no random part. It is for use within this module.
 func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	l := b.Limit
 	a := Ask{Key: key, Decision: Decision{Limit: l, Cost: 1, Level: b.Level, Blocked: l.Blocked(key) != nil}}
@@ -85,7 +86,7 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	return a
 }
 
-// slotInfo names the slots' writers as far as the roster knows them.
+// slotInfo describes the slots that hold tokens. It resolves each writer to a node name from the gossip view, or to "?" if the node is unknown.
 func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 	infos := make([]SlotInfo, 0, len(slots))
 	for _, s := range slots {

@@ -8,8 +8,8 @@ import (
 
 // Package webhook derives its events from the buckets of quotas, and records in them what it has delivered. See crdt.Marker.
 
-// EachQuotaBucket visits the buckets of all quotas, in all windows that they keep, except overflow buckets. l has the numbers of the key's
-// customer. visit runs under a shard's lock: it must be quick, must not call the limiter, and must neither change nor keep the bucket.
+// EachQuotaBucket calls visit for the buckets of all quotas, in all windows that are kept, except overflow buckets. l is the variant of the limit for
+// the key's customer. visit runs under a shard's lock, so it must be quick, must not call the limiter, and must neither modify nor retain the bucket.
 func (n *Limiter) EachQuotaBucket(visit func(l *Limit, key string, b *crdt.Bucket)) {
 	n.store.Each(true, func(b *store.Handle) {
 		if b.IsQuota() && !limit.IsOverflow(b.Key()) {
@@ -18,7 +18,8 @@ func (n *Limiter) EachQuotaBucket(visit func(l *Limit, key string, b *crdt.Bucke
 	})
 }
 
-// CopyBucket returns a copy of a key's bucket in the window of l, and the limit with its customer's numbers. The limit is nil if there is no bucket.
+// CopyBucket returns the variant of l for a key's customer, and a copy of the key's bucket in the window of l. The limit is nil if the bucket does
+// not exist or was erased.
 func (n *Limiter) CopyBucket(l *Limit, key string) (*Limit, crdt.Bucket) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
@@ -37,7 +38,7 @@ func (n *Limiter) Mark(l *Limit, key string, resetAt int64, m crdt.Marker, value
 	}
 }
 
-// StartEpoch makes all thresholds of a key's quota apply again. It is for use within this module.
+// StartEpoch clears the webhook markers in a key's quota bucket, so that every threshold can cause an event again. It is for use within this module.
 func StartEpoch(n *Limiter, l *Limit, key string) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()

@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// setWindow gives the quota of 100 another window.
+// setWindow changes the window of the quota "bench", which has a capacity of 100.
 func (q *quotas) setWindow(w crdt.Window) {
 	q.t.Helper()
 	if err := q.Force([]crdt.Definition{{Name: "bench", Capacity: 100 * crdt.Token, Window: w, MaxBuckets: 1000}}, 3); err != nil {
@@ -24,7 +24,7 @@ func lengthOf(t *testing.T, text string) crdt.Window {
 	return w
 }
 
-// Noon of 31 December: a window of 5 hours has begun at 11, and a month of the 17th goes on until January.
+// The test starts at noon on 31 December. The current 5-hour window began at 11:00, and the month that starts on the 17th lasts into January.
 func TestQuotasOfOwnWindows(t *testing.T) {
 	for _, c := range []struct {
 		window crdt.Window
@@ -42,16 +42,17 @@ func TestQuotasOfOwnWindows(t *testing.T) {
 	}
 }
 
-// A node of the first release knows no such window. It takes nothing from peers and refills nothing, and it does not ask for anything
-// again: it would do so for ever.
+// A node of the first release does not support user-defined windows. It must neither merge nor refill their buckets, and must not ask its peers to
+// resend them, because it would keep asking forever.
 func TestAnOwnWindowBesideAnOlderNode(t *testing.T) {
 	for _, w := range []crdt.Window{lengthOf(t, "5h"), crdt.MonthFrom(17)} {
 		q, older := newQuotas(t, crdt.Quorum), newQuotas(t, crdt.Quorum)
 		older.take(10, true, 90) // the limit had another window before
 		q.setWindow(w)
 		older.setWindow(w)
-		l := older.Find("bench") // as that release reads it
-		l.Window, l.Present = crdt.NoWindow, crdt.Present{Count: 1 << 24}
+		l := older.Find("bench") // change the limit to what that release decodes
+		l.Window = crdt.NoWindow
+		l.Present = crdt.Present{Count: 1 << 24}
 		q.view.Members[0].Version, q.view.Members[1].Version, q.view.Members[2].Version = 0, gossip.Version, gossip.Version
 		q.take(1, true, 99)
 		ids, _ := q.Buckets().Scan(1, nil, 100)

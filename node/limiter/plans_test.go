@@ -17,7 +17,7 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// withPlans is a node with a limit for each user of an organisation, a quota for the organisation, and two plans.
+// withPlans returns a node with a limit for each user of an organization, a quota for the organization, and plans for both.
 func withPlans(t testing.TB) *quotas {
 	t.Helper()
 	n := newQuotas(t, crdt.Quorum)
@@ -25,7 +25,10 @@ func withPlans(t testing.TB) *quotas {
 	requests := crdt.Definition{Name: "requests", Key: "org:header=X-Org+user:header=X-User", Capacity: 60 * crdt.Token, Rate: mustRate(t, "60/m"), MaxBuckets: 100}
 	tokens := crdt.Definition{Name: "tokens", Key: "org:header=X-Org", Capacity: 1000 * crdt.Token, Window: crdt.Day, MaxBuckets: 100}
 	scale, vip, small := requests, requests, tokens
-	scale.Capacity, scale.Rate, vip.Capacity, small.Capacity = 600*crdt.Token, mustRate(t, "600/m"), 6000*crdt.Token, 10*crdt.Token
+	scale.Capacity = 600 * crdt.Token
+	scale.Rate = mustRate(t, "600/m")
+	vip.Capacity = 6000 * crdt.Token
+	small.Capacity = 10 * crdt.Token
 	if err := n.Force([]crdt.Definition{requests, tokens, scale.ForPlan("scale"), vip.ForPlan("vip"), small.ForPlan("small")}, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +54,8 @@ func wantTake(t testing.TB, n *quotas, limit, key string, cost, capacity, left i
 	}
 }
 
-// The bucket may be that of a user with the organization's ID, from an Envoy descriptor. So it has no plan, and only the request is blocked.
+// A composite key without separators is checked for a block as its first part, the organization. Its bucket gets no plan, because an Envoy descriptor
+// could use the same bucket for a user whose ID equals the organization's.
 func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "42", "scale", "")
@@ -85,8 +89,8 @@ func TestCheckAgreesWithTake(t *testing.T) {
 	}
 }
 
-// Another plan holds from the next take on, and what was used stays used. Of [org, user], the user's plan comes first, if it says
-// something of this limit.
+// A new plan applies from the next take on, and keeps the usage. For the key [org, user], the user's plan takes precedence if it configures the
+// limit.
 func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
 	n := withPlans(t)
 	wantTake(t, n, "requests", "acme|ann", 50, 60, 10)
@@ -94,7 +98,7 @@ func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
 	wantTake(t, n, "requests", "acme|ann", 50, 600, 500)
 	n.give(t, "user", "ann", "vip", "")
 	wantTake(t, n, "requests", "acme|ann", 400, 6000, 5500)
-	n.give(t, "user", "ann", "small", "") // which has other tokens only
+	n.give(t, "user", "ann", "small", "") // this plan only configures the limit "tokens"
 	wantTake(t, n, "requests", "acme|ann", 50, 600, 50)
 	wantTake(t, n, "requests", "acme|bob", 1, 600, 599)
 	wantTake(t, n, "requests", "other|bob", 1, 60, 59)
@@ -104,7 +108,7 @@ func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
 	wantTake(t, n, "requests", key, 1, 600, 599)
 }
 
-// A customer that used more than a smaller plan has gets nothing for now, and does not owe the difference. Of a quota, what was used counts.
+// A customer that has used more than its new, smaller plan allows has an empty token bucket, but no debt. A quota keeps its full usage.
 func TestASmallerPlanMakesNoDebt(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")
@@ -140,7 +144,7 @@ func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
 	}
 }
 
-// A blocked customer takes nothing from any limit that is keyed by it. A charge still counts.
+// A blocked customer is denied by every limit whose key includes that customer. Charges are still counted.
 func TestABlockedCustomerTakesNothing(t *testing.T) {
 	n := withPlans(t)
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 59)
@@ -165,7 +169,7 @@ func TestABlockedCustomerTakesNothing(t *testing.T) {
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 58)
 }
 
-// A new file gives a plan other numbers, or takes it away.
+// A reload can change a plan's capacity and rate, or remove the plan.
 func TestAReloadChangesPlans(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")
@@ -187,7 +191,7 @@ func TestAReloadChangesPlans(t *testing.T) {
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 57)
 }
 
-// What came back before a plan got another rate did so at the old one.
+// When a plan's rate changes, the time before the change is refilled at the old rate.
 func TestANewRateOfAPlanDoesNotPayForTheTimeBefore(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")
@@ -205,7 +209,7 @@ func TestANewRateOfAPlanDoesNotPayForTheTimeBefore(t *testing.T) {
 	wantTake(t, n, "requests", "acme|ann", 1, 600, 9)
 }
 
-// A top-up may be used in this window, also if it comes first. A limit that refills has none.
+// A top-up can be spent in the current window, even if it precedes the key's first take. A token bucket accepts no top-ups.
 func TestATopUpMayBeUsed(t *testing.T) {
 	n := withPlans(t)
 	if err := n.TopUp(n.Find("tokens"), "acme", 50); err != nil {
@@ -221,7 +225,7 @@ func TestATopUpMayBeUsed(t *testing.T) {
 	}
 }
 
-// At midnight, a quota begins anew with the numbers of the plan, and without top-ups.
+// At midnight, a quota restarts with the plan's capacity and without top-ups.
 func TestAPlansQuotaBeginsAnew(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "small", "")
@@ -231,14 +235,14 @@ func TestAPlansQuotaBeginsAnew(t *testing.T) {
 	wantTake(t, n, "tokens", "acme", 10, 10, 5)
 	n.pass(24 * time.Hour)
 	wantTake(t, n, "tokens", "acme", 3, 10, 7)
-	n.reach(1) // behind a partition, the next window is for the others to spend
+	n.reach(1) // on the minority side of a partition, this node may spend nothing of the next window
 	n.pass(24 * time.Hour)
 	if d, err := n.Take("tokens", "acme", 1); err != nil || d.Allowed {
 		t.Errorf("%+v, %v", d, err)
 	}
 }
 
-// With a million customers on plans, a take of a known key looks nobody up, and allocates nothing.
+// When customers have plans, a take for a known key must still do no account lookup and no allocation.
 func TestATakeWithPlansAllocatesNothing(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")

@@ -7,7 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// keyedNode has a limit whose key is as in a config file: header=Authorization,hash.
+// keyedNode returns a node whose limit has the given key setting, such as header=Authorization,hash.
 func keyedNode(t testing.TB, key string) *Limiter {
 	n := quietNode(t, 100, "1/h", 1000)
 	def := n.Find("bench").Definition
@@ -19,8 +19,8 @@ func keyedNode(t testing.TB, key string) *Limiter {
 	return n
 }
 
-// Older versions stored some buckets under what a caller wrote: a whole IPv6 address, an API key. They count under the key that all
-// callers have now, once, however many nodes load them. What is stored then has no API key in it.
+// Older versions stored some buckets under the caller's raw key, such as a whole IPv6 address or an API key. Their usage counts once under the
+// normalized key, however many nodes load them, and the API key is not stored again.
 func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 	for _, c := range []struct {
 		key, now string
@@ -29,13 +29,13 @@ func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 		{"ip", "2001:db8::9", []string{"2001:db8::1", "2001:db8::2"}},
 		{"header=X-API-Key,hash", "sk-123", []string{"sk-123"}},
 	} {
-		older := keyedNode(t, "") // takes a key as it is
+		older := keyedNode(t, "") // does not normalize keys
 		for _, key := range c.old {
 			older.Take("bench", key, 30)
 		}
 		kept := packAll(t, older.Buckets())
 		a, b := keyedNode(t, c.key), keyedNode(t, c.key)
-		for range 2 { // a restart, before the segment was stored again
+		for range 2 { // the second load simulates a restart before the segment was rewritten
 			joinAll(t, a.Buckets(), kept, clockOf(older), a.Now())
 		}
 		joinAll(t, b.Buckets(), kept, clockOf(older), b.Now())
@@ -59,14 +59,14 @@ func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 	}
 }
 
-// A peer of an older version counts by an API key as it is. It is not taken in: it would be stored here.
+// A peer of an older version uses unhashed API keys as bucket keys. Such buckets are not merged, because this node would then store the secret.
 func TestAPeersAPIKeysAreNotTakenIn(t *testing.T) {
 	older, n := keyedNode(t, ""), keyedNode(t, "header=X-API-Key,hash")
 	older.Take("bench", "sk-123", 30)
 	older.Take("bench", "0f2c10bf3d128c719c6bfa4ecbae94b7", 30)
 	from := older.Buckets()
 	ids := from.Drain(nil, false)
-	batch, _ := from.Pack(nil, ids[1:], maxBatch) // without the limits
+	batch, _ := from.Pack(nil, ids[1:], maxBatch) // skip the first ID, which is the set of limits
 	if learnt := learn(t, n.Buckets(), batch); len(learnt) != 1 {
 		t.Errorf("%d buckets were taken in, want the one of a hash", len(learnt))
 	}

@@ -10,19 +10,21 @@ import (
 
 // Refunds records what this process has refunded for one reservation, in case a node on the other side of a partition refunds it too.
 type Refunds struct {
-	TakenAt int64 // of the estimate, in Unix milliseconds: a bucket that was reset since gets no refund; 0: unknown
+	// TakenAt is when the reservation's estimate was taken, in Unix milliseconds, or 0 if that is unknown. A bucket that was reset after that
+	// time gets no refund.
+	TakenAt int64
 
-	before          crdt.Discards // of the bucket, before the first refund
-	asked, credited crdt.Milli    // a bucket that has refilled or was reset is credited less than the refund
+	before          crdt.Discards // the bucket's discarded surplus before the first refund
+	asked, credited crdt.Milli    // totals requested and credited; less is credited if the bucket has refilled or was reset
 }
 
-// Fields lets a caller keep all but TakenAt in a compact form.
+// Fields returns pointers to all fields except TakenAt, so that a caller can store them in a compact form.
 func (r *Refunds) Fields() [4]*int64 {
 	gen, total := r.before.Fields()
 	return [...]*int64{gen, total, (*int64)(&r.asked), (*int64)(&r.credited)}
 }
 
-// Refund credits a key's bucket with up to so many tokens of a reservation, and adds that to the record.
+// Refund credits up to the given number of tokens to a key's bucket for a reservation, and adds the requested and credited amounts to record.
 func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	b := n.store.Open(l.For(key), key, store.Find)
@@ -40,8 +42,9 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	record.asked += amount
 }
 
-// refund credits a bucket for a reservation. That is no use of a quota: a reservation can expire on a node that has missed an erasure, which
-// must still cover the bucket. A token bucket has to count it as one, or peers would ignore the full bucket as idle.
+// refund credits a bucket for a reservation, and returns the amount credited. It leaves a quota's Touched unchanged, because a reservation can expire
+// on a node that has missed an erasure, and the erasure must still apply to the bucket. A token bucket's Touched is updated, because peers would
+// otherwise ignore the full bucket as idle.
 func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 	touched := b.Touched
 	credited := b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount, b.OwnSlot())
@@ -51,22 +54,25 @@ func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 	return credited
 }
 
-// Exact is a change of a quota for a record. It is for use within this module, and its times are Unix milliseconds.
+// Exact is a refund or charge of a quota that another node may duplicate, such as the settlement of a reservation. It is applied in full, so that a
+// duplicate can be corrected exactly. Its times are Unix milliseconds. It is for use within this module.
 type Exact struct {
 	Limit   *Limit
 	Key     string
 	Tokens  int64 // negative for a refund
 	TakenAt int64 // as in Refunds
-	Until   int64 // when the record is forgotten, if another node may make the same change; otherwise 0
+	Until   int64 // when the reservation's record expires, if another node may make the same change; otherwise 0
 }
 
-// Apply makes the change in full, even below zero or before the bucket has arrived, so that the order of changes does not matter. It returns false
-// and does nothing if no duplicate can be in the bucket, or if a credit may have given the estimate back already.
+// Apply makes the change in full, even if the usage becomes negative or the bucket has not been replicated to this node yet, so that the order of
+// changes does not matter. It returns false and does nothing if the bucket cannot contain a duplicate, or if a credit may have refunded the estimate
+// already.
 func (e Exact) Apply(n *Limiter) bool {
-	l, mode := e.Limit, store.Find
+	l := e.Limit
 	if l.Window == crdt.NoWindow || e.Tokens > 0 && l.Exempts(e.Key) {
 		return false
 	}
+	mode := store.Find
 	if e.Until != 0 {
 		mode = store.Create
 	}
@@ -79,7 +85,8 @@ func (e Exact) Apply(n *Limiter) bool {
 	if !kept && e.Until == 0 || b.CreditedAt() >= e.TakenAt {
 		return false
 	}
-	d, r := &b.Limit.Definition, l.Reading()
+	d := &b.Limit.Definition
+	r := l.Reading()
 	b.Advance(d, r)
 	if !kept && l.IsPresent() {
 		b.Discard()
@@ -87,7 +94,8 @@ func (e Exact) Apply(n *Limiter) bool {
 	if e.Until != 0 {
 		b.KeepSurplus(e.TakenAt, e.Until)
 	}
-	if amount := crdt.Milli(max(-crdt.MaxUsed, min(e.Tokens, crdt.MaxUsed))) * crdt.Token; amount < 0 {
+	amount := crdt.Milli(max(-crdt.MaxUsed, min(e.Tokens, crdt.MaxUsed))) * crdt.Token
+	if amount < 0 {
 		b.CreditInFull(d, -amount, b.OwnSlot())
 	} else {
 		b.Charge(d, r, min(amount, max(0, d.MostUsed()-b.Used())), b.OwnSlot())
@@ -95,7 +103,8 @@ func (e Exact) Apply(n *Limiter) bool {
 	return true
 }
 
-// NoteCredit makes the refunds of all that a key has taken so far stop at zero. It is for use within this module.
+// NoteCredit records a credit in a key's quota bucket. Refunds of anything that the key has taken so far can then no longer make the usage negative
+// (see Exact.Apply). It is for use within this module.
 func NoteCredit(n *Limiter, l *Limit, key string) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
@@ -108,17 +117,22 @@ func (n *Limiter) noteCredit(b *store.Handle) {
 	}
 }
 
-// AdjustAside is Adjust for an estimate in a quota's bucket that a config edit has set aside, so that a revert brings back the settled usage.
-// window is the first generation of that bucket, and takenAt is as in Refunds.
+// AdjustAside calls AdjustAsideIf without a filter.
+//
+// Deprecated: Use [AdjustAsideIf]. Several windows that start in the same minute have the same generation, and AdjustAside cannot tell them apart.
 func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
 	AdjustAsideIf(n, e, window, takenAt, tokens, nil)
 }
 
-// AdjustAsideIf is AdjustAside for the window of that generation whose starting second holds accepts. It is for use within this module.
+// AdjustAsideIf is like Adjust for a reservation's estimate in a quota bucket that a config edit has set aside, so that reverting the edit restores
+// the settled usage. window is the first generation of that bucket, and takenAt is as in Refunds. If several windows start in that generation's
+// minute, holds selects among them by the second at which they start. A nil holds accepts all. It is for use within this module.
 func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64, holds func(second int) bool) {
 	b := n.store.OpenAside(e.Limit, window, e.Key, holds)
-	if l := n.Find(e.Limit); b.Bucket == nil && l != nil && window != 0 {
-		if next := l.Holding(window); next != nil && next.First > l.First { // for a key with a top-up, it has taken the usage over in advance
+	l := n.Find(e.Limit)
+	if b.Bucket == nil && l != nil && window != 0 {
+		// the next window has already taken over the usage, as it does for a key with a top-up
+		if next := l.Holding(window); next != nil && next.First > l.First {
 			b.Close()
 			b = n.store.Open(next, e.Key, store.Find)
 		}
@@ -127,20 +141,21 @@ func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens 
 	adjustAside(&b, &crdt.Definition{Window: crdt.Lifetime}, takenAt, tokens)
 }
 
-// AdjustAsideTokenBucket is AdjustAside for a token bucket on a refill clock. It is for use within this module.
+// AdjustAsideTokenBucket is like AdjustAsideIf for a token bucket that uses the given refill clock. It is for use within this module.
 func AdjustAsideTokenBucket(n *Limiter, e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
 	b := n.store.OpenAsideTokenBucket(e.Limit, clock, e.Key)
 	defer b.Close()
 	adjustAside(&b, &crdt.Definition{}, takenAt, tokens)
 }
 
-// adjustAside changes a bucket at its mark, so d only has to be of the right kind.
+// adjustAside charges or credits a bucket at the bucket's own Mark. No refill happens, so d only has to say whether the bucket is a quota.
 func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return
 	}
 	touched := b.Touched
-	if amount := crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token; amount > 0 {
+	amount := crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
+	if amount > 0 {
 		b.Charge(d, b.Mark, amount, b.OwnSlot())
 	} else {
 		b.Credit(d, b.Mark, -amount, b.OwnSlot())
@@ -150,8 +165,8 @@ func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	}
 }
 
-// TakeBack charges tokens that other nodes have refunded for the same reservation. How much of that their buckets were credited is not
-// replicated, so it assumes the same fraction as here. See crdt.Bucket.TakeBack.
+// TakeBack corrects a duplicate refund by charging the tokens that other nodes have also refunded for the same reservation. How much of their refunds
+// was actually credited is not replicated, so it assumes the same fraction as in record. See crdt.Bucket.TakeBack.
 func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	if record.credited < record.asked {
@@ -159,7 +174,7 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	}
 	b := n.store.Open(l.For(key), key, store.Find)
 	defer b.Close()
-	if b.Bucket == nil || amount == 0 { // without a bucket, the refunds went with it
+	if b.Bucket == nil || amount == 0 { // if the bucket is gone, so is the duplicate refund
 		return
 	}
 	b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)

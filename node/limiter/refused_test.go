@@ -11,12 +11,12 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-const hammered = "acme|ann" // has one token left
+const hammered = "acme|ann" // a key that hammer leaves with one token
 
-// rememberEvery is how many denials it takes until one is remembered.
+// rememberEvery is the number of denials after which a shard caches one.
 const rememberEvery = 32
 
-// hammer asks for two tokens until the shard remembers the refusal.
+// hammer leaves one token in the bucket, and then asks for two until the shard caches the denial.
 func hammer(t *testing.T, n *quotas) {
 	t.Helper()
 	wantTake(t, n, "requests", hammered, 59, 60, 1)
@@ -31,7 +31,7 @@ func hammer(t *testing.T, n *quotas) {
 	}
 }
 
-// A refusal is remembered no longer than it holds.
+// A cached denial is not used once a change would allow the take.
 func TestARefusalHoldsUntilSomethingChanges(t *testing.T) {
 	for what, change := range map[string]func(n *quotas) (key string, cost int64){
 		"a smaller amount": func(*quotas) (string, int64) { return hammered, 1 },
@@ -72,7 +72,7 @@ func TestARefusalHoldsUntilSomethingChanges(t *testing.T) {
 	}
 }
 
-// A refused take of a new key may evict another key's bucket. What was remembered of that bucket has to go with it.
+// A denied take for a new key may evict another key's bucket. The cached denial of the evicted bucket must be dropped with it.
 func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 	n := quietNode(t, 60, "1/d", 1)
 	n.Take("bench", "alice", 1)
@@ -83,29 +83,30 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 	for i := 0; !sameShard(n, other, "alice"); i++ {
 		other = fmt.Sprint(i)
 	}
-	d := Decision{Limit: n.Find("bench"), Cost: 61} // as /v1/check and CL.THROTTLE may ask
+	d := Decision{Limit: n.Find("bench"), Cost: 61} // a cost above the capacity, which /v1/check and CL.THROTTLE can request
 	n.TakeFrom(&d, other)
 	got, err := n.Take("bench", "alice", 60)
-	if b, _ := n.Look("bench", "alice"); err != nil || !got.Allowed {
+	b, _ := n.Look("bench", "alice")
+	if err != nil || !got.Allowed {
 		t.Errorf("refused with %d left, and the bucket has %d (%v)", got.Level/crdt.Token, b.Level/crdt.Token, err)
 	}
 }
 
-// A refusal by the numbers of the old plan must not be remembered as one by those of the new plan. In each round, the plan changes while
-// a take is under way whose refusal will be remembered.
+// A denial under the old plan must not be cached as a denial under the new plan. In each round, the plan changes during a take whose denial will be
+// cached.
 func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
 	seeds.SkipSlow(t)
 	n := withPlans(t)
 	n.Charge("requests", hammered, 60)
 	for i := range 10_000 {
 		n.give(t, "org", "acme", "", "")
-		n.store.Tallies(n.InForce()) // ends what is remembered, and the count of denials starts again
+		n.store.Tallies(n.InForce()) // clears the cached denial, and restarts the count of denials
 		for range rememberEvery - 1 {
 			n.Take("requests", hammered, 2)
 		}
 		var g sync.WaitGroup
 		g.Go(func() { n.Take("requests", hammered, 2) })
-		for range i % 1000 { // so that the change comes at any moment of the take
+		for range i % 1000 { // vary the delay, so that the change hits every phase of the take
 			_ = n.CaughtUp()
 		}
 		n.give(t, "org", "acme", "scale", "")
@@ -118,7 +119,7 @@ func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
 	}
 }
 
-// Whatever a refusal depends on beside the bucket is told each time.
+// A denial that depends on more than the bucket is not cached, so repeated takes get the same full answer as the first.
 func TestSomeRefusalsAreNotRemembered(t *testing.T) {
 	for what, change := range map[string]func(n *quotas){
 		"a blocked customer": func(n *quotas) { n.give(t, "org", "acme", "", "unpaid") },
@@ -143,9 +144,11 @@ func TestSomeRefusalsAreNotRemembered(t *testing.T) {
 	}
 }
 
-// Each answer counts once, also those that several cores give at once.
+// Every decision is counted exactly once, including cached denials that several cores return concurrently.
 func TestRepeatedRefusalsAreCounted(t *testing.T) {
-	n, callers, each := quietNode(t, 100, "1/d", 10), 4, 5000
+	n := quietNode(t, 100, "1/d", 10)
+	callers := 4
+	each := 5000
 	var allowed atomic.Uint64
 	var g sync.WaitGroup
 	for i := range callers {

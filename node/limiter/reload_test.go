@@ -39,7 +39,7 @@ limits:
   - {name: throttle, capacity: 1000, refill_rate: 1000, sized_by: caller}
 plans: {pro: {a: 500}}`
 
-// otherConfigs give the names of usualConfig another meaning.
+// otherConfigs are configs that remove or redefine the names in usualConfig.
 var otherConfigs = map[string]string{
 	"removed":      "limits: [{name: b, key: user, capacity: 7, refill_rate: 1}]\nplans: {pro: {b: 9}}",
 	"group":        "limits: [{name: b, key: org, capacity: 7, window: year}, {name: c, key: org, capacity: 8, window: year, counts: words}]\ngroups: {a: [b, c]}",
@@ -124,7 +124,8 @@ func checkAcrossReload(t *testing.T, change string, request func(*server) string
 	t.Helper()
 	before, after := request(newServer(t, sets[0])), request(newServer(t, sets[1]))
 	for reloadAt := 1; ; reloadAt++ {
-		s, reads := newServer(t, sets[0]), 0
+		s := newServer(t, sets[0])
+		reads := 0
 		s.AfterRead(func() {
 			reads++
 			if reads == reloadAt {
@@ -182,7 +183,7 @@ func limitsOf(t *testing.T, text string) []crdt.Definition {
 	return c.Limits
 }
 
-// server is the front ends of a node whose time stands still. Nothing but a request reads its limits.
+// server holds the front ends of a node whose clock is frozen. Only requests read its limits.
 type server struct {
 	*limiter.Limiter
 	t   *testing.T

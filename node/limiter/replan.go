@@ -11,14 +11,17 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Customer names a customer by a key and the value that limits count.
+// Customer identifies a customer by a key name, such as org, and the key's normalized value.
 type Customer struct{ Key, Value string }
 
-// Replan calls change, which gives customers other plans or overrides, and brings their buckets that refill to the new numbers: refill up to now
-// counts at the old rate, and usage above a smaller capacity is forgiven. That happens here alone, and only once. Other nodes get the result: the
-// returned batches of at most max bytes, and gossip. changed has the keys of these buckets.
+// Replan calls change, which gives customers other plans or overrides, and adjusts their token buckets to the new capacity and rate. The refill up to
+// now counts at the old rate, and usage above a reduced capacity is forgiven.
+//
+// Only this node makes the adjustment, and only once. Other nodes receive the adjusted buckets through gossip, or through the returned batches of at
+// most max bytes each. changed holds the keys of the adjusted buckets.
 func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, changed map[string]bool, err error) {
-	force, before := n.store.InForce(), map[bucketName]*Limit{}
+	force := n.store.InForce()
+	before := map[bucketName]*Limit{}
 	n.eachRefillingBucket(force, customers, func(b *store.Handle) {
 		b.Advance(&b.Limit.Definition, b.Limit.Reading())
 		before[bucketName{b.Limit.Name, b.Key()}] = b.Limit
@@ -32,15 +35,16 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 		b := n.store.Open(was, name.key, store.Find)
 		if b.Limit.Capacity != was.Capacity || b.Limit.Rate != was.Rate {
 			b.Limit.Adopt(b.Bucket, was)
-			adapted, changed[name.key] = append(adapted, bucketOf{was, name.key}), true
+			adapted = append(adapted, bucketOf{was, name.key})
+			changed[name.key] = true
 		}
 		b.Close()
 	}
 	return n.pack(max, adapted...), changed, nil
 }
 
-// eachRefillingBucket visits the buckets of these customers whose numbers depend on a plan. Those of a key with several parts take a walk
-// over the table.
+// eachRefillingBucket calls visit for each token bucket of the given customers, except those of caller-sized limits, which plans do not affect.
+// Finding the buckets of a composite key requires a scan of the whole table.
 func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer, visit func(*store.Handle)) {
 	searched := map[uint32]bool{}
 	for _, l := range force.All {
@@ -64,10 +68,10 @@ func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer
 	if len(searched) == 0 {
 		return
 	}
-	named := make(map[string][]string, 2*len(customers)) // the names of keys, by a value as it stands in a bucket's key
+	named := make(map[string][]string, 2*len(customers)) // key names, indexed by the value as it is written in a bucket key
 	for _, c := range customers {
 		part, _, _ := strings.Cut(string(api.AppendKey(nil, c.Value, "")), "|")
-		for _, part := range []string{part, string(api.AppendHash(nil, c.Value))} { // a long key has the hash
+		for _, part := range []string{part, string(api.AppendHash(nil, c.Value))} { // a long key contains the value's hash instead
 			named[part] = append(named[part], c.Key)
 		}
 	}
@@ -75,8 +79,9 @@ func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer
 		if !searched[b.Limit.Series] {
 			return
 		}
-		part, rest := "", b.Key()
+		rest := b.Key()
 		for _, name := range b.Limit.Keys {
+			var part string
 			part, rest, _ = strings.Cut(rest, "|")
 			if slices.ContainsFunc(named[part], func(key string) bool { return strings.EqualFold(key, name) }) {
 				visit(b)
@@ -86,7 +91,7 @@ func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer
 	})
 }
 
-// Batch returns a key's bucket as Buckets.Load reads it, or nothing if it has none.
+// Batch encodes a key's bucket in the format that Buckets.Load reads. It returns nil if the key has no bucket.
 func (n *Limiter) Batch(l *Limit, key string) [][]byte {
 	return n.pack(math.MaxInt32, bucketOf{l, key})
 }

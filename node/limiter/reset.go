@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// ResetKey clears a key's usage of a limit, its lockout and the steps of earlier ones. Top-ups stay. Of a limit that callers size, it clears the buckets of all rates.
+// ResetKey clears a key's usage of a limit, its lockout and its count of earlier lockouts. Top-ups are kept. For a caller-sized limit, it clears the
+// key's buckets of all rates.
 func (n *Limiter) ResetKey(l *Limit, key string) {
 	n.reset(l, key)
 	if l.Sized() {
@@ -20,13 +21,14 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 	ResetLockout(n, l, key)
 }
 
-// ResetLockout is ResetKey without the usage. It is for use within this module.
+// ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is for use within this module.
 func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true) }
 
-// EndLockouts ends the lockouts of asks, and keeps their usage and their steps. The error is that of GiveBack.
+// EndLockouts ends the lockouts of asks, but keeps their usage and their counts of earlier lockouts. Like GiveBack, it returns an error if the
+// coordinator of a strict limit does not confirm the change.
 //
-// For a strict limit it fetches the coordinator's buckets, and shares them again afterwards. Unlike an operation of its own, that also works with
-// a coordinator of an older release.
+// For a strict limit, it calls Share first to fetch the coordinator's buckets, and again to send back the result. Unlike a dedicated OpKind, this
+// also works with a coordinator of an older release.
 func (n *Limiter) EndLockouts(asks []Ask) error {
 	if !n.Share(asks, nil) {
 		return errUndecided
@@ -40,7 +42,8 @@ func (n *Limiter) EndLockouts(asks []Ask) error {
 	return nil
 }
 
-// endLockout ends a key's lockout, if it has one. With forget, its next one is the first, and can start at once.
+// endLockout ends a key's lockout, if it has one. If forget is true, it also clears the lockout count and the recorded retry time, so that the next
+// lockout has the first duration and can start immediately.
 func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
 	if l.Locks == nil {
 		return
@@ -57,7 +60,8 @@ func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
 	}
 }
 
-// ratesOf returns the rates at which a key may have buckets of a limit that callers size. If they use very many sizes, that takes a walk.
+// ratesOf returns the rates at which a key may have buckets in a caller-sized limit. If callers have used more sizes than the limit caches, it has to
+// scan all of the limit's keys.
 func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 	if l.KnowsAllRates() {
 		return l.Rates()
@@ -74,11 +78,13 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 // reservedAtMost is longer than any reservation stays open.
 const reservedAtMost = time.Hour + time.Minute
 
-// reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
+// reset clears a bucket's usage, and records the time of the reset. It records the time even if nothing is used, because an open reservation could
+// otherwise refund usage from after the reset.
 func (n *Limiter) reset(l *Limit, key string) {
-	now, mode := n.ChangeTime().UnixMilli(), store.Find
+	now := n.ChangeTime().UnixMilli()
+	mode := store.Find
 	if n.freedBy != nil && !l.InFlight {
-		if _, reserved := n.freedBy(l, key, 1); reserved { // its bucket may have been evicted
+		if _, reserved := n.freedBy(l, key, 1); reserved { // the bucket may have been evicted, so create it to hold the reset time
 			mode = store.Admit
 		}
 	}
@@ -94,23 +100,26 @@ func (n *Limiter) reset(l *Limit, key string) {
 	b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
 	b.NoteReset(now)
 	if mode == store.Admit && l.Window == crdt.NoWindow {
-		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // or older peers would let the bucket expire with its record of the reset
+		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // keeps older peers from expiring the bucket and its reset time
 	}
 }
 
-// EstimateTime returns a time in Unix milliseconds for an estimate that is about to be taken: at least the given one, and after the bucket's last reset.
+// EstimateTime returns the timestamp, in Unix milliseconds, for a reservation's estimate that is about to be taken. It is no earlier than least, and
+// later than the bucket's last reset. A timestamp that is slightly ahead of the clock is remembered for ChangeTime.
 func (n *Limiter) EstimateTime(l *Limit, key string, least int64) int64 {
-	at, now := max(least, n.ResetAt(l, key)+1), n.Now().UnixMilli()
-	for at > now && at < now+1000 { // a later one comes from a wrong clock
-		if last := n.lastEstimate.Load(); at <= last || n.lastEstimate.CompareAndSwap(last, at) {
+	at := max(least, n.ResetAt(l, key)+1)
+	now := n.Now().UnixMilli()
+	for at > now && at < now+1000 { // a time that is a second or more ahead comes from a wrong clock
+		last := n.lastEstimate.Load()
+		if at <= last || n.lastEstimate.CompareAndSwap(last, at) {
 			break
 		}
 	}
 	return at
 }
 
-// ChangeTime returns the time of a reset or a config change that is made now. Now only moves once per tick, so this may be a little later: it is
-// not before the EstimateTime of an earlier estimate.
+// ChangeTime returns the timestamp for a reset or a config change that happens now. Limiter.Now only advances once per tick, so the result may be
+// slightly later than Now, to ensure that it is not before the EstimateTime of any earlier estimate.
 func (n *Limiter) ChangeTime() time.Time {
 	now := n.Now()
 	if last := time.UnixMilli(n.lastEstimate.Load()); last.After(now) && last.Sub(now) < time.Second {

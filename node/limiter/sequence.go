@@ -8,21 +8,22 @@ import (
 
 // batchCoordinator is a Coordinator that can send several takes at once.
 type batchCoordinator interface {
-	// ForwardTakes is Forward for takes that are decided in order, against this node's usage of their ordinary buckets too. It reports which
-	// were decided. The time limit for all of them runs from began.
+	// ForwardTakes is like Forward for several takes, which the coordinator decides in order. For their non-strict buckets, it also takes this node's
+	// usage into account. ForwardTakes reports which takes were decided. One timeout covers all of them, and starts at began.
 	ForwardTakes(ops []*Operation, began time.Time) (decided []bool)
 }
 
-// DrawEach is Draw for several takes in order, and stores whether each was allowed. It waits for the coordinator no longer than one Draw may,
-// and normally only once. It is for use within this module.
+// DrawEach is like calling Draw for each take in order, and stores in each take's bool whether it was allowed. In total it waits for the coordinator
+// no longer than a single Draw may, and normally for only one round trip. It is for use within this module.
 //
-// Takes that need the coordinator are queued, and sent together. An ordinary take may overtake them only if it shares no bucket with them.
-// Otherwise it joins the queue, and is decided here after all if the coordinator does not respond.
+// Takes that need the coordinator are queued and sent together. An ordinary (non-strict) take may overtake them only if it shares no bucket with
+// them. Otherwise it joins the queue, and is decided locally if the coordinator does not respond.
 func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
 	q := takeQueue{n: n}
 	q.coordinator, _ = n.cfg.Coordinator.(batchCoordinator)
 	for asks, allowed := range takes {
-		switch strict := NeedsCoordinator(asks); {
+		strict := NeedsCoordinator(asks)
+		switch {
 		case q.coordinator == nil, strict && deniedOutright(asks):
 			*allowed = n.Draw(asks)
 		case !strict && !q.overlaps(asks):
@@ -46,9 +47,9 @@ func (n *Limiter) mayUseBackup(a Ask) bool { return n.backupActive(a.Limit) }
 type takeQueue struct {
 	n           *Limiter
 	coordinator batchCoordinator
-	began       time.Time // of the first flush
+	began       time.Time // the time of the first flush
 	takes       []queuedTake
-	ordinary    map[bucketName]bool // the buckets of takes that an ordinary take could use too
+	ordinary    map[bucketName]bool // the buckets of queued takes that an ordinary take could also use
 }
 
 type queuedTake struct {
@@ -56,8 +57,8 @@ type queuedTake struct {
 	allowed *bool
 }
 
-// accepts reports whether the coordinator's result counts. For an ordinary take, it does not if the coordinator has missed a block that this
-// node knows, or has used its own backup bucket.
+// accepts reports whether the coordinator's result for the take can be used. The result for an ordinary take is rejected if the coordinator missed a
+// block that this node knows of, or used its own backup bucket.
 func (t queuedTake) accepts(op *Operation) bool {
 	missedBlock := deniedOutright(t.asks) && !deniedOutright(op.Asks)
 	return NeedsCoordinator(t.asks) || !missedBlock && !slices.ContainsFunc(op.Asks, func(a Ask) bool { return a.Backup })
@@ -67,14 +68,15 @@ func (t queuedTake) accepts(op *Operation) bool {
 func (t queuedTake) set(op *Operation) {
 	*t.allowed = op.Allowed
 	for i := range t.asks {
-		if t.asks[i].TooLarge { // only Ask.Prepare has read its bucket
+		if t.asks[i].TooLarge { // keep the level that Ask.Prepare read, as the coordinator does not open the bucket
 			op.Asks[i].Level = t.asks[i].Level
 		}
 	}
 	copy(t.asks, op.Asks)
 }
 
-// bucketName identifies a bucket. The buckets that a sized limit has for one customer have one name, because they share a lockout.
+// bucketName identifies a bucket by limit name and key. All buckets of one customer in a caller-sized limit have the same bucketName, because they
+// share a lockout.
 type bucketName struct{ limit, key string }
 
 func bucketNameOf(a *Ask) bucketName { return bucketName{a.Limit.Name, a.Limit.Shown(a.Key)} }
@@ -124,7 +126,8 @@ func (q *takeQueue) flush() {
 		ops[i] = &Operation{Kind: OpTake, Asks: slices.Clone(t.asks)}
 	}
 	for i, decided := range q.coordinator.ForwardTakes(ops, q.began) {
-		switch t := q.takes[i]; {
+		t := q.takes[i]
+		switch {
 		case decided && t.accepts(ops[i]):
 			t.set(ops[i])
 		case NeedsCoordinator(t.asks):

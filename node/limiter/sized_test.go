@@ -30,7 +30,7 @@ func (n *Limiter) takeSized(t testing.TB, key string, capacity crdt.Milli, rate 
 	return a.Decision
 }
 
-// Each call brings a capacity, and what was used counts for all of them. With another rate it is another bucket.
+// Calls that supply different capacities share one bucket and its usage. A different rate selects a different bucket.
 func TestCallersSizeALimit(t *testing.T) {
 	n := sizedNode(t)
 	if d := n.takeSized(t, "t7", 100, "10", 60); !d.Allowed || d.Level != 40*crdt.Token {
@@ -56,7 +56,7 @@ func TestCallersSizeALimit(t *testing.T) {
 	}
 }
 
-// What the config says is the most that a caller may ask for, and what holds for one who asks for nothing.
+// The configured capacity and rate are the maximum that a caller may supply, and the default for a caller that supplies none.
 func TestTheConfigBoundsWhatCallersBring(t *testing.T) {
 	n := sizedNode(t)
 	a, err := n.AskOne("throttle", "k", 1000)
@@ -76,7 +76,7 @@ func TestTheConfigBoundsWhatCallersBring(t *testing.T) {
 	}
 }
 
-// A peer refills such a bucket at the rate that its key has in it.
+// A peer refills the bucket of a caller-sized limit at the rate that is encoded in the bucket's key.
 func TestAPeerKnowsTheRateOfABucket(t *testing.T) {
 	a, b := sizedNode(t), sizedNode(t)
 	a.takeSized(t, "t7", 100, "10", 60)

@@ -12,7 +12,7 @@ import (
 // The level of a token bucket says how long a request has to wait. For a sliding window, that depends on when the takes were made, so the
 // functions in this file read the bucket again. Their callers hold no lock. The exported ones are for use within this module.
 
-// WaitsOf is Limiter.Waits for a caller that knows the key. It is exact for a sliding window too.
+// WaitsOf is like Limiter.Waits, but uses the ask's key to compute exact waits for a sliding window too.
 func WaitsOf(n *Limiter, a *Ask) { n.waitsOf(&a.Decision, a.Key) }
 
 func (n *Limiter) waitsOf(d *Decision, key string) {
@@ -34,13 +34,15 @@ func (n *Limiter) waitsOf(d *Decision, key string) {
 	}
 }
 
-// SlidingWait returns how long it takes until a sliding window has allowed so many more tokens. They may exceed its capacity.
+// SlidingWait returns the time until a sliding window can have allowed the given number of further tokens. A number above the capacity stands for
+// several takes in a row.
 func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {
 	fits, _ := n.store.SlidingWaits(l, key, crdt.Milli(tokens)*crdt.Token)
 	return n.withMargin(l, fits)
 }
 
-// withMargin adds two ticks to a wait, so that the refill clock has surely passed it. While that clock is stopped, the result is at least a lease.
+// withMargin adds two ticks to a wait, so that the refill clock is certain to have advanced far enough when the wait ends. While that clock is
+// stopped, the result is at least Config.Lease.
 func (n *Limiter) withMargin(l *Limit, wait time.Duration) time.Duration {
 	return n.atLeastLeaseIfStopped(l, wait+limit.TwoTicks)
 }
@@ -53,7 +55,8 @@ func longestSlidingWait(l *Limit, amount, level crdt.Milli) time.Duration {
 	return max(l.Sliding, l.Rate.Time(amount-level)) + limit.TwoTicks
 }
 
-// slidingWaitPastOverride returns the wait of a denied request whose override ends after left, when the numbers of next begin to apply.
+// slidingWaitPastOverride returns the wait for a denied request whose override expires first. left is the time until the expiry, and next is the
+// variant of the limit that applies afterwards.
 func (n *Limiter) slidingWaitPastOverride(d *Decision, key string, next *Limit, left time.Duration) time.Duration {
 	if d.want() > next.Capacity {
 		return api.Never

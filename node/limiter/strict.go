@@ -11,66 +11,68 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// Operations on strict limits are carried out by one node of the cluster: see node/internal/strict. Methods that end in Here are for that node.
+// One node of the cluster, the coordinator, carries out all operations on strict limits (see node/internal/strict). Methods whose names end in Here
+// work on the local buckets without forwarding, which is what the coordinator needs.
 
-// OpKind is what an Operation does. The numbers are part of the wire format.
+// OpKind is the type of an Operation. Its values are part of the wire format.
 type OpKind uint8
 
-// The kinds.
+// The kinds of operation.
 const (
 	OpTake OpKind = iota
 	OpReserve
 	OpCredit
 	OpReset
 	OpShare  // merge a charge or a settlement that the sender has applied to its own state
-	OpCharge // only with a Key
-	OpRefund // of the take with a Key
+	OpCharge // used only with an idempotency key, see Operation.Key
+	OpRefund // refund the take that had the same idempotency key
 )
 
-// Repeat says whether an operation with a Key was known. It is for use within this module.
+// Repeat says whether the coordinator had already seen an operation's idempotency key. It is for use within this module.
 type Repeat uint8
 
-// The numbers are part of the wire format.
+// The values of Repeat are part of the wire format.
 const (
-	First Repeat = iota
-	Again
-	Unknown // a refund has found no take
-	Ended   // the take was refunded, or the reservation has ended
+	First   Repeat = iota // the key is new
+	Again                 // the operation repeats an earlier one
+	Unknown               // a refund has found no take
+	Ended                 // the take was refunded, or the reservation has ended
 )
 
-// Takes tells whether an operation can be denied.
+// Takes reports whether the operation takes tokens, and so can be denied.
 func (k OpKind) Takes() bool { return k <= OpReserve }
 
 // Operation is a request to the coordinator, and its result.
 type Operation struct {
 	Kind         OpKind
 	Asks         []Ask
-	Group        string            // of a reservation
-	TTL          time.Duration     // of a reservation
-	Reservations []reservations.ID // to share
+	Group        string            // for OpReserve: the name that the reservation is made under
+	TTL          time.Duration     // for OpReserve: how long the reservation stays open
+	Reservations []reservations.ID // for OpShare: the reservations to send
 	Key          [12]byte          // a hash of the request, if it has an idempotency key
 
 	Repeat  Repeat
 	Allowed bool
-	ID      string // of a reservation
+	ID      string // the ID of the reservation that OpReserve has made
 	Expires time.Time
 }
 
 // Coordinator is this node's connection to the coordinator.
 type Coordinator interface {
-	// Forward sets the result of an operation, or returns false if it is undecided.
+	// Forward sends an operation to the coordinator, and stores the result in it. It returns false if it gets no decision.
 	Forward(*Operation) bool
-	// Coordinates tells whether this node is the coordinator, and Available whether it reaches one.
+	// Coordinates reports whether this node is the coordinator.
 	Coordinates() bool
+	// Available reports whether this node can reach a coordinator.
 	Available() bool
 	// AfterStored calls refund once a majority has stored a reservation as it is now, or never if this node stops coordinating first.
 	AfterStored(id reservations.ID, refund func())
 }
 
-// HasStrict tells whether a strict limit is in force.
+// HasStrict reports whether any active limit is strict.
 func (n *Limiter) HasStrict() bool { return n.store.InForce().HasStrict }
 
-// NeedsCoordinator tells whether an ask is for a strict limit that could deny it.
+// NeedsCoordinator reports whether any of the asks involves a strict limit that could deny it.
 func NeedsCoordinator(asks []Ask) bool {
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Strict && !a.Exempt && !a.Limit.Unlimited || a.Chain.ReachesStrict {
@@ -80,9 +82,10 @@ func NeedsCoordinator(asks []Ask) bool {
 	return false
 }
 
-// forward sends an operation on asks to the coordinator, and tells whether it was decided. Only then does it change the asks.
+// forward sends an operation on asks to the coordinator, and reports whether it was decided. If so, it copies the results to asks. Otherwise asks is
+// unchanged.
 func (n *Limiter) forward(op *Operation, asks []Ask) bool {
-	op.Asks = slices.Clone(asks) // so that the asks of ordinary takes can stay on the stack
+	op.Asks = slices.Clone(asks) // clone, so that asks does not escape and ordinary takes can keep it on the stack
 	if n.cfg.Coordinator == nil || !n.cfg.Coordinator.Forward(op) {
 		return false
 	}
@@ -95,20 +98,23 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 // Forward has the coordinator carry out an operation, and reports whether it was decided. It is for use within this module.
 func Forward(n *Limiter, op *Operation) bool { return n.forward(op, op.Asks) }
 
-// Coordinate has the coordinator decide a take or a reservation, and sets the result in op and asks. Without a decision, it is denied.
+// Coordinate asks the coordinator to decide a take or a reservation, and stores the result in op and asks. If it gets no decision, the request is
+// denied.
 func (n *Limiter) Coordinate(op *Operation, asks []Ask) {
 	for i := range asks {
 		asks[i].capCost()
 	}
-	mayBeReplay := op.Key != [12]byte{} && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked }) // the capacity may have been lowered since
+	// A retry with an idempotency key is forwarded even if its cost exceeds the capacity, which may have been lowered since the first attempt.
+	mayBeReplay := op.Key != [12]byte{} && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked })
 	if (mayBeReplay || !deniedOutright(asks)) && n.forward(op, asks) {
 		return
 	}
-	op.Allowed, op.ID = false, ""
+	op.Allowed = false
+	op.ID = ""
 	n.denyHere(asks)
 }
 
-// deniedOutright reports whether a take is denied whatever its buckets hold.
+// deniedOutright reports whether a take is denied regardless of its buckets, because a customer is blocked or a cost exceeds an enforced capacity.
 func deniedOutright(asks []Ask) bool {
 	return slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow })
 }
@@ -117,7 +123,8 @@ func deniedOutright(asks []Ask) bool {
 func (n *Limiter) denyHere(asks []Ask) {
 	denied := deniedOutright(asks)
 	for i := range asks {
-		switch a := &asks[i]; {
+		a := &asks[i]
+		switch {
 		case a.Blocked || a.TooLarge && !a.Limit.Shadow:
 			n.Waits(&a.Decision)
 		case denied || !NeedsCoordinator(asks[i:i+1]):
@@ -134,7 +141,8 @@ func (n *Limiter) denyHere(asks []Ask) {
 	n.noteDenials(asks)
 }
 
-// Repeat counts a denial that this node's buckets have not given, and shortens its waits by the time that has passed since.
+// Repeat counts the denials in asks, which were not decided by this node's buckets, in the statistics. It also shortens their waits by passed, the
+// age of the decision.
 func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed {
@@ -151,7 +159,8 @@ func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 var errUndecided = &api.Refusal{Status: http.StatusServiceUnavailable,
 	Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; check the usage before you retry"}
 
-// GiveBack credits or resets the buckets of asks, on the coordinator if one is strict. A credit sets each Cost to what it has given back.
+// GiveBack credits (OpCredit) or resets (OpReset) the buckets of asks. If any limit is strict, the coordinator does it. A credit sets each Cost to
+// the number of tokens actually credited.
 func (n *Limiter) GiveBack(kind OpKind, asks []Ask) error {
 	if !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict }) {
 		n.GiveBackHere(kind, asks)
@@ -161,10 +170,11 @@ func (n *Limiter) GiveBack(kind OpKind, asks []Ask) error {
 	return nil
 }
 
-// GiveBackHere is GiveBack on this node.
+// GiveBackHere is like GiveBack, but always uses this node's buckets.
 func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 	for i := range asks {
-		if a := &asks[i]; kind == OpReset {
+		a := &asks[i]
+		if kind == OpReset {
 			n.ResetKey(a.Limit, a.Key)
 		} else {
 			n.creditHere(a)
@@ -172,9 +182,9 @@ func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 	}
 }
 
-// Share sends the buckets of a charge, or the reservations of a settlement, to the coordinator, so that the next decision sees them. If there is
-// none, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice. It returns false if a
-// strict limit needed the coordinator's confirmation, and did not get it.
+// Share sends the buckets of a charge, or the reservations of a settlement, to the coordinator, so that its next decision includes them. If no
+// coordinator is reachable, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice. Share returns
+// false if a strict limit needed the coordinator's confirmation and did not get it.
 func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
 	if len(ids) == 0 && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict }) {
 		return true
@@ -183,13 +193,13 @@ func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
 	return n.forward(op, slices.Clone(asks)) && op.Allowed
 }
 
-// Coordinates tells whether this node is the coordinator, and whether it reaches one.
+// Coordinates reports whether this node is the coordinator, and whether it can reach a coordinator.
 func (n *Limiter) Coordinates() (here, available bool) {
 	c := n.cfg.Coordinator
 	return c != nil && c.Coordinates(), c != nil && c.Available()
 }
 
-// AfterStored is Coordinator.AfterStored.
+// AfterStored calls Coordinator.AfterStored.
 //
 // Deprecated: A refund and its record are committed together.
 func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
@@ -200,23 +210,26 @@ func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
 func (n *Limiter) PackAsks(asks []Ask) []byte {
 	all := make([]bucketOf, 0, len(asks))
 	for i := range asks {
-		if a := &asks[i]; !slices.Contains(all[max(0, len(all)-32):], bucketOf{a.Limit, a.Key}) { // otherwise it is a hot key
-			all = append(all, bucketOf{a.Limit, a.Key})
-			if a.Limit.Locks != nil {
-				all = append(all, bucketOf{a.Limit.Locks, a.Limit.Shown(a.Key)})
-			}
+		a := &asks[i]
+		recent := all[max(0, len(all)-32):]
+		if slices.Contains(recent, bucketOf{a.Limit, a.Key}) {
+			continue // a hot key appears many times, and need not be packed again
+		}
+		all = append(all, bucketOf{a.Limit, a.Key})
+		if a.Limit.Locks != nil {
+			all = append(all, bucketOf{a.Limit.Locks, a.Limit.Shown(a.Key)})
 		}
 	}
 	return append(n.pack(math.MaxInt32, all...), nil)[0]
 }
 
-// PackStrict returns a batch of at most size bytes with strict buckets from one of so many parts of the table, from a cursor on. next is the
-// cursor for the rest, or 0.
+// PackStrict encodes buckets of strict limits as a batch of at most size bytes. It divides the bucket table into parts ranges, and scans the range
+// with index part, starting at cursor. next is the cursor for the following call, or 0 at the end of the range.
 func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	return n.store.PackStrict(part, parts, cursor, size)
 }
 
-// StoreStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
+// StoreStrict merges a batch of committed buckets. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
 func (n *Limiter) StoreStrict(batch []byte) error {
 	return n.store.MergeCommitted(store.Committed{Batch: batch, Made: n.Now()})
 }

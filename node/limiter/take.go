@@ -60,28 +60,38 @@ var ErrUnknownLimit = errors.New("unknown limit")
 // pass allows a take that takes nothing.
 func (d *Decision) pass() { d.Allowed, d.Level = true, d.Limit.Capacity-d.Limit.Withheld }
 
-// TryTake is the fast path of Draw for one bucket. It reads the customer's plan and block from the bucket, where they are cached, and does no
-// I/O, reads no system clock, and allocates nothing for a known key. It returns false, having done nothing, if the take is not plain
-// (Limit.Plain), its cost exceeds the customer's own capacity, or there is no memory for its bucket.
+// TryTake is the fast path for taking tokens from a single bucket. The caller sets d.Limit and d.Cost, and passes a normalized bucket key. TryTake
+// writes the result to d, because a Decision is too large to be returned in registers.
 //
-// It fills in d, which has the limit and the cost, because a Decision is too large to be returned in registers.
+// The return value reports whether TryTake made a decision, not whether the take was allowed: that is in d.Allowed. After a decision, d.Limit has the
+// capacity and rate of the key's customer. If TryTake returns false, it has taken nothing and left d unchanged, and the caller must use the general
+// path, Draw. That happens if the limit or the cost rules out the fast path (see Limit.Plain), if the cost exceeds the customer's own capacity, or if
+// there is no memory for a new bucket.
+//
+// TryTake does no I/O, reads no system clock, and does not allocate for a key that already has a bucket. It needs no account lookup either, because
+// the bucket caches the customer's plan and block.
 func (n *Limiter) TryTake(d *Decision, key string) bool {
 	if !d.Limit.Plain(d.Cost) {
 		return false
 	}
-	l, left, outcome := n.store.TryTake(d.Limit, key, d.want())
-	if outcome == store.NoRoom {
+	customerLimit, left, outcome := n.store.TryTake(d.Limit, key, d.want())
+	if outcome == store.NoRoom { // also the outcome for a cost above the customer's capacity
 		return false
 	}
-	if d.Limit, d.Level, d.Allowed = l, left, true; outcome != store.Allowed {
-		if d.setOutcome(outcome); outcome == store.Shadow {
-			d.Allowed, d.Untaken = true, true
+	d.Limit = customerLimit
+	d.Level = left
+	d.Allowed = true
+	if outcome != store.Allowed { // anything but an ordinary take from the key's own bucket
+		d.setOutcome(outcome)
+		if outcome == store.Shadow { // the limit would deny the take, but is not enforced
+			d.Allowed = true
+			d.Untaken = true
 			n.countExcess(d, key)
 		}
 		n.noteDenial(d, key)
 	}
 	if d.mayWait() {
-		n.waitFor(d, key)
+		n.waitFor(d, key) // sets RetryAfter and ResetAfter
 	}
 	return true
 }

@@ -10,25 +10,41 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// mayWait tells whether somebody may have to wait: this request, or the next one like it.
+// mayWait reports whether the decision needs RetryAfter and ResetAfter to be computed. It does if the level is too low for this request or for
+// another of the same cost, and always for a quota, which reports when its window ends.
 func (d *Decision) mayWait() bool {
 	return d.Level < d.want() || d.Limit.Quota().Window != crdt.NoWindow
 }
 
-// waitFor tells an answer how long to wait. It divides, for which no lock need be held.
+// waitFor sets d.RetryAfter and d.ResetAfter, taking expiring overrides and open reservations into account. The caller must hold no shard's lock,
+// which also keeps the slow divisions out of the critical section.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.waitsOf(d, key)
-	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
+	if !d.deniedByOwnBucket() {
+		return
+	}
+	if d.Limit.Expires() {
 		n.waitPastOverride(d, key)
 	}
-	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.freedBy != nil {
+	if !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.freedBy != nil {
 		n.untilSettled(d, key)
 	}
 }
 
-// Waits sets RetryAfter and ResetAfter from the level, by the refill rate or the window. For a sliding window, they are upper bounds.
+// deniedByOwnBucket reports whether the request was denied by the state of the key's own bucket, and not by an overflow bucket, a block, a cost
+// above the capacity or a missing coordinator.
+func (d *Decision) deniedByOwnBucket() bool {
+	if d.Allowed || d.Shared {
+		return false
+	}
+	return !d.Blocked && !d.TooLarge && !d.Undecided
+}
+
+// Waits computes d.RetryAfter and d.ResetAfter from d.Level and the limit's refill rate or window. For a sliding window, the results are upper
+// bounds.
 func (n *Limiter) Waits(d *Decision) {
-	switch l := d.Limit; {
+	l := d.Limit
+	switch {
 	case d.Blocked || d.want() > l.Effective() && (!d.Allowed || l.Window == crdt.NoWindow):
 		d.ResetAfter = api.Never
 	case d.Undecided:
@@ -37,7 +53,7 @@ func (n *Limiter) Waits(d *Decision) {
 	case l.InFlight:
 		d.ResetAfter = 0
 		if d.Level < crdt.Token {
-			d.ResetAfter = time.Second // nobody knows when a call ends
+			d.ResetAfter = time.Second // a guess, as the end of a running call cannot be predicted
 		}
 	case l.Sliding > 0:
 		d.ResetAfter = longestSlidingWait(l, d.want(), d.Level)
@@ -45,7 +61,7 @@ func (n *Limiter) Waits(d *Decision) {
 		d.ResetAfter = n.untilSteps(d)
 	case l.Window == crdt.NoWindow:
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
-	case !d.Allowed && d.want() <= d.Level+l.Withheld: // the partition may end long before the window
+	case !d.Allowed && d.want() <= d.Level+l.Withheld: // only a partition withholds the tokens, and it may end long before the window
 		d.ResetAfter = min(n.cfg.Lease, n.untilReset(l))
 	case l.Window == crdt.Lifetime || l.Base() == 0 || !d.Allowed && d.want() > l.Base(): // top-ups end with their window
 		d.ResetAfter = api.Never
@@ -61,12 +77,13 @@ func (n *Limiter) Waits(d *Decision) {
 	}
 }
 
-// untilReset is how long a quota has to go.
+// untilReset returns the time until the quota's current window ends, and at least a millisecond.
 func (n *Limiter) untilReset(l *Limit) time.Duration {
 	return max(time.Millisecond, n.clock.Until(l.End()))
 }
 
-// untilSteps is untilReset for a short window. A denied take also waits for the windows that pay off a debt.
+// untilSteps is like untilReset, for a window shorter than a minute. For a denied take, it adds the windows that are needed to pay off the bucket's
+// debt.
 func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	l := d.Limit
 	wait := n.untilReset(l)
@@ -76,7 +93,7 @@ func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	return n.atLeastLeaseIfStopped(l, wait) + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
 }
 
-// FullAfter is how long a bucket takes until nothing of it is used.
+// FullAfter returns the time until the bucket is full again. For a quota or a key that is locked out, it returns ResetAfter.
 func (d *Decision) FullAfter() time.Duration {
 	switch {
 	case d.Limit.Quota().Window != crdt.NoWindow:
@@ -93,8 +110,8 @@ func (d *Decision) FullAfter() time.Duration {
 	return d.Limit.Rate.Time(max(0, d.Limit.Capacity-d.Level))
 }
 
-// RetryAfter is how long a bucket takes to refill by m, if that is more than 0: at least the
-// lease while refill is frozen.
+// RetryAfter returns the time that a bucket of l needs to refill by m, or 0 if m is not positive. While a partition has stopped the refill, the
+// result is at least Config.Lease.
 func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 	if m <= 0 {
 		return 0
@@ -110,7 +127,8 @@ func (n *Limiter) atLeastLeaseIfStopped(l *Limit, wait time.Duration) time.Durat
 	return wait
 }
 
-// untilSettled shortens a wait: if estimates hold what is missing, it is there when enough of them have ended.
+// untilSettled shortens the waits of a denial if open reservations hold the missing tokens. The request can be retried as soon as enough of those
+// reservations have expired and been refunded.
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
 	at, ok := n.freedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
@@ -139,7 +157,7 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 		return
 	}
 	b := crdt.Bucket{Filled: -n.usedAt(d, key, left)}
-	if l.Window == crdt.NoWindow { // the expiry makes no debt
+	if l.Window == crdt.NoWindow { // the expiry of an override must not put a token bucket into debt
 		limit.CarryDebt(next, &b, l.Capacity)
 	}
 	then := Decision{Limit: next, Cost: d.Cost, Level: next.Effective() - next.Withheld - b.Used()}
@@ -152,7 +170,7 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	switch {
 	case then.ResetAfter == api.Never:
 		d.ResetAfter, d.RetryAfter = api.Never, api.Never
-	case next.RefillRate() != crdt.Rate{}: // it refills from the expiry on
+	case next.RefillRate() != crdt.Rate{}: // the new rate applies only from the expiry on
 		d.ResetAfter = left + min(then.ResetAfter, api.Never-left)
 		d.RetryAfter = d.ResetAfter
 	default:
@@ -160,11 +178,12 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	}
 }
 
-// usedAt returns what will be used of a denied request's bucket after a while, if nothing is taken meanwhile. It reads the bucket, because a
-// denial by a capacity of 0 has not.
+// usedAt predicts the usage of a denied request's bucket once the duration after has passed, assuming no further takes. It reads the bucket instead
+// of using d.Level, because a request that a capacity of 0 denies never opens the bucket.
 func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Milli {
 	l := d.Limit
-	switch resets := after >= n.clock.Until(l.End()); {
+	resets := after >= n.clock.Until(l.End())
+	switch {
 	case l.InFlight:
 		return l.Capacity - d.Level
 	case l.Window != crdt.NoWindow && resets:

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Where waiting is of no use, an answer names no time.
+// If waiting cannot help, the decision reports api.Never instead of a wait.
 func TestWhatNeverComesBackHasNoWait(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	def := q.Find("bench").Definition
@@ -30,10 +30,11 @@ func TestWhatNeverComesBackHasNoWait(t *testing.T) {
 	}
 }
 
-// If estimates hold what is missing, it is there when the last of them ends.
+// If open reservations hold the missing tokens, the wait ends when those reservations expire.
 func TestEstimatesShortenAWait(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
-	held, until := int64(0), q.Now().Add(7*time.Second)
+	held := int64(0)
+	until := q.Now().Add(7 * time.Second)
 	q.freedBy = func(_ *Limit, _ string, tokens int64) (time.Time, bool) { return until, tokens <= held }
 	q.take(100, true, 0)
 	for _, c := range []struct {
@@ -47,7 +48,7 @@ func TestEstimatesShortenAWait(t *testing.T) {
 	}
 }
 
-// A client that waits as long as it was told is let in, though the node's clock has not ticked yet.
+// A client that waits as long as it was told is allowed, even if the node's refill clock has not ticked yet.
 func TestWhoWaitsIsNotRefusedAgain(t *testing.T) {
 	n := quietNode(t, 1, "1", 10)
 	n.Take("bench", "alice", 1)

@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Each share of the capacity warns from the first token above it on.
+// Each warn_at threshold applies from the first token that exceeds it.
 func TestEachShareWarns(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	limit := crdt.Definition{Name: "bench", Capacity: 100 * crdt.Token, Window: crdt.Day, WarnAt: 80, WarnMore: []uint8{90, 95}, MaxBuckets: 1000}
