@@ -37,6 +37,9 @@ info:
     | with both | 400 | 400 | the secret |
 
     If it knows neither, the response has `"read_as":"secret"`, and an import has a warning. Billing systems must write hashes with `sha256:`.
+
+    Without the prefix, 64 digits or upper-case digits are always the secret. An import that has the columns `used` and `topped_up`, as a usage export does,
+    reads 32 unknown digits as a hash.
 servers: [{url: /}]
 tags:
   - {name: decisions, description: Consume and refund tokens.}
@@ -108,7 +111,7 @@ components:
         Send an empty value for an attribute that the request lacks, and repeat the field for one that it repeats. Unknown fields are ignored.
 
         With `keys=auto`, a key in the URL is a default. The node uses it unless the limit or group has conditions, several key names, or a key with
-        `query`, `cookie` or `lowercase`. If that ignores a configured key, the response says so in `unused_key`. Without a key in the URL, a limit
+        `query`, `cookie`, `claim`, `host` or `lowercase`. If that ignores a configured key, the response says so in `unused_key`. Without a key in the URL, a limit
         that has no `key` setting counts by address.
 
         Begin with only `peer` and `keys`. If the limits need more, the node consumes nothing, and returns 428 with the complete list in `X-RateLimit-Needs`.
