@@ -2,9 +2,10 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// A config edit can give a limit's name to other buckets, so a reservation records which of them hold its estimate. Like zeroMark, the record is
-// a slot that has taken one token and given it back, which older nodes keep and forward. The value is in the writer, because a batch lists each
-// writer only once, and because older nodes would take a large P for a refund:
+// After a config edit, a limit's name can refer to a different set of buckets. So a reservation records a counter: a number that identifies the set
+// that holds its estimate. Like zeroMark, the counter is stored as a slot that has taken one token and given it back, which older nodes keep and
+// forward. The value is encoded in the slot's writer ID, because a batch lists each writer only once, and because older nodes would mistake a large P
+// for a refund:
 //
 //	┌──────────┬───────────┐
 //	│ "cntr" 4 │ counter 4 │
@@ -13,7 +14,7 @@ const counterMark = 0x636e7472
 
 func isCounter(s crdt.Slot) bool { return s.Writer>>32 == counterMark && s.P == 1 && s.N == 1 }
 
-// Counter returns what SetCounter has recorded, or 0, as for the reservations of older nodes.
+// Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in the reservations of older nodes.
 func (r *Reservation) Counter() (counter uint32) {
 	for _, s := range r.Account() {
 		if isCounter(s) {
@@ -30,12 +31,13 @@ func (r *Reservation) SetCounter(counter uint32) {
 	}
 }
 
-// RefundedTwice returns how many tokens all writers have given back, apart from the one that has given back the most.
+// RefundedTwice returns the number of tokens that may be duplicate refunds: the sum of all writers' refunds, minus the largest writer's.
 func (r *Reservation) RefundedTwice() int64 {
 	var all, largest int64
 	for _, s := range r.Account() {
 		if !isMark(s) {
-			all, largest = all+s.P, max(largest, s.P)
+			all += s.P
+			largest = max(largest, s.P)
 		}
 	}
 	return all - largest

@@ -2,7 +2,8 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// finalMark is "finalamt" in ASCII. Like zeroMark, it is a slot that has taken one token and given it back, which older nodes keep and forward.
+// finalMark is the writer ID of the slot that marks a settlement as finalized. It is "finalamt" in ASCII. As with zeroMark, the slot has taken one
+// token and given it back, so older nodes keep and forward it.
 const finalMark crdt.Writer = 0x66696e616c616d74
 
 // Finalize fixes the amount of a settled reservation, so that it outranks any other settlement. Only the leader of strict limits calls it.
@@ -17,7 +18,7 @@ func (r *Reservation) Finalize() {
 
 func (r *Reservation) isFinalized() bool { return r.AppliedBy(finalMark) }
 
-// joinedUsed returns the settlement that counts of two copies: a finalized one, or else the larger.
+// joinedUsed returns the field used for the merge of two copies. A finalized settlement wins, and otherwise the larger one does.
 func joinedUsed(a, b *Reservation) int64 {
 	switch {
 	case a.isFinalized() == b.isFinalized():

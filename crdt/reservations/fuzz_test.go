@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// FuzzReservations: what decodes re-encodes to the very same bytes; nothing panics.
+// FuzzReservations checks that decoding never panics, and that any batch that decodes is encoded again to the same bytes.
 func FuzzReservations(f *testing.F) {
 	values.Seeds(f, "reservations")
 	f.Fuzz(func(t *testing.T, in []byte) {
@@ -35,7 +35,7 @@ func FuzzReservations(f *testing.F) {
 	})
 }
 
-// Bytes that are not what the encoder writes are refused, each for its reason.
+// The decoder rejects input that the encoder would not write, with the right error for each case.
 func TestForgedReservationsAreRefused(t *testing.T) {
 	id := make([]byte, 24)
 	head := []any{5, []int{2}, "l", "n", []int{1}, 9}

@@ -10,21 +10,21 @@ import (
 // and the first 12 bytes of its ID are a hash of the request. So its attempts on several nodes find each other.
 type Request uint8
 
-// The requests. The numbers are stored.
+// The values of Request are stored and replicated, so they must not change.
 const (
 	Reserve Request = iota
 	Take
 	Charge
 	Credit
-	Reset      // of anything but a quota
-	QuotaReset // a credit of the confirmed usage
-	Refund     // moves nothing itself, and voids the takes with its hash
+	Reset      // a reset of any limit that is not a quota
+	QuotaReset // a reset of a quota, recorded as a credit of its confirmed usage
+	Refund     // moves no tokens itself, but voids the takes whose IDs start with the same hash
 )
 
-// Tagged reports whether a record says more than older nodes can read. Such records are replicated and stored apart from the others.
+// Tagged reports whether a record has fields that older nodes cannot read. Such records are replicated and stored separately from the others.
 func (r *Reservation) Tagged() bool { return r.Request != Reserve || r.Void || r.Split != nil }
 
-// quotaResetKept is long enough for the retries of an invoice.
+// quotaResetKept is how long the record of a quota reset is kept after its deadline. It is long enough for the retries of an invoicing job.
 const quotaResetKept = 8 * 24 * time.Hour
 
 // KeptUntil returns the last Unix second in which the record is remembered.
@@ -50,7 +50,7 @@ func (r *Reservation) moved() int64 {
 	return min(sum, maxMoved)
 }
 
-// Track makes later changes of the account count as unconfirmed.
+// Track adds confirmedSlot to the account, so that later changes of the account count as unconfirmed.
 func (r *Reservation) Track() {
 	if !r.Tracked() && len(r.Account()) < maxWriters {
 		r.account.Raise(confirmedSlot, r.moved(), r.moved())
@@ -63,7 +63,7 @@ func (r *Reservation) Tracked() bool { return r.AppliedBy(confirmedSlot.Writer) 
 // Unconfirmed reports whether the account has a change that a majority is not known to have.
 func (r *Reservation) Unconfirmed() bool { return r.UnconfirmedTokens() > 0 }
 
-// UnconfirmedTokens returns the sum of those changes, in either direction.
+// UnconfirmedTokens returns the sum of the charges and credits in the account that a majority is not known to have stored.
 func (r *Reservation) UnconfirmedTokens() int64 {
 	if s, tracked := r.account.Slot(confirmedSlot); tracked {
 		return max(0, r.moved()-s.P)
@@ -71,7 +71,7 @@ func (r *Reservation) UnconfirmedTokens() int64 {
 	return 0
 }
 
-// Confirm records that a majority has stored a copy that r includes, and reports whether that is news.
+// Confirm records that a majority has stored a copy that r includes, and reports whether r has changed.
 func (r *Reservation) Confirm(stored *Reservation) bool {
 	s, tracked := r.account.Slot(confirmedSlot)
 	more := min(stored.moved(), r.moved()) - s.P

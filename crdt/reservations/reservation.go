@@ -1,4 +1,4 @@
-// Package reservations holds estimates of what a request will cost, and what it has really cost.
+// Package reservations defines the replicated record of a reservation: an estimate of what a request will cost, and what it has really cost.
 package reservations
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// ID names a reservation, and says from when until when it holds. Integers are big endian:
+// ID identifies a reservation, and encodes when it was made and when it expires. Integers are big endian:
 //
 //	┌───────────┬─────────────┬──────────────┬─────────────┬──────────┐
 //	│ random 12 │ hash 2      │ term 2       │ deadline 4  │ check 4  │
@@ -22,10 +22,11 @@ import (
 //	│           │ two         │ it was made  │             │          │
 //	└───────────┴─────────────┴──────────────┴─────────────┴──────────┘
 //
-// The first release made 16 random bytes: so only the hash tells whether there is a term. The node that made the ID uses the check.
+// In the IDs of the first release, the first 16 bytes are random, so only a matching hash shows that the term is valid. The check is a checksum that
+// package reserve fills in and verifies.
 type ID [24]byte
 
-// NewID makes an ID at a time in Unix seconds. The check is left 0.
+// NewID returns the ID of a reservation that is made at now and expires at deadline, both in Unix seconds. The check is left 0.
 func NewID(random [12]byte, now, deadline int64) (id ID) {
 	copy(id[:], random[:])
 	binary.BigEndian.PutUint16(id[14:], uint16(min(deadline-now, math.MaxUint16)))
@@ -36,7 +37,7 @@ func NewID(random [12]byte, now, deadline int64) (id ID) {
 
 func (id *ID) termHash() uint16 { return uint16(xxhash.Sum64(id[14:20])) }
 
-// Made returns when the reservation was made, in Unix seconds, if the ID says so.
+// Made returns when the reservation was made, in Unix seconds. known is false for an ID of the first release, which does not contain that time.
 func (id *ID) Made() (at int64, known bool) {
 	return id.Deadline() - int64(binary.BigEndian.Uint16(id[14:])), binary.BigEndian.Uint16(id[12:]) == id.termHash()
 }
@@ -47,13 +48,13 @@ func (id *ID) Deadline() int64 { return int64(binary.BigEndian.Uint32(id[16:])) 
 // Kept is how long after its deadline a reservation is remembered, so that a late settlement still counts.
 const Kept = 5 * time.Minute
 
-// Absent tells whether the reservation is to be treated as if it did not exist. Nodes check that before they join one. Otherwise a reservation
-// that some have forgotten would come back from others.
+// Absent reports whether the deadline passed more than Kept before now, so that the reservation is treated as if it did not exist. Nodes do not merge
+// such a reservation, or one that some nodes have forgotten would come back from the others.
 func (id *ID) Absent(now int64) bool { return now > id.Deadline()+int64(Kept/time.Second) }
 
 const (
-	maxWriters = 64      // that have moved tokens for one reservation
-	maxMoved   = 1 << 50 // tokens of one writer, each way
+	maxWriters = 64      // maximum number of slots in the account of one reservation
+	maxMoved   = 1 << 50 // maximum number of tokens that one writer can take, or give back
 )
 
 // Reservation is an estimate that was taken from a bucket, and what was really used. Join merges two copies:
@@ -63,23 +64,24 @@ const (
 //   - The account is a PN-counter of tokens. Each writer has a slot: N is what it has taken from the bucket for this reservation, P what it
 //     has given back. So Net is what the bucket has paid.
 //
-// A node that sees Net differ from Target moves the difference in the bucket, and records that in the account. If several nodes do so at the
-// same time, the account shows that they moved too much, and one of them moves it back. It would not do to let one responsible node write a
-// single number: behind a partition two nodes may believe to be responsible, and the account would lose what one of them has moved.
+// A node that sees Net differ from Target charges or credits the difference to the bucket, and records that in the account. If several nodes do so at
+// the same time, the merged account shows that they moved too much, and one of them moves the excess back. A single number that the responsible node
+// writes would not be enough: during a partition, two nodes may both consider themselves responsible, and the change of one would be lost.
 type Reservation struct {
 	ID ID
 	crdt.Estimate
 	Request Request
 	Void    bool   // another attempt of the request counts instead, or it was refunded
-	Split   *Split // nil: it concerns only its own limit
-	used    int64  // and 1; 0: not settled
+	Split   *Split // nil unless the request is divided among the quotas of a spending chain
+	used    int64  // tokens used plus 1, or 0 if the reservation is not settled
 	account crdt.PNCounter
 }
 
-// Known tells whether the estimate is known.
+// Known reports whether the estimate is known. If it is not, the record is a placeholder for a settlement that has arrived first.
 func (r *Reservation) Known() bool { return r.Limit != "" }
 
-// Settle records how many tokens were used, unless it was settled with more, or is finalized.
+// Settle records how many tokens were used, and reports whether the record has changed. It does nothing if the record was settled with more tokens,
+// or is finalized.
 func (r *Reservation) Settle(used int64) (changed bool) {
 	if r.isFinalized() {
 		return false
@@ -92,7 +94,8 @@ func (r *Reservation) Settle(used int64) (changed bool) {
 // Used returns how many tokens were used, if that is known.
 func (r *Reservation) Used() (tokens int64, settled bool) { return r.used - 1, r.used > 0 }
 
-// Target returns what the bucket has to pay: what was used, or the estimate as long as that is not known, or nothing after the deadline.
+// Target returns the number of tokens that the bucket should have paid at now, in Unix seconds. That is the usage once the reservation is settled.
+// Until then it is the estimate, or 0 after the deadline. It is 0 for a void record, and negative for a credit or a quota reset.
 func (r *Reservation) Target(now int64) int64 {
 	switch {
 	case r.Apart || !r.Known():
@@ -116,8 +119,8 @@ func (r *Reservation) Target(now int64) int64 {
 // Net returns what the bucket has paid, as far as this node knows.
 func (r *Reservation) Net() int64 { return -r.account.Value() }
 
-// Apply records that a writer has taken so many more tokens from the bucket, or given them back if more is negative. It returns false if the
-// account has no room for the writer: then no tokens must be moved.
+// Apply records that a writer has taken more tokens from the bucket, or has given tokens back if more is negative. It returns false if the account
+// has no room for the writer. The caller must not change the bucket in that case.
 //
 // The node that makes a reservation applies its estimate, even if that is 0.
 func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
@@ -135,8 +138,9 @@ func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
 // takenSlot is the slot of the account in which SetTakenAt records a time, as both P and N. No node has its writer.
 var takenSlot = crdt.SlotID{}
 
-// TakenAt returns a time in Unix milliseconds that orders the estimate among resets and config changes: those at or after it came later. It is the
-// start of the second in the ID, unless SetTakenAt has set another. An ID of the first release counts as made just now.
+// TakenAt returns a time in Unix milliseconds that orders the estimate among resets and config changes: a reset or change at or after this time
+// happened after the estimate was taken. It is the start of the second in the ID, unless SetTakenAt has set a later time. For an ID of the first
+// release, which has no such second, it is math.MaxInt64.
 func (r *Reservation) TakenAt() int64 {
 	if s, found := r.account.Slot(takenSlot); found {
 		return s.P
@@ -149,43 +153,48 @@ func (r *Reservation) TakenAt() int64 {
 
 // SetTakenAt sets TakenAt of a new reservation whose estimate was taken from a bucket.
 func (r *Reservation) SetTakenAt(at int64) {
-	if at = min(at, maxMoved); at > r.TakenAt() {
+	at = min(at, maxMoved)
+	if at > r.TakenAt() {
 		r.account.Raise(takenSlot, at, at)
 	}
 }
 
-// AppliedBy tells whether the writer has moved tokens for the reservation.
+// AppliedBy reports whether the account has a slot for the writer, which for a node means that it has moved tokens for the reservation.
 func (r *Reservation) AppliedBy(w crdt.Writer) bool {
 	_, found := r.account.Slot(crdt.SlotID{Writer: w})
 	return found
 }
 
-// Account returns the reservation's own memory, which must not be changed.
+// Account returns the slots of the account. The slice is not a copy, and must not be changed.
 func (r *Reservation) Account() []crdt.Slot { return r.account.Slots() }
 
 // AddSlot adds a slot of another copy's Account.
 func (r *Reservation) AddSlot(s crdt.Slot) { r.account.Raise(s.SlotID, s.P, s.N) }
 
-// MoveInto is crdt.PNCounter.MoveInto for the account.
+// MoveInto stores the account's slots in room, to save an allocation. See crdt.PNCounter.MoveInto.
 func (r *Reservation) MoveInto(room []crdt.Slot) { r.account.MoveInto(room) }
 
-// Join adds to r what another copy of the reservation knows.
+// Join merges another copy of the reservation into r, and reports whether r has changed.
 func (r *Reservation) Join(o *Reservation) (learnt bool) {
 	used := joinedUsed(r, o)
 	learnt = used != r.used || o.Request > r.Request || o.Void && !r.Void
-	r.used, r.Request, r.Void = used, max(r.Request, o.Request), r.Void || o.Void
+	r.used = used
+	r.Request = max(r.Request, o.Request)
+	r.Void = r.Void || o.Void
 	if !o.Known() {
 		return learnt
 	}
 	if compare(&r.Estimate, &o.Estimate) < 0 {
-		r.Estimate, learnt = o.Estimate, true
+		r.Estimate = o.Estimate
+		learnt = true
 	}
 	grown, _ := r.account.Join(&o.account, maxWriters)
 	r.readZero()
 	return r.JoinSplit(o.Split) || learnt || grown
 }
 
-// compare orders estimates. Copies differ only if two nodes made the same renewal, or an ID is forged: then the largest counts on all nodes.
+// compare orders estimates, so that all nodes keep the same one: the largest. The estimates of one ID differ only if two nodes have made the same
+// renewal, or if the ID is forged.
 func compare(e, o *crdt.Estimate) int {
 	return cmp.Or(strings.Compare(e.Limit, o.Limit), strings.Compare(e.Key, o.Key), strings.Compare(e.Node, o.Node),
 		cmp.Compare(wireCost(e), wireCost(o)), cmp.Compare(wire.Bit(e.Apart), wire.Bit(o.Apart)))

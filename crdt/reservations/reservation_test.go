@@ -15,7 +15,7 @@ import (
 
 const reservedUntil = 1_800_000_000
 
-// idOf is one as older nodes made them: all of it but the deadline random.
+// idOf returns an ID in the format of the first release, which has a deadline but no creation time.
 func idOf(n byte, deadline int64) (id ID) {
 	id[0] = n
 	binary.BigEndian.PutUint32(id[16:], uint32(deadline))
@@ -36,7 +36,7 @@ func clone(r *Reservation) *Reservation {
 	return &c
 }
 
-// same ignores the order of slots, which is each node's own.
+// same reports whether two copies are equal. It ignores the order of slots, which differs between nodes.
 func same(a, b *Reservation) bool {
 	slots := func(r *Reservation) map[crdt.Slot]bool {
 		return maps.Collect(func(yield func(crdt.Slot, bool) bool) {
@@ -45,10 +45,11 @@ func same(a, b *Reservation) bool {
 			}
 		})
 	}
-	return a.ID == b.ID && a.used == b.used && a.Estimate == b.Estimate && a.Net() == b.Net() && maps.Equal(slots(a), slots(b))
+	sameFields := a.ID == b.ID && a.used == b.used && a.Estimate == b.Estimate
+	return sameFields && a.Net() == b.Net() && maps.Equal(slots(a), slots(b))
 }
 
-// What the bucket is to bear, from the reservation to long after.
+// Target returns what the bucket has to pay at each stage, from the start of a reservation until long after its deadline.
 func TestTheTargetOfAReservation(t *testing.T) {
 	open := reservation(1, 100, 7)
 	settled, apart := reservation(1, 100, 7), reservation(1, 100, 7)
@@ -76,8 +77,8 @@ func TestTheTargetOfAReservation(t *testing.T) {
 	}
 }
 
-// mesh is copies of one reservation on several nodes, and of the bucket that bears it: two values,
-// that travel together. A node moves what it thinks is missing, whatever the others do.
+// mesh holds several nodes' copies of one reservation and of its bucket, which are replicated together. Each node charges or credits what its own
+// copy says is missing, regardless of what the others do.
 type mesh struct {
 	nodes  []*Reservation
 	bucket []*crdt.PNCounter
@@ -95,8 +96,8 @@ func (m *mesh) review(i int, now int64) {
 	}
 }
 
-// Whichever nodes review a reservation, in whatever order and however often, and whatever the others know
-// of it: when all have met and one has looked once more, the bucket bears exactly what was used.
+// Any nodes may review a reservation, in any order, any number of times, and with stale copies. Once all copies are merged and one node has reviewed
+// it again, the bucket has paid exactly what was used.
 func TestWhoeverBearsItTheBucketEndsAtTheTarget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &mesh{}
@@ -186,7 +187,7 @@ func TestReservationsJoinByTheLaws(t *testing.T) {
 	})
 }
 
-// What changed a reservation is told to others, and what did not is not.
+// An update reports a change only if it has changed the reservation, so that only real changes are replicated.
 func TestAChangeOfAReservationIsTold(t *testing.T) {
 	a, b := reservation(1, 100, 7), reservation(1, 100, 7)
 	if _, settled := a.Used(); settled || a.Join(b) {
@@ -257,7 +258,7 @@ func unpack(batch []byte) (all []*Reservation, err error) {
 	return all, err
 }
 
-// Whatever goes into a batch comes out of it, and the batch is as small as promised.
+// A batch decodes to the reservations that were packed, and respects its size limit.
 func TestABatchOfReservationsBringsBackWhatWentIn(t *testing.T) {
 	var p Packer
 	rapid.Check(t, func(t *rapid.T) {

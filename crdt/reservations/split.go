@@ -16,8 +16,8 @@ import (
 // Shares cannot merge by their maximum: (10, 20) and (0, 30) would make 40. So the highest version wins as a whole.
 type Split struct {
 	Link    bool
-	Version uint64  // 0: only the estimate is divided
-	Shares  []Share // sorted by limit. The quotas of a version that has lost stay listed
+	Version uint64  // 0 if only the estimate has been divided, and not yet the usage
+	Shares  []Share // sorted by limit; after a merge, the quotas of the lower version stay listed
 }
 
 // Share is one quota's part of an estimate and of the usage, in tokens.
@@ -26,7 +26,7 @@ type Share struct {
 	Reserved, Used int64
 }
 
-// maxShares leaves room for edits of a chain during a call.
+// maxShares is the maximum number of shares. It exceeds the length of a chain, because the chain can be edited while a reservation is open.
 const maxShares = 4 * crdt.MaxChain
 
 // Of returns a quota's share. s may be nil.
@@ -58,10 +58,14 @@ func (s *Split) Total() (sum Share) {
 // AwaitsSplit reports whether a head is settled with a usage that its shares do not add up to.
 func (r *Reservation) AwaitsSplit() bool {
 	s := r.Split
-	return s != nil && !s.Link && !r.Void && r.used > 0 && (s.Version == 0 || s.Total().Used != r.used-1)
+	isHead := s != nil && !s.Link
+	if !isHead || r.Void || r.used <= 0 {
+		return false
+	}
+	return s.Version == 0 || s.Total().Used != r.used-1
 }
 
-// JoinSplit merges a split, whose shares may be in any order, and reports whether that is news.
+// JoinSplit merges a split, whose shares may be in any order, and reports whether r has changed.
 func (r *Reservation) JoinSplit(o *Split) bool {
 	if o == nil {
 		return false
@@ -102,7 +106,7 @@ func (s *Split) Append(b []byte) []byte {
 	return b
 }
 
-// DecodeSplit returns nil for anything that Append does not write for a valid split.
+// DecodeSplit decodes the output of Append. It returns nil for any input that Append would not write for a valid split.
 func DecodeSplit(encoded string) *Split {
 	rest := []byte(encoded)
 	next := func(most uint64) uint64 {

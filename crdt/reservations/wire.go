@@ -31,20 +31,20 @@ const (
 	tagRequest, tagVoid = 1, 2
 	tagSplit            = 3 // its value is binary: see Split.Append
 	maxTags             = 16
-	headSize            = 1 + 5 + 5 // without names and writers, at most
+	headSize            = 1 + 5 + 5 // maximum bytes of a batch's header, without names and writers
 
-	bareEntry  = 2 // only what was used
-	wholeEntry = 7 // and slots
+	bareEntry  = 2 // elements of an entry that has only an ID and a settlement
+	wholeEntry = 7 // elements of an entry with an estimate, not counting its slots and tags
 )
 
-// Packer builds batches of reservations. The zero value is ready.
+// Packer builds batches of reservations. The zero value is ready to use.
 type Packer struct {
 	batch  wire.Packer[string, crdt.Writer]
 	tagged bool
 }
 
-// Add appends a reservation, and returns false if the batch has more than max bytes then. Only the first one may be larger. A reservation of
-// which nothing is known is left out.
+// Add appends a reservation to the batch. If the batch would exceed max bytes, it adds nothing and returns false, except that the first reservation
+// is always added. A record with neither an estimate nor a settlement is skipped.
 func (p *Packer) Add(r *Reservation, max int) bool {
 	if !r.Known() && r.used == 0 {
 		return true
@@ -117,12 +117,13 @@ func (p *Packer) Take(dst []byte) []byte {
 	})
 }
 
-// HasKeys reports whether a batch has records of idempotency keys.
+// HasKeys reports whether a batch has Tagged records, such as those of idempotency keys.
 func HasKeys(batch []byte) bool { return len(batch) > 0 && batch[0] == taggedFormat }
 
-// Each calls each for the reservations of a batch, up to the first one that is invalid.
+// Each decodes a batch, and calls each for every reservation in it. It stops at the first invalid one, and returns an error.
 func Each(batch []byte, each func(*Reservation)) error {
-	r, number := reader{tagged: HasKeys(batch)}, uint64(format)
+	r := reader{tagged: HasKeys(batch)}
+	number := uint64(format)
 	if r.tagged {
 		number = taggedFormat
 	}
@@ -130,7 +131,8 @@ func Each(batch []byte, each func(*Reservation)) error {
 	r.Names.Load(&r.Reader, 2*crdt.MaxLimits, func() string { return string(r.String(1, crdt.MaxName)) })
 	r.LoadWriters()
 	for r.More() {
-		if next := r.reservation(); r.Err() == nil {
+		next := r.reservation()
+		if r.Err() == nil {
 			each(next)
 		}
 	}
@@ -157,7 +159,8 @@ func (r *reader) reservation() *Reservation {
 		}
 		return out
 	}
-	slots, hasTags := (n-wholeEntry)/3, r.tagged && (n-wholeEntry)%3 == 1
+	slots := (n - wholeEntry) / 3
+	hasTags := r.tagged && (n-wholeEntry)%3 == 1
 	if r.Err() == nil && (n < wholeEntry || (n-wholeEntry)%3 != 0 && !hasTags) {
 		r.Fail("wrong entry length")
 	}
@@ -192,14 +195,16 @@ func (r *reader) tags(out *Reservation) {
 		case tagVoid:
 			out.Void = r.Uint(1) == 1
 		case tagSplit:
-			if out.Split = DecodeSplit(string(r.Bytes(maxShares * (crdt.MaxName + 32)))); out.Split == nil {
+			out.Split = DecodeSplit(string(r.Bytes(maxShares * (crdt.MaxName + 32))))
+			if out.Split == nil {
 				r.Fail("invalid split")
 			}
 		default:
 			r.Uint(math.MaxUint64)
 		}
 	}
-	if n%2 != 0 || !out.Tagged() || out.used == 0 && (out.Request != Reserve || out.Void) {
+	mustBeSettled := out.Request != Reserve || out.Void
+	if n%2 != 0 || !out.Tagged() || mustBeSettled && out.used == 0 {
 		r.Fail("invalid request")
 	}
 }

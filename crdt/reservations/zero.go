@@ -6,9 +6,10 @@ import "github.com/openclaw/edge/crdt"
 // zeroMark that has taken one token and given it back. Older nodes keep and forward that slot. If one of them owns the reservation, it holds a
 // token until the settlement and records that in the account, so the final usage is the same.
 
-// zeroMark is "estimat0" in ASCII. A node has this writer ID with a probability of 2^-64.
+// zeroMark is the writer ID of the slot that marks an estimate of 0. It is "estimat0" in ASCII. A node has this ID with a probability of 2^-64.
 const zeroMark crdt.Writer = 0x657374696d617430
 
+// wireCost returns the cost that is encoded for an estimate, which is never 0.
 func wireCost(e *crdt.Estimate) int64 { return max(1, e.Cost) }
 
 // markZero adds the mark to a new reservation whose estimate is 0.
@@ -18,7 +19,7 @@ func (r *Reservation) markZero() {
 	}
 }
 
-// readZero undoes wireCost.
+// readZero restores an estimate of 0 that was encoded as 1.
 func (r *Reservation) readZero() {
 	if r.Cost == 1 && r.AppliedBy(zeroMark) {
 		r.Cost = 0
