@@ -14,8 +14,8 @@ import (
 
 // This file finds the attempts of a request with an idempotency key, and decides which of them counts.
 
-// recordsOf returns the records of an operation, and whether they stand for all of it. After a config edit, a limit without one has joined the
-// group since. Caller holds mu.
+// recordsOf returns the records of an operation's earlier attempt, and whether they cover the whole operation. If the config was edited after that
+// attempt, a limit without a record is assumed to have joined the group since, and does not count as missing. Caller holds mu.
 func (r *Reservations) recordsOf(op *limiter.Operation) (known []*reservation, complete bool) {
 	missing := false
 	for i := range op.Asks {
@@ -34,8 +34,9 @@ func (r *Reservations) recordsOf(op *limiter.Operation) (known []*reservation, c
 		}
 	}
 	return known, len(known) > 0 && !slices.ContainsFunc(known, func(rec *reservation) bool {
-		return missing && (!edited || rec.made() > r.limitsChanged) ||
-			op.Kind == limiter.OpReserve && !bytes.Equal(rec.ID[12:20], known[0].ID[12:20])
+		precedesEdit := edited && rec.made() <= r.limitsChanged
+		isOtherAttempt := op.Kind == limiter.OpReserve && !bytes.Equal(rec.ID[12:20], known[0].ID[12:20]) // the IDs have different times
+		return missing && !precedesEdit || isOtherAttempt
 	})
 }
 
@@ -88,25 +89,27 @@ func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reserv
 	return xorLimit(id, "bucket "+strconv.Itoa(earlier)) // no limit has such a name
 }
 
-// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest with the highest stamp,
-// whose response the caller has.
+// compareAttempts orders the attempts of a request so that the one that counts is the greatest. A refund or a settled reservation wins, then the
+// highest stamp, and then the latest attempt, because the caller has received that one's response.
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
-	if a.Request == reservations.Credit && a.Apart != b.Apart { // a node that knew of no usage has given nothing back
+	// A credit on a node that knew of no usage has given nothing back, so the other credit counts.
+	if a.Request == reservations.Credit && a.Apart != b.Apart {
 		return cmp.Compare(usedA, usedB)
 	}
 	return cmp.Or(cmp.Compare(a.Request, b.Request), cmp.Compare(min(0, usedA), min(0, usedB)), cmp.Compare(a.stamp(), b.stamp()),
 		cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-// withStamp returns the ID of an attempt. The stamp replaces the check, because no caller sees this ID.
+// withStamp returns id with its checksum replaced by stamp. The IDs of attempts need no checksum, because no caller sees them.
 func withStamp(id Part, stamp uint64) Part {
 	binary.BigEndian.PutUint32(id[len(family{}):], uint32(stamp))
 	return id
 }
 
-// stamp returns 0 unless a leader has made an attempt. The coordinators of older releases stamp it with their term.
+// stamp returns the stamp in the ID of an attempt. It is leaderStamp if the leader has made the attempt, the term if the coordinator of an older
+// release has, math.MaxUint32 for a refund, and otherwise 0.
 func (rec *reservation) stamp() uint64 {
 	if rec.Request == reservations.Reserve {
 		return 0
@@ -114,14 +117,15 @@ func (rec *reservation) stamp() uint64 {
 	return uint64(binary.BigEndian.Uint32(rec.ID[len(family{}):]))
 }
 
-// isSameRequest returns false if a key was used again after its record had expired. The leader's refund also cancels a take that only the
-// horizon has kept, because its response reports that take.
+// isSameRequest reports whether two records are attempts of one request, rather than of a later request that has reused the idempotency key after the
+// first record expired. A refund by the leader also cancels an expired take that the horizon has kept, because the response to the refund reports
+// that take.
 func (r *Reservations) isSameRequest(rec, last *reservation) bool {
 	leaderRefunds := r.draft != nil && last.Request == reservations.Refund
 	return rec.made() <= last.KeptUntil() && (leaderRefunds || last.made() <= rec.KeptUntil())
 }
 
-// voidDuplicates leaves one attempt of a request in force. Caller holds mu.
+// voidDuplicates marks all attempts of a request as void, except for the one that counts. Caller holds mu.
 func (r *Reservations) voidDuplicates(of *reservation) {
 	if of.Request == reservations.Reserve || of.isLink() {
 		return

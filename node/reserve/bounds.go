@@ -5,26 +5,27 @@ import "github.com/openclaw/edge/crdt/reservations"
 // Each record counts against one budget, so that a flood of one kind cannot displace another.
 const (
 	keysBudget         = iota // requests with an idempotency key
-	resetsBudget              // those that reset a quota
-	reservationsBudget        // with or without a key
+	resetsBudget              // requests with an idempotency key that reset a quota
+	reservationsBudget        // reservations, with or without an idempotency key
 	waitingBudget             // settlements whose estimate is not known
 	budgets
 )
 
-// bounds are the sizes of the budgets. Of what peers have admitted, a quarter more is kept.
+// bounds holds the sizes of the budgets. Records from peers and stores may exceed them by a quarter: see ofPeers.
 type bounds struct {
-	all     int // see size
-	waiting int // parts
-	share   int // unfinished reservations on one key: checked when one is made here, not for those of peers
-	keys    int // requests, in each of the two budgets
+	all     int // memory for reservations, in the unit of Reservations.size
+	waiting int // placeholders for settlements whose estimate is not known
+	share   int // unfinished reservations on one key; checked only for those that this node makes
+	keys    int // requests in each of keysBudget and resetsBudget
 }
 
-// frozenPerFull is how many frozen parts, or calls without their parts, take the memory of one full record.
+// frozenPerFull is the number of frozen parts, or of frozen calls not counting their parts, that use as much memory as one full record.
 const frozenPerFull = 5
 
-// There is room to settle all that a peer can hold, even if none of it has arrived here.
+// defaultBounds has enough placeholders to settle all reservations that a peer can hold, even if none of them has arrived here.
 var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 * frozenPerFull, share: 1_000_000 / 4, keys: 500_000}
 
+// ofPeers returns the bounds for records that another node has already accepted.
 func (b bounds) ofPeers() bounds {
 	return bounds{all: b.all + b.all/4, waiting: b.waiting + b.waiting/4, keys: b.keys + b.keys/4}
 }
@@ -51,13 +52,14 @@ func (r *Reservations) count() int {
 	return int(r.held.Load()) - r.keyed[keysBudget] - r.keyed[resetsBudget]
 }
 
-// size returns the memory that reservations use, in full records of some 500 bytes. Caller holds mu.
+// size returns the memory that reservations use, in units of one full record, which is about 500 bytes. Caller holds mu.
 func (r *Reservations) size() int {
 	frozen := r.frozen.counts[reservationsBudget]
 	return r.count() - r.states[reservationWaiting] - frozen.parts + (frozen.calls+frozen.parts+frozenPerFull-1)/frozenPerFull
 }
 
-// requests returns the use of a budget of idempotency keys. Until a request is frozen, each of its parts counts. Caller holds mu.
+// requests returns how many requests count against keysBudget or resetsBudget. Until a request is frozen, each of its parts counts as one. Caller
+// holds mu.
 func (r *Reservations) requests(budget int) int {
 	frozen := r.frozen.counts[budget]
 	return r.keyed[budget] - frozen.parts + frozen.calls
@@ -65,7 +67,8 @@ func (r *Reservations) requests(budget int) int {
 
 // admits reports whether there is room for a new record from a peer or a store. Caller holds mu.
 func (r *Reservations) admits(in *reservations.Reservation) bool {
-	switch most := r.bounds.ofPeers(); {
+	most := r.bounds.ofPeers()
+	switch {
 	case in.Request != reservations.Reserve:
 		return r.requests(budgetOf(in.Request)) < most.keys
 	case in.Known():

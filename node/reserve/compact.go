@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// compact holds the frozen records of each call in one string, which never leaves this process. Numbers are signed varints, and a text is
-// a length and its bytes:
+// compact holds the frozen records. A call is the records of one family and budget, and is encoded as one string, which never leaves this process.
+// Numbers are signed varints, and a text is a length followed by its bytes:
 //
 //	call: ┌ family 20 │ budget 1 │ time │ key: text │ parts… ┐
 //	part: ┌ place │ shape# │ body: text ┐
@@ -20,28 +20,28 @@ import (
 // The zero value is empty.
 type compact struct {
 	calls  numbered[string]
-	index  index // of calls, by the hashes of their family and of each part
+	index  index // finds calls by the hash of their family, and by the hash of each part
 	shapes dictionary[shape]
 	counts [budgets]struct{ calls, parts int }
 
 	call, body []byte // reused by add
-	writers    string // of the last shape, which the next one usually shares
+	writers    string // writers of the last shape, which the next shape usually shares
 }
 
 // hash is the start of an ID, which the attempts of a request share.
 type hash = [12]byte
 
-// shape is what many records have in common.
+// shape holds the fields that many records have in common. Each distinct shape is stored once.
 type shape struct {
 	limitName, node    string
-	writers            string // of the account, 8 bytes each
+	writers            string // writer IDs of the account's slots, 8 bytes each
 	limit              *limiter.Limit
 	mask               hash // the ID xor the family
 	request            reservations.Request
 	apart, void, fresh bool
 }
 
-// numbers lists the fields that a body stores as they are.
+// numbers returns pointers to the fields that a body stores as plain numbers.
 func (rec *reservation) numbers() [6]*int64 {
 	refunds := rec.refunds.Fields()
 	return [...]*int64{&rec.Cost, &rec.keptUntil, refunds[0], refunds[1], refunds[2], refunds[3]}
@@ -49,7 +49,8 @@ func (rec *reservation) numbers() [6]*int64 {
 
 // add stores a settled record, and returns the number of its call.
 func (c *compact) add(rec *reservation) uint32 {
-	f, budget := rec.family, rec.budget()
+	budget := rec.budget()
+	f := rec.family
 	if !rec.linked {
 		f = family(rec.ID[:])
 	}
@@ -62,14 +63,17 @@ func (c *compact) add(rec *reservation) uint32 {
 		c.call = append(append(c.call[:0], f[:]...), byte(budget))
 		c.call = appendText(binary.AppendVarint(c.call, h.time), h.key)
 	} else {
-		h, c.call = c.header(number), append(c.call[:0], c.calls.values[number]...)
+		h = c.header(number)
+		c.call = append(c.call[:0], c.calls.values[number]...)
 	}
-	if rec.inFamilies() { // otherwise it has the hash of its family
+	if rec.inFamilies() { // otherwise the record has its family's hash, which is indexed already
 		c.index.add(hash(rec.ID[:]), number)
 	}
 	c.counts[budget].parts++
 	c.body = appendBody(c.body[:0], rec, &h)
-	c.call = binary.AppendVarint(binary.AppendVarint(c.call, int64(rec.place)), int64(c.shapes.add(c.shapeOf(rec, f))))
+	shapeNumber := c.shapes.add(c.shapeOf(rec, f))
+	c.call = binary.AppendVarint(c.call, int64(rec.place))
+	c.call = binary.AppendVarint(c.call, int64(shapeNumber))
 	c.call = appendText(c.call, c.body)
 	c.calls.values[number] = string(c.call)
 	return number
@@ -107,7 +111,7 @@ func appendBody(b []byte, rec *reservation, h *header) []byte {
 	return rec.Split.Append(b)
 }
 
-// read decodes the part of a call that has a place into an empty record.
+// read decodes the part with the given place from a call into rec, which must be empty.
 func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPart) {
 	h := c.header(number)
 	for p := range h.each() {
@@ -121,12 +125,16 @@ func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPa
 }
 
 func (rec *reservation) decode(h *header, s *shape, body cursor) {
-	rec.Limit, rec.Node, rec.Apart, rec.Request, rec.Void = s.limitName, s.node, s.apart, s.request, s.void
-	rec.limit, rec.fresh, rec.state = s.limit, s.fresh, reservationWaiting
+	rec.Limit, rec.Node, rec.Apart = s.limitName, s.node, s.apart
+	rec.Request, rec.Void = s.request, s.void
+	rec.limit, rec.fresh = s.limit, s.fresh
+	rec.state = reservationWaiting
 	if rec.Known() {
-		rec.linked, rec.family, rec.state = true, h.family, reservationSettled
+		rec.linked, rec.family = true, h.family
+		rec.state = reservationSettled
 	}
-	copy(rec.ID[copy(rec.ID[:], h.family[:]):], body.next(4))
+	copy(rec.ID[:], h.family[:])
+	copy(rec.ID[len(h.family):], body.next(4))
 	*(*hash)(rec.ID[:]) = xor(hash(h.family[:]), s.mask)
 	rec.Key = h.key[:body.number()] + body.text()
 	rec.Settle(body.number())
@@ -135,7 +143,8 @@ func (rec *reservation) decode(h *header, s *shape, body cursor) {
 		*v = body.number()
 	}
 	for writers := cursor(s.writers); writers != ""; {
-		w, p := crdt.Writer(binary.LittleEndian.Uint64([]byte(writers.next(8)))), body.number()
+		w := crdt.Writer(binary.LittleEndian.Uint64([]byte(writers.next(8))))
+		p := body.number()
 		rec.AddSlot(crdt.Slot{SlotID: crdt.SlotID{Writer: w}, P: p, N: p + body.number()})
 	}
 	if body != "" {
@@ -143,7 +152,7 @@ func (rec *reservation) decode(h *header, s *shape, body cursor) {
 	}
 }
 
-// take is read, and removes the part.
+// take is like read, and also removes the part. It removes the call with its last part.
 func (c *compact) take(number, place uint32, rec *reservation) {
 	h, p := c.read(number, place, rec)
 	c.shapes.remove(p.shape)
@@ -151,7 +160,8 @@ func (c *compact) take(number, place uint32, rec *reservation) {
 	if rec.inFamilies() {
 		c.index.remove(hash(rec.ID[:]), number)
 	}
-	if call := c.calls.values[number]; p.size < len(h.parts) {
+	if p.size < len(h.parts) { // the call has other parts
+		call := c.calls.values[number]
 		end := len(call) - p.after
 		c.calls.values[number] = call[:end-p.size] + call[end:]
 		return
@@ -193,7 +203,7 @@ func (c *compact) attempts(of hash) (places []uint32) {
 			}
 		}
 	}
-	slices.Sort(places) // the order of the index depends on its seed
+	slices.Sort(places) // for a deterministic result, because the index's order depends on a random seed
 	return places
 }
 
@@ -209,7 +219,9 @@ type header struct {
 func (c *compact) header(number uint32) (h header) {
 	call := cursor(c.calls.values[number])
 	copy(h.family[:], call.next(len(h.family)))
-	h.budget, h.time, h.key = int(call.next(1)[0]), call.number(), call.text()
+	h.budget = int(call.next(1)[0])
+	h.time = call.number()
+	h.key = call.text()
 	h.parts = call
 	return h
 }
@@ -244,7 +256,7 @@ func appendText[T string | []byte](b []byte, text T) []byte {
 	return append(binary.AppendVarint(b, int64(len(text))), text...)
 }
 
-// cursor is the unread rest of what add has written.
+// cursor is the unread remainder of a string that compact.add has encoded.
 type cursor string
 
 func (c *cursor) next(n int) string {

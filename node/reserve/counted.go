@@ -12,8 +12,8 @@ import (
 // reservation records a source: the counter that holds its estimate, and a time to compare with the bucket's last reset. The reservations of
 // older nodes have no counter. For those, and on those nodes, the time is also compared with the node's own history of the limits.
 //
-// The time is the start of the second in which the estimate was taken, or just after a reset or change in that second that this node knew of. So a
-// reset on another node at about the same moment counts as the later one: in doubt, nothing is refunded.
+// The time is the start of the second in which the estimate was taken. If this node knew of a reset or config change in that second, it is just after
+// that. So a reset on another node at about the same moment counts as later than the estimate, and in case of doubt nothing is refunded.
 
 // source says where and when an estimate was taken.
 type source struct {
@@ -32,7 +32,7 @@ func (s source) refillClock() (crdt.Policy, bool) {
 	return id.Clock, id.Kind == counter.TokenBucket
 }
 
-// sourceOf returns the source of an estimate that is about to be taken in a Unix second. l may be nil.
+// sourceOf returns the source of an estimate that is about to be taken at now, in Unix seconds. l may be nil.
 func (r *Reservations) sourceOf(l *limiter.Limit, key string, now int64) source {
 	s := source{takenAt: r.takenAt(l, key, now)}
 	if l != nil && (l.Window == crdt.NoWindow || now < l.End().Unix()) { // otherwise the take may find the next window's bucket
@@ -41,20 +41,21 @@ func (r *Reservations) sourceOf(l *limiter.Limit, key string, now int64) source 
 	return s
 }
 
-// takenAt returns the time for an estimate that is about to be taken in a Unix second.
+// takenAt returns source.takenAt, in Unix milliseconds, for an estimate that is about to be taken at now, in Unix seconds.
 func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	if l == nil || l.InFlight {
 		return 0
 	}
-	least, editedAt := now*1000, r.editedAt()
+	least := now * 1000
+	editedAt := r.editedAt()
 	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window finds the take by this time
 		least = max(least, editedAt+1, limiter.TimeOfTake(r.Takes, l).UnixMilli())
 	}
 	return r.Takes.EstimateTime(l, key, least)
 }
 
-// editSpread is for how long after a config change an estimate has its exact time. Each node notes when it applied the change itself, so an
-// earlier time could precede the change on a peer.
+// editSpread is the period after a config change in which estimates record their exact time instead of the start of the second. Each node records
+// when it applied the change itself, so on a peer, the start of the second could appear to precede the change.
 const editSpread = 10 * time.Second
 
 func (r *Reservations) editedAt() int64 {
@@ -64,8 +65,9 @@ func (r *Reservations) editedAt() int64 {
 	return r.EditedAt()
 }
 
-// isInWindow tells whether an estimate that was made in a Unix second is from the time of l's window, or from a window whose usage that has taken
-// over. l has the key's top-ups, with which it takes over any window that started in the same minute.
+// isInWindow reports whether an estimate belongs to the window of l, or to a window whose usage l's window has taken over. made is the estimate's
+// creation time in Unix seconds. l must include the key's top-ups, because a window with top-ups takes over any window that started in the same
+// minute.
 func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
 	if l.Window != crdt.NoWindow && r.TookOver != nil && s.takenAt <= r.editedAt() {
 		if merged, sibling := r.TookOver(l.Name, s.takenAt, l.Start()); sibling {
@@ -75,7 +77,7 @@ func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
 	return made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
 }
 
-// isCounted tells whether a key's bucket in the window of l still holds an estimate that was taken in that window.
+// isCounted reports whether a key's bucket in the window of l still holds an estimate that was taken in that window.
 func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
 	if l.Stored(key) != key { // the key setting was edited, and the bucket is set aside
 		return false
@@ -83,7 +85,7 @@ func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
 	return r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s)
 }
 
-// isSetAside tells whether an estimate from the time of l's window was taken from other buckets than those of l.
+// isSetAside reports whether an estimate from the time of l's window is in a bucket that a config edit has set aside, and that l does not use.
 func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
 	if s.counter != 0 {
 		return s.counter != counterOf(l)
@@ -91,7 +93,7 @@ func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
 	return r.IsSetAside != nil && r.IsSetAside(l.Name, s.takenAt, l.Start())
 }
 
-// windowOf returns the first generation of the window that holds an estimate, or 0 if it is not a quota's.
+// windowOf returns the first generation of the window that holds an estimate, or 0 if the estimate was not taken from a quota.
 func (r *Reservations) windowOf(rec *reservation) uint32 {
 	s := rec.source()
 	if s.counter == 0 && r.WindowAt != nil {

@@ -12,14 +12,14 @@ import (
 // under the lock of the Reservations, together with those of its records that have changed since. It is for use within this module.
 type Cut struct {
 	r       *Reservations
-	size    int
-	changed map[bucketName]map[Part]bool
-	packers [2]reservations.Packer // of plain and tagged records
+	size    int                          // maximum bytes in a batch
+	changed map[bucketName]map[Part]bool // the records that have changed since BeginCut
+	packers [2]reservations.Packer       // one for plain records, and one for tagged records
 	batches [][]byte
 	added   bool
 }
 
-// BeginCut starts to track changes. size is the most bytes in a batch. The caller must call End.
+// BeginCut starts to track changes of records. size is the maximum number of bytes in a batch. The caller must call End.
 func BeginCut(r *Reservations, size int) *Cut {
 	c := &Cut{r: r, size: size, changed: map[bucketName]map[Part]bool{}}
 	c.Lock()
@@ -28,7 +28,7 @@ func BeginCut(r *Reservations, size int) *Cut {
 	return c
 }
 
-// Lock keeps all records, and their tokens in the buckets, from changing.
+// Lock blocks all changes of records, and the changes of buckets that go with them.
 func (c *Cut) Lock() { c.r.mu.Lock() }
 
 // Unlock undoes Lock.
@@ -59,7 +59,8 @@ func (c *Cut) add(rec *reservations.Reservation) {
 	}
 }
 
-// End stops the tracking, and returns what Copied has packed, together with some saved batches. It may be called again.
+// End stops the tracking. It returns the batches that Copied has packed, together with the records of saved, leaving out empty batches. It may be
+// called more than once.
 func (c *Cut) End(saved ...[]byte) [][]byte {
 	c.Lock()
 	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
@@ -67,7 +68,7 @@ func (c *Cut) End(saved ...[]byte) [][]byte {
 	all := saved
 	if c.added {
 		for _, batch := range saved {
-			_ = reservations.Each(batch, c.add) // it is valid or empty
+			_ = reservations.Each(batch, c.add) // fails only for an empty batch
 		}
 		all = slices.Concat(c.batches, [][]byte{c.packers[0].Take(nil), c.packers[1].Take(nil)})
 	}
@@ -75,7 +76,7 @@ func (c *Cut) End(saved ...[]byte) [][]byte {
 	return slices.DeleteFunc(all, func(batch []byte) bool { return len(batch) == 0 })
 }
 
-// belongsTo reports whether a bucket of a record's limit and key is that of its window.
+// belongsTo reports whether bucket is for the window that holds a record's estimate. The bucket must have the record's limit and key.
 func (r *Reservations) belongsTo(rec *reservation, bucket *crdt.Bucket) bool {
 	if !bucket.IsQuota() {
 		return r.windowOf(rec) == 0

@@ -11,29 +11,34 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// draft is the working copy of the leader of strict limits: a second table, whose lookups first copy the records of the node's table. It has no
-// ticks, and holds a record only until that is committed.
+// draft is the working copy in which the leader of strict limits executes requests. It implements private.Draft with a second Reservations table,
+// which copies a record from the node's own table when it first looks the record up. That second table gets no ticks, and holds a record only until
+// its last change is committed.
 type draft struct {
-	table   *Reservations
-	base    *Reservations // locked during an edit
+	table   *Reservations // the second table
+	base    *Reservations // the node's own table, which is locked during an edit
 	buckets store.Draft
 
-	loaded   map[hash]bool // in this edit
-	order    []hash        // the same
-	packedAs map[Part]uint64
+	loaded   map[hash]bool   // the requests whose records the current edit has looked up
+	order    []hash          // the keys of loaded, in the order of their lookups
+	packedAs map[Part]uint64 // for each record, the number of the last edit that has packed it
 }
 
+// NewDraft implements private.State.
 func (s state) NewDraft() private.Draft {
 	d := &draft{base: s.r, loaded: map[hash]bool{}, packedAs: map[Part]uint64{}}
 	cfg := s.r.Config
-	cfg.Writer, cfg.Journal = store.DraftWriter(cfg.Writer), nil
+	cfg.Writer = store.DraftWriter(cfg.Writer)
+	cfg.Journal = nil
 	d.table = New(cfg)
 	d.table.Takes = private.LimiterOn(cfg.Takes, private.Store(cfg.Takes).WithDraft(&d.buckets), d.table.FreedBy).(*limiter.Limiter)
-	d.table.draft, d.table.counts, d.table.bounds = d, s.r.counts, s.r.bounds
+	d.table.draft = d
+	d.table.counts = s.r.counts
+	d.table.bounds = s.r.bounds
 	return d
 }
 
-// committed returns the node's table.
+// committed returns the node's own table. That is r, unless r is the table of a working copy.
 func (r *Reservations) committed() *Reservations {
 	if r.draft != nil {
 		return r.draft.base
@@ -41,12 +46,14 @@ func (r *Reservations) committed() *Reservations {
 	return r
 }
 
+// Edit implements private.Draft.
 func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, changed bool) {
 	r, base := d.table, d.base
 	base.mu.Lock()
 	defer base.mu.Unlock()
 	base.noteLimits(base.Takes.InForce())
-	r.limits, r.limitsBefore, r.limitsChanged, r.erased = base.limits, base.limitsBefore, base.limitsChanged, base.erased
+	r.limits, r.limitsBefore, r.limitsChanged = base.limits, base.limitsBefore, base.limitsChanged
+	r.erased = base.erased
 
 	change(r)
 	d.reviewQueued()
@@ -54,16 +61,21 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 	e.Records = d.packRecords(number)
 	e.Buckets = d.buckets.Pack(number)
 
+	// The working copy has no ticks and no gossip, so discard the work that was queued for them.
 	for _, at := range r.dirty {
 		r.places[at].dirty = false
 	}
-	r.dirty, r.awaiting, r.watched, d.order = r.dirty[:0], nil, nil, d.order[:0]
+	r.dirty = r.dirty[:0]
+	r.awaiting = nil
+	r.watched = nil
 	clear(r.due)
+
+	d.order = d.order[:0]
 	clear(d.loaded)
 	return e, changed
 }
 
-// reviewQueued does what the next tick would.
+// reviewQueued reviews all queued records, as the next tick would in the node's own table.
 func (d *draft) reviewQueued() {
 	r := d.table
 	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more
@@ -76,8 +88,8 @@ func (d *draft) reviewQueued() {
 	r.queue = nil
 }
 
-// packRecords packs the records that this edit has looked up. It opens their buckets, so that no node gets an account without its tokens.
-// A settlement in an entry is finalized, because a node that returns may bring another amount.
+// packRecords encodes the records that this edit has looked up. It opens their buckets, which puts those into the entry too, so that no node gets a
+// record without the bucket changes that it accounts for. It finalizes settlements, because a node that rejoins may bring a different amount.
 func (d *draft) packRecords(number uint64) []byte {
 	var packer reservations.Packer
 	var asks []limiter.Ask
@@ -97,6 +109,7 @@ func (d *draft) packRecords(number uint64) []byte {
 	return packer.Take(nil)
 }
 
+// Release implements private.Draft.
 func (d *draft) Release(number uint64) {
 	d.buckets.Release(number)
 	for id, packedAs := range d.packedAs {
@@ -107,13 +120,16 @@ func (d *draft) Release(number uint64) {
 	}
 }
 
-// load copies the attempts of a request from the node's table, once in each edit. It does nothing if r is that table.
+// load copies all attempts of a request from the node's own table into the working copy, once per edit. It does nothing unless r is the table of a
+// working copy.
 func (r *Reservations) load(id reservations.ID) {
-	d, h := r.draft, hash(id[:])
+	d := r.draft
+	h := hash(id[:])
 	if d == nil || d.loaded[h] {
 		return
 	}
-	d.loaded[h], d.order = true, append(d.order, h)
+	d.loaded[h] = true
+	d.order = append(d.order, h)
 	for _, rec := range d.base.activeAttempts(id) {
 		d.merge(rec)
 	}
@@ -122,7 +138,7 @@ func (r *Reservations) load(id reservations.ID) {
 	}
 }
 
-// loadFamily is load for the parts of a reservation.
+// loadFamily calls load for all parts of a reservation.
 func (r *Reservations) loadFamily(f family) {
 	if r.draft == nil {
 		return
@@ -136,19 +152,23 @@ func (r *Reservations) loadFamily(f family) {
 	}
 }
 
+// merge merges a record of the node's own table into the working copy.
 func (d *draft) merge(from *reservation) {
-	r, now := d.table, d.table.Wall().Unix()
+	r := d.table
+	now := r.Wall().Unix()
 	rec := r.getOrCreate(from.ID, from.Request, now)
 	isNew := !rec.linked
 	rec.Join(&from.Reservation)
 	rec.duplicate = rec.duplicate || from.duplicate
 	r.restate(rec, now)
 	if isNew {
-		rec.limit, rec.fresh, rec.refunds, rec.changed, rec.linkedAt = from.limit, from.fresh, from.refunds, from.changed, from.linkedAt
+		rec.limit, rec.fresh = from.limit, from.fresh
+		rec.refunds = from.refunds
+		rec.changed, rec.linkedAt = from.changed, from.linkedAt
 	}
 }
 
-// openHolds returns the holds of a key in the node's table, with those of the working copy in place of their earlier versions.
+// openHolds returns the holds of a key's open reservations. Where both tables have a record, it uses the working copy's version.
 func (d *draft) openHolds(limit, key string) []hold {
 	var sum keyShare
 	if k := d.base.shares.find(limit, key); k != nil {
@@ -160,7 +180,8 @@ func (d *draft) openHolds(limit, key string) []hold {
 			continue
 		}
 		if !isCopy {
-			sum.open, isCopy = slices.Clone(sum.open), true
+			sum.open = slices.Clone(sum.open)
+			isCopy = true
 		}
 		if earlier := d.base.active(p.rec.ID); earlier != nil && earlier.open.tokens > 0 {
 			undone := earlier.open
@@ -174,7 +195,8 @@ func (d *draft) openHolds(limit, key string) []hold {
 	return sum.open
 }
 
-// unsettled visits the records of a key that are not final. They must not be changed. Caller holds mu.
+// unsettled iterates over the records of a key that are not final. In a working copy, it includes those of the node's own table. The records must not
+// be changed. Caller holds mu.
 func (r *Reservations) unsettled(limit, key string) iter.Seq[*reservation] {
 	return func(yield func(*reservation) bool) {
 		for rec := r.shares.firstUnsettled(limit, key); rec != nil; rec = rec.nextUnsettled {

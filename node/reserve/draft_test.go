@@ -20,7 +20,7 @@ type testLeader struct {
 	working private.Draft
 	entries []private.Effects
 	applied int
-	ids     []string // of its reservations
+	ids     []string // IDs of the reservations that it has made
 }
 
 func newTestLeader(t *testing.T) *testLeader {
@@ -87,7 +87,7 @@ func (l *testLeader) play(seed uint64) (result string) {
 	return result
 }
 
-// Results must not depend on how many entries are under way, and the node must show exactly those that are committed.
+// Results must not depend on how many entries are uncommitted, and the node's own table must show exactly the committed entries.
 func TestWorkingCopyIsIndependentOfCommits(t *testing.T) {
 	seeds.Run(t, 30, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Two nodes can make the same renewal, or the same reservation with an idempotency key, under different deadlines. Nobody knows which ID the
-// caller has. So one attempt holds the estimate for all, and the others count as expired: they can still be settled and renewed.
-// Of several settlements, the largest counts, as it does for one ID.
+// Two nodes can make the same renewal, or the same reservation with an idempotency key, with different deadlines and therefore different IDs. No node
+// knows which ID the caller has. So one attempt, the holder, keeps the estimate, and the others count as expired, but can still be settled and
+// renewed. If several attempts are settled, the largest usage counts, as it does for several settlements of one ID.
 
-// Target is that of the record, which for a duplicate is past its deadline.
+// Target is like reservations.Reservation.Target, but treats a duplicate as expired.
 func (rec *reservation) Target(now int64) int64 {
 	if rec.duplicate {
 		now = math.MaxInt64
@@ -25,30 +25,34 @@ func (rec *reservation) Target(now int64) int64 {
 	return rec.Reservation.Target(now)
 }
 
-// compareHolders puts the attempt that holds the estimate last: a settled one, or else the one that lasts longest.
+// compareHolders orders attempts so that the holder is the greatest. Void attempts lose. Of the others, the largest settlement wins, and then the
+// latest deadline.
 func compareHolders(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
 	return cmp.Or(cmp.Compare(wire.Bit(b.Void), wire.Bit(a.Void)), cmp.Compare(usedA, usedB), cmp.Compare(a.ID.Deadline(), b.ID.Deadline()), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-// expireDuplicates follows a change of a reservation. Caller holds mu.
+// expireDuplicates chooses the holder among the attempts of a reservation that has changed. It marks the other attempts as duplicates, or as void if
+// they are settled. Caller holds mu.
 func (r *Reservations) expireDuplicates(of *reservation) {
 	all := r.attempts(of.ID)
 	if len(all) < 2 || of.Request != reservations.Reserve || of.isLink() {
 		return
 	}
-	all = slices.DeleteFunc(all, func(rec *reservation) bool { // of another call, which has reused an idempotency key
+	all = slices.DeleteFunc(all, func(rec *reservation) bool { // leave out other calls that have reused the idempotency key
 		return max(rec.made()-of.made(), of.made()-rec.made()) > int64(reservations.Kept/time.Second)
 	})
 	holder := slices.MaxFunc(all, compareHolders)
 	for _, rec := range all {
-		switch _, settled := rec.Used(); {
+		_, settled := rec.Used()
+		canVoid := !rec.Void && rec.Known() && holder.Known()
+		switch {
 		case rec == holder:
 		case !settled && !rec.duplicate:
 			rec.duplicate = true
 			r.enqueue(rec)
-		case settled && !rec.Void && rec.Known() && holder.Known() && r.isUpgraded():
+		case settled && canVoid && r.isUpgraded():
 			rec.Void = true
 			r.restate(rec, r.Wall().Unix())
 			r.touch(rec, false)
@@ -57,12 +61,13 @@ func (r *Reservations) expireDuplicates(of *reservation) {
 	}
 }
 
-// recordRequests adds a settled part to a reservation for each quota of its group that counts requests, so that its duplicates count once there too.
-// Caller holds mu.
+// recordRequests adds an already settled part to a reservation for each quota of its group that counts requests. With these records, duplicate
+// attempts of the reservation count only once in those quotas too. Caller holds mu.
 func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.ID) (parts []Part) {
 	now, _ := base.Made()
 	for i := range op.Asks {
-		if a := &op.Asks[i]; !hasPart(op.Group, a.Limit) && a.Limit.Window != crdt.NoWindow && !r.isApart(a) {
+		a := &op.Asks[i]
+		if !hasPart(op.Group, a.Limit) && a.Limit.Window != crdt.NoWindow && !r.isApart(a) {
 			rec := r.getOrCreate(withStamp(xorLimit(base, a.Limit.Name), 0), reservations.Reserve, now)
 			if r.isUnpaidTake(a) {
 				r.recordUnpaid(rec, a, r.sourceOf(a.Limit, a.Key, now))
@@ -76,5 +81,5 @@ func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.I
 	return parts
 }
 
-// countsRequests reports whether recordRequests has made a part. Its ID has no check, because no caller settles it.
+// countsRequests reports whether a part was created by recordRequests. The ID of such a part has a checksum of 0, because no caller settles it.
 func (rec *reservation) countsRequests() bool { return rec.ID == withStamp(rec.ID, 0) }

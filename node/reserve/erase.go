@@ -7,7 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// erasureAhead is by how many seconds the time of an erasure may lie in the future.
+// erasureAhead is the number of seconds by which the time of an erasure may be ahead of this node's clock.
 const erasureAhead = 2
 
 // PurgeErased forgets the reservations that erased customers made before their erasure.
@@ -16,7 +16,8 @@ func (r *Reservations) PurgeErased() {
 		r.mu.Lock()
 		r.erased = r.Wall().Unix() + erasureAhead
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
-			if rec := r.at(uint32(place)); rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
+			rec := r.at(uint32(place))
+			if rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
 				r.remove(rec.place)
 			}
 		}
@@ -25,18 +26,19 @@ func (r *Reservations) PurgeErased() {
 	}
 }
 
-// isErased tells whether a reservation is from before its customer's erasure, and then has its segment stored again. An id tells the second only,
-// so one that was made in the second of the erasure counts as before it.
+// isErased reports whether a reservation was made before its customer's erasure. If so, it marks the reservation's segment to be stored again. An ID
+// has a resolution of one second, so a reservation from the second of the erasure counts as made before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
 	return r.isErasedAt(rec, r.Takes.Erasure(rec.Limit, rec.Key).At)
 }
 
-// isErasedAsMade is isErased under the key names that the limit had when the reservation was made, if this node knows them.
+// isErasedAsMade is like isErased, but uses the key names that the limit had when the reservation was made. It returns false if this node does not
+// know them.
 func (r *Reservations) isErasedAsMade(rec *reservation) bool {
 	return rec.fresh && rec.limit != nil && r.isErasedAt(&rec.Reservation, rec.limit.Erasure(rec.Key).At)
 }
 
-// isErasedAt is isErased for the time of an erasure, which is 0 if there was none.
+// isErasedAt is like isErased, given the time of the erasure, or 0 if there was none.
 func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) bool {
 	made, known := rec.ID.Made()
 	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
@@ -46,8 +48,9 @@ func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) 
 	return true
 }
 
-// mayHaveLostParts tells whether an erasure explains that parts of a reservation are missing, given one that is here. A renewal in a new window
-// counts as made after the erasure. Then it takes a moment until a part can no longer be on its way. Caller holds mu.
+// mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing. rec is a part that this node has. A renewal in a
+// new window has a creation time after the erasure. For one that another node has made, the result is true only after Config.Quiet, when the missing
+// parts can no longer be in transit. Caller holds mu.
 func (r *Reservations) mayHaveLostParts(rec *reservation) bool {
 	return r.erased > 0 && (rec.made() <= r.erased || rec.AppliedBy(r.Writer) || r.local()-rec.linkedAt >= int64(r.Quiet))
 }

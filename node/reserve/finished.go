@@ -8,23 +8,25 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// Most records only wait to be forgotten. Those are frozen: they keep their place, and move into the compact record of their call (compact.go).
-// find, attempts and partsOf thaw what they return, and the next tick freezes it again. So a *reservation is valid only until mu is released.
-// Code that only reads uses at or peek.
+// Most records are finished, and are only kept until their retention ends. To save memory, those are frozen: they keep their index in
+// Reservations.places, but their fields move into one compact string for the whole call (compact.go).
+//
+// find, attempts and partsOf thaw the records that they return, and the next tick freezes those again. So a *reservation is valid only until mu is
+// released. Code that only reads uses at or peek, which do not thaw.
 
-// place is an item of gossip. It holds a full record, a frozen one, or nothing.
+// place is an element of Reservations.places, whose index is the record's item number in gossip. It holds a full record, a frozen one, or nothing.
 type place struct {
 	rec     *reservation
-	call    uint32 // of a frozen record; otherwise 0
-	segment uint8
-	keyed   bool // see reservations.Reservation.Tagged
-	dirty   bool
-	charged bool // of what is dirty, the bucket bears more
+	call    uint32 // number of a frozen record's call in Reservations.frozen; otherwise 0
+	segment uint8  // see segmentOf
+	keyed   bool   // see reservations.Reservation.Tagged
+	dirty   bool   // the record has a change that gossip has yet to send
+	charged bool   // that change has charged the bucket, so the bucket must be sent first
 }
 
 func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }
 
-// scratch is the memory into which at decodes.
+// scratch is the reusable memory into which Reservations.at decodes a frozen record.
 type scratch struct {
 	reservation
 	room [8]crdt.Slot
@@ -53,11 +55,11 @@ func (r *Reservations) freeze(rec *reservation) bool {
 	return true
 }
 
-// maxSpare bounds the memory that retire keeps, in records.
+// maxSpare is the maximum number of records that retire keeps for reuse.
 const maxSpare = 256
 
-// retire freezes an idle record without waiting for the tick, while it is in the CPU's cache, and keeps its memory for newRecord. A list that
-// still has it may cause one more review of the next record. Caller holds mu, and does not use rec again.
+// retire freezes a finished record at once, while it is in the CPU's cache, instead of at the next tick. It keeps the record's memory for newRecord.
+// If a list still points to that memory, the next record in it gets one extra review, which is harmless. Caller holds mu, and must not use rec again.
 func (r *Reservations) retire(rec *reservation, now int64) {
 	if rec.place == 0 || !rec.Known() || !rec.isFinished() || rec.Split != nil {
 		return
@@ -74,7 +76,9 @@ func (r *Reservations) retire(rec *reservation, now int64) {
 // skipReview undoes enqueue for a record that owes nothing, if it is the last in the queue. Caller holds mu.
 func (r *Reservations) skipReview(rec *reservation) {
 	if last := len(r.queue) - 1; last >= 0 && r.queue[last] == rec {
-		rec.queued, r.queue[last], r.queue = false, nil, r.queue[:last]
+		rec.queued = false
+		r.queue[last] = nil
+		r.queue = r.queue[:last]
 	}
 }
 
@@ -84,11 +88,13 @@ func (r *Reservations) newRecord() (rec *reservation) {
 	if last < 0 {
 		return new(reservation)
 	}
-	rec, r.spare[last], r.spare = r.spare[last], nil, r.spare[:last]
+	rec = r.spare[last]
+	r.spare[last] = nil
+	r.spare = r.spare[:last]
 	return rec
 }
 
-// thaw returns the full record of a used place. Caller holds mu.
+// thaw returns the full record at a place, which must be in use. It restores a frozen record first. Caller holds mu.
 func (r *Reservations) thaw(at uint32) *reservation {
 	p := &r.places[at]
 	if p.rec != nil {
@@ -96,13 +102,15 @@ func (r *Reservations) thaw(at uint32) *reservation {
 	}
 	rec := new(reservation)
 	r.frozen.take(p.call, at, rec)
-	p.rec, p.call, rec.Key = rec, 0, strings.Clone(rec.Key)
+	rec.Key = strings.Clone(rec.Key)
+	p.rec, p.call = rec, 0
 	r.attach(rec)
 	r.enqueue(rec)
 	return rec
 }
 
-// at returns the record in a place, or nil. It must not be changed, and is valid until the next call. Caller holds mu.
+// at returns the record at a place without thawing it, or nil. The record must not be changed, and is valid only until the next call of at or peek.
+// Caller holds mu.
 func (r *Reservations) at(at uint32) *reservation {
 	if int(at) >= len(r.places) {
 		return nil
@@ -116,7 +124,7 @@ func (r *Reservations) at(at uint32) *reservation {
 	return rec
 }
 
-// prefixOf returns the start of an ID's hash. Maps are faster with a key of this size.
+// prefixOf returns the first 8 bytes of an ID as a key for Reservations.byHash. Maps are faster with keys of this size.
 func prefixOf(id *reservations.ID) uint64 { return binary.LittleEndian.Uint64(id[:]) }
 
 // active returns a record of this table that is not frozen, or nil. Caller holds mu.
@@ -142,10 +150,10 @@ func (r *Reservations) placeOf(id reservations.ID) uint32 {
 	return 0
 }
 
-// peek is at for an ID.
+// peek is like at, but looks the record up by its ID.
 func (r *Reservations) peek(id reservations.ID) *reservation { return r.at(r.placeOf(id)) }
 
-// find returns a record, or nil. Caller holds mu.
+// find returns the record with an ID, or nil. It thaws a frozen record, so the caller may change it. Caller holds mu.
 func (r *Reservations) find(id reservations.ID) *reservation {
 	if at := r.placeOf(id); at != 0 {
 		return r.thaw(at)
@@ -153,7 +161,7 @@ func (r *Reservations) find(id reservations.ID) *reservation {
 	return nil
 }
 
-// attempts returns the records whose IDs differ from id only in their times. Caller holds mu.
+// attempts returns all attempts of a request: the records whose IDs start with the same hash as id. It thaws them. Caller holds mu.
 func (r *Reservations) attempts(id reservations.ID) []*reservation {
 	for _, at := range r.frozen.attempts(hash(id[:])) {
 		r.thaw(at)
@@ -161,7 +169,7 @@ func (r *Reservations) attempts(id reservations.ID) []*reservation {
 	return r.activeAttempts(id)
 }
 
-// activeAttempts is attempts without those that are frozen.
+// activeAttempts is like attempts, but leaves out frozen records.
 func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
 	r.load(id)
 	for rec := r.byHash[prefixOf(&id)]; rec != nil; rec = rec.attempt {
@@ -172,7 +180,7 @@ func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
 	return all
 }
 
-// partsOf returns the first record of a family, or nil. Caller holds mu.
+// partsOf thaws the records of a family, and returns the first one, or nil. The others follow through the field sibling. Caller holds mu.
 func (r *Reservations) partsOf(f family) *reservation {
 	r.loadFamily(f)
 	for _, at := range r.frozen.partsOf(f) {
@@ -190,7 +198,7 @@ func (r *Reservations) attach(rec *reservation) {
 	}
 }
 
-// detach drops a full record. Lists that still have it skip it.
+// detach removes a full record from the indexes. It sets the record's place to 0, so that the queues that still point to it skip it.
 func (r *Reservations) detach(rec *reservation) {
 	h := prefixOf(&rec.ID)
 	first := r.byHash[h]

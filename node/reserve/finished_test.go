@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// gateway is a node with a group of two quotas and a concurrency limit. Its wall clock advances by 2,000 calls a second.
+// gateway is a node with a group of two quotas and a concurrency limit. Its wall clock advances by one second for every 2,000 calls.
 type gateway struct {
 	*node
 	t         testing.TB
@@ -41,7 +41,7 @@ func newGateway(t testing.TB, customers int) *gateway {
 	g.clock.State.Store(&refill.Authority{Members: 1, Reachable: 1, Speeds: [crdt.Policies]float64{1, 1, 1}})
 	g.Limiter.Tick(true)
 	g.Begin()
-	for i := range customers { // buckets are not part of a call's memory
+	for i := range customers { // create the buckets first, so that they are not measured as the memory of calls
 		if asks := g.operation(limiter.OpTake, i).Asks; !g.DrawHere(asks) {
 			t.Fatalf("denied: %+v", asks)
 		}
@@ -104,7 +104,7 @@ func (g *gateway) heapOf(f func()) int {
 	return int(after.HeapAlloc) - int(before.HeapAlloc)
 }
 
-// finish makes calls, and returns the heap for each one that the node still holds.
+// finish makes and finishes calls, and returns the heap bytes per call that the node still holds.
 func (g *gateway) finish(calls int, keyed bool) int {
 	heap := g.heapOf(func() {
 		for i := range calls {
@@ -118,7 +118,7 @@ func (g *gateway) finish(calls int, keyed bool) int {
 	return heap / held
 }
 
-// It runs until every call of the first seven minutes has been replaced.
+// BenchmarkFinishedCalls runs until the records of all calls from the first seven minutes have been replaced by newer ones.
 func BenchmarkFinishedCalls(b *testing.B) {
 	for _, keyed := range []bool{false, true} {
 		b.Run(fmt.Sprint("keyed=", keyed), func(b *testing.B) {

@@ -17,7 +17,7 @@ func TestFullTableAcceptsSettlements(t *testing.T) {
 		mustReserve(t, n, "bob", 1, time.Minute)
 	}
 	n.Reservations.bounds = bounds{all: 4, waiting: 1, share: 4}
-	mustSettle(t, n, mustReserve(t, peer, "carol", 1, time.Minute).ID, 1) // it has yet to arrive
+	mustSettle(t, n, mustReserve(t, peer, "carol", 1, time.Minute).ID, 1) // the reservation has not reached n, so this leaves a placeholder
 	for range 2 {
 		mustSettle(t, n, id, 700)
 		wantLevel(t, n, "alice", 300)

@@ -15,21 +15,21 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A reservation of a group is one reservation for each limit that counts an amount, or calls at once: its parts. Their ids follow from the
-// one that the client has, and from the limit's name. So every node can settle all of them, also one that has not heard of
-// them. Requests are taken, and stay taken: they have no part.
+// The reservation of a group consists of parts: one record for each limit that counts an amount or limits concurrency. The ID of a part is derived
+// from the client's ID and the limit's name, so any node can settle all parts, even if it has not received them. A limit that counts requests has
+// nothing to settle: its tokens stay taken. For example:
 //
 //	client    7Arh…NAv.chat
-//	tokens    its first 12 bytes xored with the hash of "tokens", and the check made anew
+//	tokens    that ID with its first 12 bytes xored with the hash of "tokens", and a new checksum
 //	gpu       the same with "gpu"
 
-// hasPart tells whether a limit's share in a reservation is settled later.
+// hasPart reports whether a limit gets a part in a reservation, which is settled later. group is "" if the limit is reserved on its own.
 func hasPart(group string, l *limiter.Limit) bool { return group == "" || l.Amount != "" || l.InFlight }
 
-// family is what the parts of one reservation have in common: the client's id without its check.
+// family identifies the parts of one reservation. It is the client's ID without the checksum.
 type family [20]byte
 
-// partID is the id of a limit's part. Without a group, it is the client's.
+// partID returns the ID of a limit's part, given the client's ID. Without a group, the two are the same.
 func (r *Reservations) partID(base reservations.ID, group, limit string) reservations.ID {
 	if group == "" {
 		return base
@@ -39,7 +39,7 @@ func (r *Reservations) partID(base reservations.ID, group, limit string) reserva
 	return id
 }
 
-// xorLimit turns a client's id into that of a limit's part, and back.
+// xorLimit turns a client's ID into the ID of a limit's part, and back. It does not update the checksum.
 func xorLimit(id reservations.ID, limit string) reservations.ID {
 	slot := &masks[xxhash.Sum64String(limit)%uint64(len(masks))]
 	m := slot.Load()
@@ -62,7 +62,8 @@ type mask struct {
 
 // link adds a reservation to its family once its limit is known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
-	rec.linked, rec.linkedAt, rec.limit = true, r.local(), r.Takes.Find(rec.Limit)
+	rec.linked, rec.linkedAt = true, r.local()
+	rec.limit = r.Takes.Find(rec.Limit)
 	rec.fresh = rec.made() >= now-1 && r.Takes.CaughtUp()
 	if rec.inFamilies() {
 		base := xorLimit(rec.ID, rec.Limit)
@@ -71,7 +72,8 @@ func (r *Reservations) link(rec *reservation, now int64) {
 	}
 }
 
-// inFamilies reports whether a record is indexed by its family. One that this node has made without a group is its own family, and needs no index.
+// inFamilies reports whether a record is in the index Reservations.families. A record that this node has made without a group is the only member of
+// its family, and needs no index entry.
 func (rec *reservation) inFamilies() bool { return rec.linked && rec.family != family(rec.ID[:]) }
 
 // unlink undoes link. Caller holds mu.
@@ -88,14 +90,15 @@ func (r *Reservations) unlink(rec *reservation) {
 			break
 		}
 	}
-	rec.linked, r.families[f] = false, first
+	rec.linked = false
+	r.families[f] = first
 	if first == nil {
 		delete(r.families, f)
 	}
 }
 
-// ReserveTogether takes an estimate from each limit of a group, or from one, without a group. Either all give it, or none does. The
-// answers are in asks.
+// ReserveTogether takes an estimate from each limit of a group, or from a single limit if group is "". It takes from all limits or from none, and
+// stores each limit's decision in asks.
 func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	for i := range asks {
 		asks[i].Screen() //nolint:staticcheck // the asks come from Go programs, and have only the keys of their buckets
@@ -103,7 +106,7 @@ func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl tim
 	return r.reserveForProgram(group, asks, ttl)
 }
 
-// reserveForProgram is ReserveScreened for the calls that bypass the decision service.
+// reserveForProgram calls ReserveScreened, and logs any denials. It is for the Go API, which bypasses the decision service and its denial log.
 func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl time.Duration) (Reserved, error) {
 	out, err := r.ReserveScreened(group, asks, ttl)
 	if err == nil {
@@ -112,7 +115,7 @@ func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl t
 	return out, err
 }
 
-// CheckTTL rejects a time for which nothing can be reserved.
+// CheckTTL returns an error unless ttl is from MinTTL to MaxTTL.
 func CheckTTL(ttl time.Duration) error {
 	if ttl < MinTTL || ttl > MaxTTL {
 		return api.Refuse("ttl %v is out of range (%v to %v); choose a value slightly longer than the work you are reserving for, as in ttl=90s", ttl, MinTTL, MaxTTL)
@@ -120,13 +123,14 @@ func CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// ReserveScreened is ReserveTogether for asks that the caller has screened, as for limiter.Limiter.Draw. An estimate of 0 needs a token to be
-// left, and holds none.
+// ReserveScreened is like ReserveTogether for asks that the caller has already checked for blocks, exemptions and excessive costs, as for
+// limiter.Limiter.Draw. An estimate of 0 requires at least one token in the bucket, but takes none.
 func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	if err := CheckTTL(ttl); err != nil {
 		return out, err
 	}
-	if !limiter.NeedsCoordinator(asks) && hasStrict(asks) { // the customer is unlimited, and is served without a leader too
+	// An unlimited customer cannot be denied. Try the leader, and fall back to this node if there is none.
+	if !limiter.NeedsCoordinator(asks) && hasStrict(asks) {
 		op := &limiter.Operation{Kind: limiter.OpReserve, Group: group, TTL: ttl, Asks: slices.Clone(asks)}
 		if limiter.Forward(r.Takes, op) {
 			copy(asks, op.Asks)
@@ -135,7 +139,7 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	}
 	if !limiter.NeedsCoordinator(asks) {
 		out, _, err = r.ReserveHere(group, asks, ttl)
-		if !limiter.NeedsCoordinator(asks) {
+		if !limiter.NeedsCoordinator(asks) { // ReserveHere may have found that a spending chain reaches a strict quota
 			return out, err
 		}
 	}
@@ -144,24 +148,25 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	return Reserved{ID: op.ID, Expires: op.Expires}, nil
 }
 
-// ReserveHere is ReserveScreened on this node. It also returns the parts, if the cluster has strict limits.
+// ReserveHere is like ReserveScreened, but never forwards to the leader. If the cluster has strict limits, it also returns the IDs of the parts.
 func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, parts []Part, err error) {
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
-	if marked := markSlot([12]byte(base[:]), group, asks); marked != [12]byte(base[:]) && r.isUpgraded() { // an older node's renewal has no mark
+	marked := markSlot([12]byte(base[:]), group, asks)
+	if marked != [12]byte(base[:]) && r.isUpgraded() { // an older node would drop the mark in a renewal
 		copy(base[:], marked[:])
 		r.checkID(&base, "")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out, parts, err = r.reserveAs(base, group, asks)
-	if out.ID != "" && r.draft == nil && hasStrict(asks) { // the leader has to pay for the request, too
+	if out.ID != "" && r.draft == nil && hasStrict(asks) { // the leader also has to charge the quotas that count requests
 		parts = append(parts, r.recordRequests(&limiter.Operation{Group: group, Asks: slices.Clone(asks)}, base)...)
 	}
 	return out, parts, err
 }
 
-// reserveAs makes a reservation with an ID. Caller holds mu.
+// reserveAs takes the estimates, and creates the records of a reservation with the ID base. If it is denied, out.ID is empty. Caller holds mu.
 func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limiter.Ask) (out Reserved, parts []Part, err error) {
 	now, _ := base.Made()
 	if err := r.committed().hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
@@ -172,11 +177,13 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 		a := &asks[i]
 		sources = append(sources, r.sourceOf(a.Limit, a.Key, now)) // before the take, so that a reset in between counts as later
 		if a.Limit.InFlight && !a.Blocked {
-			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
+			a.Cost = max(1, a.Cost)
+			a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
 		}
 	}
-	if isForwarded := limiter.NeedsCoordinator(asks); !r.draw(asks) {
-		if isForwarded == limiter.NeedsCoordinator(asks) { // otherwise the coordinator decides
+	isForwarded := limiter.NeedsCoordinator(asks)
+	if !r.draw(asks) {
+		if isForwarded == limiter.NeedsCoordinator(asks) { // otherwise a chain has reached a strict quota, and the leader decides
 			r.counts.refused.Add(1)
 		}
 		return out, nil, nil
@@ -190,8 +197,8 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			}
 			r.begin(rec, now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a)})
 			r.openLinks(rec, split, now)
-			if rec.limit == nil || !a.Limit.Sized() { // keep no copy that was made for one customer
-				rec.limit = a.Limit.Default() // another may be in force by now
+			if rec.limit == nil || !a.Limit.Sized() { // do not retain a copy of the limit that was sized for one customer
+				rec.limit = a.Limit.Default() // the config may have changed since the take
 			}
 			if r.Takes.HasStrict() {
 				parts = append(parts, rec.ID)
@@ -199,12 +206,13 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 		}
 	}
 	r.counts.reserved.Add(1)
-	out.ID, out.Expires = r.clientID(base, group), time.Unix(base.Deadline(), 0).UTC()
+	out.ID = r.clientID(base, group)
+	out.Expires = time.Unix(base.Deadline(), 0).UTC()
 	return out, parts, nil
 }
 
-// partKey returns the key of an ask's part. A limit in shadow mode that was skipped for want of a key has a part too, under api.NoValue.
-// Without one, other nodes would wait for it.
+// partKey returns the key of an ask's part. A limit in shadow mode that was skipped because the request lacks its key also gets a part, with the key
+// api.NoValue. Otherwise other nodes would wait for that part to arrive.
 func partKey(a *limiter.Ask) string {
 	if a.Exempt && a.Key == "" {
 		return api.NoValue
@@ -212,7 +220,7 @@ func partKey(a *limiter.Ask) string {
 	return strings.Clone(a.Key)
 }
 
-// isSkipped tells whether a part stands for a limit that was skipped. It holds nothing, not even a slot of a concurrency limit.
+// isSkipped reports whether a part belongs to a limit that was skipped: see partKey. Such a part holds no tokens, and no slot of a concurrency limit.
 func (r *Reservations) isSkipped(rec *reservation) bool {
 	if !rec.Apart || rec.Key != api.NoValue {
 		return false
@@ -221,17 +229,24 @@ func (r *Reservations) isSkipped(rec *reservation) bool {
 	return l != nil && l.Shadow
 }
 
-// isApart tells whether an allowed ask has left its key's own bucket alone.
+// isApart reports whether an allowed ask has taken nothing from its key's own bucket. See crdt.Estimate.Apart.
 func (r *Reservations) isApart(a *limiter.Ask) bool {
+	if a.Limit.InFlight || a.Backup || a.Exempt {
+		return true
+	}
+	if a.Shared && a.Cost > 0 { // an estimate of 0 is not in the overflow bucket, so its settlement can count as a charge does
+		return true
+	}
 	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
-	shared := a.Shared && a.Cost > 0                                  // an estimate of 0 is in no bucket, so its settlement can count as a charge does
-	return a.Limit.InFlight || a.Backup || shared || a.Exempt || a.Untaken && !charged
+	return a.Untaken && !charged
 }
 
-// isDenied tells whether screening has denied an ask. It needs no memory then, and an error in place of the denial would look like an outage.
+// isDenied reports whether an ask was denied before the take, by a block or an excessive cost. Such an ask needs no memory, so it gets its denial
+// even if the table is full. An error would look like an outage to the caller.
 func isDenied(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow }
 
-// hasRoom refuses what there is no memory for. The key of a limit in shadow mode is no reason, if the request has an enforced one.
+// hasRoom returns an error if the table, or the key of one of the asks, has reached its maximum number of reservations. The keys of limits in shadow
+// mode are not checked if the request also has an enforced limit.
 func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 	if r.size()+len(asks) > most.all {
 		r.counts.full.Add(1)
@@ -257,7 +272,7 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Estimate) {
 	rec.Estimate = e
 	if e.Apart {
-		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
+		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and a cost of 0 cannot be encoded without an account
 	}
 	r.open(rec, from, e.Cost, now)
 	if rec.state == reservationOpen && rec.Target(now) == rec.Net() {
@@ -265,9 +280,10 @@ func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Es
 	}
 }
 
-// open publishes a new record, whose bucket has been charged so many tokens.
+// open records in a new record's account that its bucket has been charged tokens, and queues the record for gossip, storage and review.
 func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
-	if isNew := len(rec.Account()) == 0; !rec.Apart && rec.Apply(r.Writer, tokens) && isNew {
+	isNew := len(rec.Account()) == 0
+	if !rec.Apart && rec.Apply(r.Writer, tokens) && isNew {
 		rec.SetTakenAt(from.takenAt)
 		rec.SetCounter(from.counter)
 	}

@@ -8,30 +8,34 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// The records of strict limits are not forgotten by the clock, but when they end before the horizon, which the leader advances through the log.
-// So they outlast an outage. A record from after the horizon is paid unless the leader knows that it has been, and one from before it is dropped.
+// The records of strict limits are not forgotten by the wall clock, but when their retention ends before the horizon. The horizon is a time that the
+// leader advances through the log, and that stands still during an outage, so the records survive the outage. A record whose retention ends after the
+// horizon is applied, unless the leader knows that it has been. One whose retention ends before the horizon is dropped on arrival.
+//
+// A record is overdue if its retention has ended by the wall clock, and only the horizon keeps it.
 
 const (
-	// maxGrace is the most seconds for which the horizon stays after an outage, so that gossip and callers can catch up.
+	// maxGrace is the longest time, in seconds, for which the horizon stands still after an outage, so that gossip and callers can catch up.
 	maxGrace = 60
-	// maxAbsence is for how many seconds the horizon waits for an unreachable member, which may hold unpaid records.
+	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable member, which may hold unpaid records.
 	maxAbsence = 24 * 60 * 60
 )
 
-// horizon is guarded by Reservations.mu. Its times are Unix seconds.
+// horizon is this node's view of the horizon. Its times are Unix seconds. grace and overdue are guarded by Reservations.mu.
 type horizon struct {
-	at      atomic.Int64 // 0: this node has started without data
-	next    atomic.Int64 // where this node would move it
+	at      atomic.Int64 // the current horizon; 0 if this node has started without data
+	next    atomic.Int64 // the horizon that this node would propose as the leader
 	isDue   atomic.Bool  // a record is overdue
-	checked atomic.Int64
-	grace   int64    // seconds of service that are left until next moves again
-	overdue []uint32 // places of records that only the horizon keeps
+	checked atomic.Int64 // when followClock last ran
+	grace   int64        // seconds of normal operation that must pass before next advances again
+	overdue []uint32     // places of records that only the horizon keeps
 }
 
 // Horizon returns the time before which this node may have forgotten records of strict limits.
 func (s Strict) Horizon() int64 { return s.R.horizon.at.Load() }
 
-// RaiseHorizon adopts the horizon of this node's last run, of the log, or of a peer whose state it has copied.
+// RaiseHorizon advances the horizon to a time in Unix seconds, unless it is later already. The time comes from this node's last run, from the log, or
+// from a peer whose state this node has copied.
 func (s Strict) RaiseHorizon(to int64) {
 	if to <= s.Horizon() {
 		return
@@ -41,6 +45,7 @@ func (s Strict) RaiseHorizon(to int64) {
 	s.R.raiseHorizon(to)
 }
 
+// NextHorizon implements private.State.
 func (s state) NextHorizon() (at int64, isDue bool) {
 	h := &s.r.horizon
 	return max(h.at.Load(), h.next.Load()), h.isDue.Load()
@@ -51,13 +56,15 @@ func (r *Reservations) raiseHorizon(to int64) {
 	if to <= h.at.Load() {
 		return
 	}
-	overdue, now := h.overdue, r.Wall().Unix()
-	if h.at.Swap(to) == 0 { // this node had saved none, so it learns only now how long the outage was
+	overdue := h.overdue
+	now := r.Wall().Unix()
+	previous := h.at.Swap(to)
+	if previous == 0 { // this node had no saved horizon, so it learns only now how long the outage was
 		h.grace = max(h.grace, min(now-to, maxGrace))
 	}
 	h.overdue = nil
 	h.isDue.Store(false)
-	if len(overdue) > reviewMost { // the ticks do the rest, so that the log does not wait
+	if len(overdue) > reviewMost { // leave the rest to the ticks, so that applying the log is not delayed
 		r.due[r.second] = append(r.due[r.second], overdue[reviewMost:]...)
 		overdue = overdue[:reviewMost]
 	}
@@ -68,7 +75,7 @@ func (r *Reservations) raiseHorizon(to int64) {
 	}
 }
 
-// followClock sets the next horizon, once a second. A pause of this node counts as an outage.
+// followClock updates the next horizon, at most once a second. A pause of this process counts as an outage.
 func (r *Reservations) followClock(now int64) {
 	h := &r.horizon
 	before := h.checked.Swap(now)
@@ -91,7 +98,8 @@ func (r *Reservations) followClock(now int64) {
 		extendGrace()
 	case !reachesAll && !r.isHalfFull():
 		extendGrace()
-		h.next.Store((now - maxAbsence) / maxGrace * maxGrace) // in steps, because each one visits all overdue records
+		// Advance in steps of maxGrace, because each advance visits all overdue records.
+		h.next.Store((now - maxAbsence) / maxGrace * maxGrace)
 	case h.grace > 0:
 		h.grace--
 	default:
@@ -110,7 +118,7 @@ func (r *Reservations) endsByHorizon(rec *reservations.Reservation) bool {
 	return r.Takes.HasStrict() && (!rec.Known() || r.leadsToStrict(rec.Limit))
 }
 
-// keepsOverdue reports whether a reservation can be settled after its time, because the horizon has kept it. Caller holds mu.
+// keepsOverdue reports whether a reservation can still be settled after its retention has ended, because the horizon has kept it. Caller holds mu.
 func (r *Reservations) keepsOverdue(id reservations.ID) bool {
 	rec := r.partsOf(family(id[:]))
 	if rec == nil {
@@ -119,8 +127,8 @@ func (r *Reservations) keepsOverdue(id reservations.ID) bool {
 	return rec != nil && r.endsByHorizon(&rec.Reservation) && !id.Absent(r.committed().horizon.at.Load())
 }
 
-// expire forgets a record whose time is over, unless the horizon keeps it. An outage of the log must not fill the table with those of ordinary
-// limits. Caller holds mu.
+// expire forgets a record whose retention has ended, unless the horizon keeps it. Once the table is half full, a record that cannot affect a strict
+// limit is forgotten anyway, so that an outage of the log does not fill the table. Caller holds mu.
 func (r *Reservations) expire(rec *reservation, at uint32) {
 	isKept := r.endsByHorizon(&rec.Reservation) && rec.KeptUntil() >= r.horizon.at.Load()
 	if !isKept || !r.mayBeStrict(rec) && r.isHalfFull() {
@@ -139,7 +147,7 @@ func (r *Reservations) listOverdue(at uint32) {
 	r.horizon.isDue.Store(true)
 }
 
-// reportUnpaid counts and logs usage that has waited for the leader until the horizon passed it.
+// reportUnpaid counts and logs a record that is being forgotten, if it has usage that the leader has never charged.
 func (r *Reservations) reportUnpaid(rec *reservation) {
 	used, _ := rec.Used()
 	if used <= 0 || !rec.Known() || rec.isFinal() || !r.endsByHorizon(&rec.Reservation) {

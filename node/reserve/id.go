@@ -15,28 +15,28 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// generators are cryptographically strong, and several times faster than asking the kernel for each ID.
+// generators is a pool of random number generators. They are cryptographically strong, and several times faster than a system call for each ID.
 var generators = sync.Pool{New: func() any {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails
 	return mathrand.NewChaCha8(seed)
 }}
 
-// newID is one that nobody guesses.
+// newID returns an unguessable ID with a valid checksum. now and deadline are in Unix seconds.
 func (r *Reservations) newID(now, deadline int64) reservations.ID {
 	var random [12]byte
 	source := generators.Get().(*mathrand.ChaCha8)
 	_, _ = source.Read(random[:]) // never fails
 	generators.Put(source)
-	random[0] &^= 8 // no '-' begins the text: a command line would take it for an option
+	random[0] &^= 8 // so that the ID's text never begins with '-', which a command line would read as an option
 	id := reservations.NewID(random, now, deadline)
 	r.checkID(&id, "")
 	return id
 }
 
-// checkID fills in the check, and tells whether it was right. It tells a slip from a
-// reservation that has not come here yet, and one cluster's from another's; a secret it is not. What a client gets of a group's is
-// checked together with the group's name.
+// checkID writes the checksum into id, and reports whether id already had it. The checksum distinguishes a mistyped ID, or one from another cluster,
+// from that of a reservation that has not arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also covers the
+// group's name.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	var room [128]byte
 	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))
@@ -63,7 +63,7 @@ func decodeID(text string) (id reservations.ID, ok bool) {
 	return reservations.ID(b), true
 }
 
-// clientID is what a client gets: ID, or ID.chat of a group.
+// clientID returns the text that a client gets for a reservation: ID for a single limit, and ID.GROUP for a group.
 func (r *Reservations) clientID(id reservations.ID, group string) string {
 	if group == "" {
 		return idText(id)
@@ -72,15 +72,17 @@ func (r *Reservations) clientID(id reservations.ID, group string) string {
 	return idText(id) + "." + group
 }
 
-// checkedID is the last valid ID that parseID has read. A request over HTTP has it read twice.
+// checkedID caches the last valid ID that parseID has read, because an HTTP request parses its ID twice.
 type checkedID struct {
 	text []byte
 	id   reservations.ID
 }
 
-// parseID reads what a client got, if that may still be settled. Caller holds mu.
+// parseID parses the result of clientID. It returns an error if the ID is malformed, is not from this cluster, or is too old to be settled. Caller
+// holds mu.
 func (r *Reservations) parseID(client string, now int64) (id reservations.ID, err error) {
-	if c := &r.checked; client != "" && client == string(c.text) && !early(&c.id, now) && !c.id.Absent(now) {
+	c := &r.checked
+	if client != "" && client == string(c.text) && !early(&c.id, now) && !c.id.Absent(now) {
 		return c.id, nil
 	}
 	text, group, _ := strings.Cut(client, ".")
@@ -103,7 +105,9 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	if r.checkID(new(id), group) {
 		return true
-	} else if group == "" {
+	}
+	// A restored reservation has the checksum of another cluster, so only its records show that it is valid.
+	if group == "" {
 		return r.placeOf(id) != 0 && r.peek(id).Request == reservations.Reserve
 	}
 	for rec := r.partsOf(family(id[:])); rec != nil; rec = rec.sibling {
@@ -114,7 +118,8 @@ func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	return false
 }
 
-// running returns the open reservation with an ID, if that is quick to find, or nil. Such an ID needs no check. Caller holds mu.
+// running returns the open reservation with an ID if it is the first record under its hash, and otherwise nil. Finding it proves that the ID is
+// valid, which saves computing the checksum. Caller holds mu.
 func (r *Reservations) running(id reservations.ID) *reservation {
 	rec := r.byHash[prefixOf(&id)]
 	if rec == nil || rec.ID != id || rec.state != reservationOpen {
@@ -126,7 +131,7 @@ func (r *Reservations) running(id reservations.ID) *reservation {
 	return rec
 }
 
-// early tells whether an ID ends later than any clock would have it: it would be kept too long.
+// early reports whether an ID's deadline is further in the future than MaxTTL and clock skew can explain. Its record would be kept too long.
 func early(id *reservations.ID, now int64) bool {
 	return id.Deadline() > now+int64((MaxTTL+reservations.Kept)/time.Second)
 }

@@ -5,10 +5,10 @@ import (
 	"iter"
 )
 
-// The containers of compact. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage collector does not
-// follow. Their zero values are empty.
+// This file has the containers that type compact uses. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage
+// collector does not follow. Their zero values are empty.
 
-// numbered gives each value a number above 0, and reuses those of removed values.
+// numbered stores values under numbers above 0, and reuses the numbers of removed values.
 type numbered[T any] struct {
 	values []T
 	free   []uint32
@@ -29,14 +29,15 @@ func (n *numbered[T]) add(v T) (number uint32) {
 
 func (n *numbered[T]) remove(number uint32) {
 	var zero T
-	n.values[number], n.free = zero, append(n.free, number)
+	n.values[number] = zero
+	n.free = append(n.free, number)
 }
 
 // dictionary gives equal values the same number, and keeps each until it has been removed as often as it was added.
 type dictionary[T comparable] struct {
 	numbers map[T]uint32
 	entries numbered[entry[T]]
-	last    uint32 // the result of add, which is quicker to compare than to look up; 0: none
+	last    uint32 // the last result of add, or 0; comparing with its value is faster than a map lookup
 }
 
 type entry[T any] struct {
@@ -73,8 +74,8 @@ func (d *dictionary[T]) remove(number uint32) {
 	}
 }
 
-// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each hash, so callers must check what it returns.
-// It is split into tables so that growing one is a short pause.
+// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each hash, so callers must check what it returns. It is split
+// into many tables, so that growing one of them causes only a short pause.
 type index [128]table
 
 // table uses linear probing, so an operation usually misses the CPU's cache only once.
@@ -137,7 +138,8 @@ func (x *index) remove(h hash, number uint32) {
 		}
 	}
 	for i := t.next(gap); t.cells[i].number != 0; i = t.next(i) {
-		if uint(i-t.home(t.cells[i].tag)) >= uint(i-gap) { // its search passes the gap; unsigned, as searches wrap around
+		// Move the cell into the gap if a search for it would pass the gap. The distances are unsigned, because searches wrap around.
+		if uint(i-t.home(t.cells[i].tag)) >= uint(i-gap) {
 			t.cells[gap], gap = t.cells[i], i
 		}
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A request with an idempotency key leaves a record for each of its limits. A retry that finds them repeats the response. One that does not
-// is another attempt: when the two meet, the earlier one becomes void, and its owner undoes it. For reservations, see duplicates.go.
+// A request with an idempotency key leaves a record for each of its limits. A retry that finds these records repeats the first response. A retry that
+// does not, such as one on another node, is executed as another attempt. When a node has both attempts, it marks the earlier one as void, and that
+// attempt's owner undoes it. For reservations, see duplicates.go.
 
 // Keyed carries out requests with an idempotency key. It is for use within this module.
 type Keyed struct{ R *Reservations }
@@ -29,7 +30,7 @@ var (
 		Detail: "the leader of strict limits did not confirm this request; retry it with the same idempotency key"}
 )
 
-// requestOf returns what is recorded for one limit of an operation.
+// requestOf returns the kind of record that an operation leaves for one of its limits.
 func requestOf(kind limiter.OpKind, l *limiter.Limit) reservations.Request {
 	if kind == limiter.OpReset && l.Window != crdt.NoWindow {
 		return reservations.QuotaReset
@@ -42,15 +43,20 @@ func resetsQuota(op *limiter.Operation) bool {
 	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return requestOf(op.Kind, a.Limit) == reservations.QuotaReset })
 }
 
-// Accepts reports whether an operation's key can be honored. If not, the caller carries it out without the key. A caller without a token may fill
-// only half of the budget. A refund never loses its key, as it would give back tokens that may not have been taken.
+// Accepts reports whether an operation's idempotency key can be honored. Takes without an API token may fill only half of the budget for keys.
+//
+// If the key cannot be honored, Accepts normally returns false and no error, and the caller executes the operation without the key. It returns an
+// error for a refund, which without its key could give back tokens that were never taken, and for the reset of a quota, whose cleared amount could
+// not be reported.
 func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	r := k.R
-	if upgraded := r.isUpgraded(); !upgraded && op.Kind == limiter.OpRefund {
+	upgraded := r.isUpgraded()
+	switch {
+	case !upgraded && op.Kind == limiter.OpRefund:
 		return false, errCannotRefund
-	} else if !upgraded && resetsQuota(op) {
+	case !upgraded && resetsQuota(op):
 		return false, errCannotReset
-	} else if !upgraded || op.Kind == limiter.OpReserve {
+	case !upgraded || op.Kind == limiter.OpReserve:
 		return upgraded, nil
 	}
 	r.mu.Lock()
@@ -58,11 +64,12 @@ func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	most := r.bounds.keys
 	if !hasToken && op.Kind == limiter.OpTake {
 		most /= 2
-	} else if op.Kind == limiter.OpRefund { // its take may be known only to other nodes
+	} else if op.Kind == limiter.OpRefund { // allow extra room, because the take's record may be only on other nodes
 		most = (most + r.bounds.ofPeers().keys) / 2
 	}
 	for i := range op.Asks {
-		switch budget := budgetOf(requestOf(op.Kind, op.Asks[i].Limit)); {
+		budget := budgetOf(requestOf(op.Kind, op.Asks[i].Limit))
+		switch {
 		case r.requests(budget) < most || r.knows(op):
 		case op.Kind == limiter.OpRefund:
 			return false, errCannotRefund
@@ -87,9 +94,11 @@ func (r *Reservations) knows(op *limiter.Operation) bool {
 	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return r.recordOf(op, &a) != nil })
 }
 
-// Do carries an operation out, on the leader if a limit is strict, and sets its result. Without a leader, usage is recorded here as unpaid.
+// Do executes an operation, on the leader if a limit is strict, and stores the result in op. If there is no leader, usage that cannot be denied is
+// recorded on this node as unpaid: see unpaid.go.
 func (k Keyed) Do(op *limiter.Operation) error {
-	r, asks := k.R, op.Asks
+	r := k.R
+	asks := op.Asks
 	isStrict := hasStrict(asks)
 	switch {
 	case isStrict && op.Kind.Takes() && limiter.NeedsCoordinator(asks):
@@ -101,26 +110,29 @@ func (k Keyed) Do(op *limiter.Operation) error {
 		return errKeyUndecided
 	}
 	op.Asks = asks
+	// A strict charge gets here only if the leader has not decided it. Marking its chains makes DoHere record it as unpaid.
 	for i := range asks {
-		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge && r.leadsToStrict(asks[i].Limit.Name) // there is no leader to forward it to
+		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge && r.leadsToStrict(asks[i].Limit.Name)
 	}
 	parts, err := k.DoHere(op, 0)
 	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
 		return k.Do(op)
 	}
-	// Unpaid usage may be on no other node, and nobody repeats the reset of an allowance that has been paid for.
+	// Write the records to disk. Unpaid usage may exist on no other node, and a caller does not repeat a quota reset that has succeeded, so a crash
+	// would cost the customer an allowance that was paid for.
 	if err == nil && (isStrict || resetsQuota(op)) && r.Journal != nil {
 		r.Journal(parts)
 	}
 	if !op.Kind.Takes() && op.Kind != limiter.OpCharge && slices.ContainsFunc(asks, func(a limiter.Ask) bool { return r.leadsToStrict(a.Limit.Name) }) {
-		r.Takes.Share(nil, parts) // or the coordinator would spend the next quota instead of these tokens
+		r.Takes.Share(nil, parts) // otherwise the leader would spend the chain's next quota instead of the returned tokens
 	}
 	return err
 }
 
-// DoHere is Do on this node. It returns the records that the response relies on. term is ignored.
+// DoHere is like Do, but never forwards to the leader. It returns the IDs of the records that the response relies on. term is ignored.
 func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
-	r, now := k.R, k.R.Wall()
+	r := k.R
+	now := r.Wall()
 	op.Key = markSlot(op.Key, op.Group, op.Asks)
 	base := reservations.NewID(op.Key, now.Unix(), now.Add(op.TTL+time.Second-1).Unix())
 	r.checkID(&base, "")
@@ -135,8 +147,11 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		parts = append(parts, rec.ID)
 	}
 	hasEnded := func(rec *reservation) bool {
+		if rec.Request == reservations.Refund || rec.Void {
+			return true
+		}
 		_, settled := rec.Used()
-		return rec.Request == reservations.Refund || rec.Void || op.Kind == limiter.OpReserve && (settled || now.Unix() > rec.ID.Deadline())
+		return op.Kind == limiter.OpReserve && (settled || now.Unix() > rec.ID.Deadline())
 	}
 	switch {
 	case op.Kind == limiter.OpRefund:
@@ -151,7 +166,9 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	case op.Kind == limiter.OpReserve:
 		var out Reserved
 		out, parts, err = r.reserveAs(base, op.Group, op.Asks)
-		if op.Allowed, op.ID, op.Expires = out.ID != "", out.ID, out.Expires; op.Allowed {
+		op.ID, op.Expires = out.ID, out.Expires
+		op.Allowed = out.ID != ""
+		if op.Allowed {
 			parts = append(parts, r.recordRequests(op, base)...)
 		}
 	default:
@@ -160,14 +177,14 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	return parts, err
 }
 
-// replay sets the result of a request that has been carried out.
+// replay sets the result of a retry from the records of the earlier attempt. The balances are the current ones.
 func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 	op.Allowed = true
 	for i := range op.Asks {
 		a := &op.Asks[i]
 		r.read(a)
 		if !op.Kind.Takes() {
-			a.Cost = 0 // if the limit has joined the group since
+			a.Cost = 0 // stays 0 if the limit has joined the group since the first attempt
 			if at := slices.IndexFunc(known, func(rec *reservation) bool { return rec.Limit == a.Limit.Name }); at >= 0 {
 				a.Cost, _ = known[at].Used()
 			}
@@ -186,11 +203,12 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 	if op.Kind == limiter.OpReserve {
 		base := known[0].ID
 		copy(base[:], op.Key[:])
-		op.ID, op.Expires = r.clientID(base, op.Group), time.Unix(base.Deadline(), 0).UTC()
+		op.ID = r.clientID(base, op.Group)
+		op.Expires = time.Unix(base.Deadline(), 0).UTC()
 	}
 }
 
-// read sets the current balance of an ask.
+// read marks an ask as allowed, and sets its current balance.
 func (r *Reservations) read(a *limiter.Ask) {
 	a.Allowed = true
 	if a.Limit.InFlight {
@@ -208,7 +226,8 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 	for i := range op.Asks {
 		sources[i] = r.sourceOf(op.Asks[i].Limit, op.Asks[i].Key, now)
 	}
-	if op.Allowed = op.Kind != limiter.OpTake || r.draw(op.Asks); !op.Allowed {
+	op.Allowed = op.Kind != limiter.OpTake || r.draw(op.Asks)
+	if !op.Allowed {
 		return nil
 	}
 	for i := range op.Asks {
@@ -217,11 +236,13 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 		if rec != nil && op.Kind != limiter.OpTake { // only some parts of an earlier attempt have arrived
 			a.Cost, _ = rec.Used()
 		} else {
-			rec = r.getOrCreate(withStamp(r.partID(forBucket(base, op, a), op.Group, a.Limit.Name), r.ownStamp()), requestOf(op.Kind, a.Limit), now)
+			id := r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
+			rec = r.getOrCreate(withStamp(id, r.ownStamp()), requestOf(op.Kind, a.Limit), now)
 			if op.Kind == limiter.OpCharge && r.leavesUnpaid(a) || op.Kind == limiter.OpTake && r.isUnpaidTake(a) {
 				r.recordUnpaid(rec, a, sources[i])
 			} else {
-				r.record(rec, a, sources[i], r.move(rec, a))
+				moved := r.move(rec, a)
+				r.record(rec, a, sources[i], moved)
 			}
 		}
 		parts = append(parts, rec.ID)
@@ -233,8 +254,8 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 	return parts
 }
 
-// move changes the bucket of an ask, unless a take has done that, and returns by how many tokens. It sets the Cost of a credit or a reset to
-// what that gives back.
+// move applies a charge, a credit or a reset to the bucket of an ask. A take has already been applied. It returns the tokens to record in the
+// account, which are negative for a credit. For a credit or a reset, it sets a.Cost to the tokens that were given back.
 func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	whole := func(m crdt.Milli) int64 { return int64((m + crdt.Token - 1) / crdt.Token) }
 	switch rec.Request {
@@ -264,9 +285,10 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	return -a.Cost
 }
 
-// record completes the record of an ask whose bucket has been charged so many tokens.
+// record fills in and settles the record of an ask, whose bucket has been charged moved tokens. It then voids the request's other attempts.
 func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, moved int64) {
-	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: moved == 0 && len(rec.Account()) == 0}
+	isApart := moved == 0 && len(rec.Account()) == 0
+	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: isApart}
 	rec.Settle(min(a.Cost, crdt.MaxUsed))
 	split := r.splitOf(a, reservations.Take, rec.made())
 	if split != nil {
@@ -277,13 +299,15 @@ func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, mov
 	r.voidDuplicates(rec)
 }
 
-// refundKey voids the takes with a key, including those that appear later. It sets each Cost to what is given back. Caller holds mu.
+// refundKey voids all takes with an operation's idempotency key, including those that arrive later. It sets the Cost of each ask to the tokens that
+// are given back. Caller holds mu.
 func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
 	op.Allowed, op.Repeat = true, limiter.Unknown
 	asks := slices.Concat(op.Asks, r.formerAsks(op))
 	for i := range asks {
 		a := &asks[i]
-		last, id := r.recordOf(op, a), r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
+		last := r.recordOf(op, a)
+		id := r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		a.Cost = 0
 		if last == nil || last.Request != reservations.Refund {
@@ -293,7 +317,8 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			r.record(last, a, source{}, 0)
 			repeat = limiter.First
 		}
-		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) { // the last take has counted
+		// The take that has counted sorts after the other takes, so its amounts are the ones that remain in a.
+		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) {
 			parts = append(parts, rec.ID)
 			if rec.Request == reservations.Take {
 				op.Repeat = min(op.Repeat, repeat)
@@ -307,7 +332,8 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 	for i := range asks {
 		r.checkSurplus(bucketName{asks[i].Limit.Name, asks[i].Key})
 	}
-	for i := range copy(op.Asks, asks) {
+	copy(op.Asks, asks) // leaves out the limits that have left the group
+	for i := range op.Asks {
 		r.read(&op.Asks[i])
 		if op.Asks[i].IsChain() {
 			limiter.ReadChain(r.Takes, &op.Asks[i])

@@ -7,17 +7,18 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// A record is late if a node first sees it after the time at which it would have been forgotten. If other nodes were running then, they have
-// finished it, and applying it again would count twice. If all nodes were down, its estimate is still in the bucket. Such a record gets a second
-// lifetime, in which it is replicated, refunded and corrected like any other.
+// A record is late if a node first sees it after its retention has ended. If other nodes were running at that time, they have already applied it, and
+// applying it again would count twice. If all nodes were down, its estimate is still in the bucket. Such a record gets a second lifetime, in which it
+// is replicated, refunded and corrected like any other.
 
-// lateFor is the length of that lifetime.
+// lateFor is the length of a late record's second lifetime, in seconds.
 const lateFor = int64(time.Hour / time.Second)
 
 // rememberedUntil returns the last Unix second in which this node keeps a record.
 func (rec *reservation) rememberedUntil() int64 { return max(rec.KeptUntil(), rec.keptUntil) }
 
-// takesLate reports whether a late record is merged. Caller holds mu.
+// takesLate reports whether a late record should be merged. stored is true if it comes from a store or the log, and false if it comes from a peer.
+// Caller holds mu.
 func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored bool) bool {
 	switch {
 	case r.endsByHorizon(in):
@@ -37,13 +38,13 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 	return r.Refill.RanUntil().Unix() <= in.ID.Deadline()
 }
 
-// mayHaveForgotten reports whether one of a late record's lifetimes can have ended during this run. The second one can begin while the node
-// is still starting, hence the margin.
+// mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because one of the record's two lifetimes
+// may have ended in that time. The second lifetime can begin while the node is still starting, so only half of lateFor is relied on.
 func (r *Reservations) mayHaveForgotten(in *reservations.Reservation, now int64) bool {
 	return r.caughtUpAt != 0 && (in.KeptUntil() >= r.caughtUpAt || now >= r.caughtUpAt+lateFor/2)
 }
 
-// wasTakenOver reports whether more than one run has moved tokens for a record.
+// wasTakenOver reports whether more than one writer has moved tokens for a record. Each start of a node has a new writer ID.
 func wasTakenOver(in *reservations.Reservation) bool {
 	runs := 0
 	for _, s := range in.Account() {
@@ -57,8 +58,9 @@ func wasTakenOver(in *reservations.Reservation) bool {
 // setAside keeps a late record from a store until this node has caught up. Caller holds mu.
 func (r *Reservations) setAside(in *reservations.Reservation, now int64) {
 	owes := in.Target(now) != in.Net()
-	switch other := r.aside[in.ID]; { // stores and the journal can have several versions, in any order
-	case other != nil:
+	other := r.aside[in.ID]
+	switch {
+	case other != nil: // stores and the journal can have several versions, in any order
 		other.Join(in)
 	case r.aside == nil:
 		r.aside = map[Part]*reservations.Reservation{in.ID: in}
@@ -69,7 +71,7 @@ func (r *Reservations) setAside(in *reservations.Reservation, now int64) {
 	}
 }
 
-// takeAside merges what was set aside. It is called with each tick after the node has caught up.
+// takeAside merges the records that setAside has kept. It is called at each tick after the node has caught up.
 func (r *Reservations) takeAside() {
 	now := r.Wall().Unix()
 	r.mu.Lock()

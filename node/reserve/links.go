@@ -10,15 +10,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A request that spends later quotas of a chain has a head and links: see reservations.Split. Callers, groups and idempotency keys know only the
-// head, and the links follow it. A request that the first quota covers has a plain record. In this file, callers hold mu.
+// A request that spends later quotas of a chain is recorded as a head, for the first quota, and a link for each later one: see reservations.Split.
+// Clients, groups and idempotency keys refer only to the head, and the links are updated from it. A request that the first quota covers has a plain
+// record. In this file, callers hold mu.
 
 // linkID turns the ID of a head into that of a quota's link, and back.
 func linkID(id Part, limit string) Part { return xorLimit(id, "then "+limit) }
 
 func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Link }
 
-// estimate returns the estimate as the caller made it.
+// estimate returns the estimate that the caller has requested. For a head, its Cost includes the shares of all links.
 func (rec *reservation) estimate() crdt.Estimate {
 	e := rec.Estimate
 	e.Cost = max(e.Cost, rec.Split.Total().Reserved)
@@ -35,7 +36,7 @@ func (rec *reservation) appendRelatives(parts []Part) []Part {
 	return parts
 }
 
-// headOf is peek for the head of a link.
+// headOf returns the head of a link, or nil if it is missing or rec is not a link. As with peek, the result is read-only and short-lived.
 func (r *Reservations) headOf(rec *reservation) *reservation {
 	if !rec.isLink() {
 		return nil
@@ -53,7 +54,7 @@ func (r *Reservations) withRelatives(parts []Part) []Part {
 	return all
 }
 
-// chainOf returns a limit and the quotas that follow it, or nothing if it is not in force.
+// chainOf returns a limit and the quotas that follow it in its spending chain. It returns nil if there is no limit with that name.
 func (r *Reservations) chainOf(limit string) []*limiter.Limit {
 	set := r.Takes.InForce()
 	if l := set.Find(limit); l != nil {
@@ -62,6 +63,7 @@ func (r *Reservations) chainOf(limit string) []*limiter.Limit {
 	return nil
 }
 
+// leadsToStrict reports whether a limit, or a quota that follows it in its chain, is strict.
 func (r *Reservations) leadsToStrict(limit string) bool {
 	return slices.ContainsFunc(r.chainOf(limit), func(l *limiter.Limit) bool { return l.Strict })
 }
@@ -80,21 +82,23 @@ func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, mad
 	}
 	split := new(reservations.Split)
 	for i, l := range r.Takes.InForce().AppendChain(nil, a.Limit) {
-		switch spent := a.Chain.Spent[i]; {
+		spent := a.Chain.Spent[i]
+		switch {
 		case spent == 0:
 		case request == reservations.Reserve:
 			split.Shares = append(split.Shares, reservations.Share{Limit: l.Name, Reserved: spent})
 		default:
-			split.Version, split.Shares = r.splitVersion(made), append(split.Shares, reservations.Share{Limit: l.Name, Used: spent})
+			split.Version = r.splitVersion(made)
+			split.Shares = append(split.Shares, reservations.Share{Limit: l.Name, Used: spent})
 		}
 	}
-	if split.Shares == nil { // an edit has just ended the chain
+	if split.Shares == nil { // a config edit has just removed the chain
 		return nil
 	}
 	return split
 }
 
-// ownCost returns what the limit of an ask has paid itself.
+// ownCost returns the tokens that an ask's own limit has paid, without the shares of later quotas in its chain.
 func (r *Reservations) ownCost(a *limiter.Ask, split *reservations.Split) int64 {
 	if r.isUnpaidTake(a) {
 		return 0
@@ -121,7 +125,8 @@ func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 	return spent
 }
 
-// formerShares returns the shares of a record whose quotas are no longer in its limit's chain, or nil. If there is no chain now, that is all of them.
+// formerShares returns the shares of a record whose quotas are no longer in its limit's chain, or nil if there are none. If the limit no longer has a
+// chain, it returns all shares.
 func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 	if rec.Split == nil {
 		return nil
@@ -144,7 +149,7 @@ func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 	return former
 }
 
-// openLinks gives a new head its split, and makes the links, whose buckets have been charged. split may be nil.
+// openLinks stores split in a new head, and creates the links. Their buckets must have been charged already. It does nothing if split is nil.
 func (r *Reservations) openLinks(head *reservation, split *reservations.Split, now int64) {
 	if split == nil {
 		return
@@ -172,7 +177,7 @@ func (rec *reservation) copyShare(head *reservation) bool {
 	changed := head.Void && !rec.Void || head.duplicate && !rec.duplicate
 	rec.duplicate = head.duplicate
 	rec.Void = rec.Void || head.Void
-	if head.Split == nil { // its split has not arrived
+	if head.Split == nil { // the version of the head that has the split has not arrived yet
 		return rec.Void && rec.Settle(0) || changed
 	}
 	if rec.Void || head.Split.Version > 0 {
@@ -181,26 +186,31 @@ func (rec *reservation) copyShare(head *reservation) bool {
 	return rec.JoinSplit(&reservations.Split{Link: true, Version: head.Split.Version, Shares: []reservations.Share{head.Split.Of(rec.Limit)}}) || changed
 }
 
-// linkDelay is how long a head waits for its links, which can be in other frames of gossip.
+// linkDelay is how long a head waits for its links, which can arrive in other gossip frames.
 const linkDelay = 5 * time.Second
 
-// awaitsLink reports whether the link of an ordinary quota is behind a split that has just arrived, and then has the head reviewed again.
-// The node that made the split has paid that link, so following the head would move its tokens twice. link may be nil.
+// awaitsLink reports whether the link of an ordinary quota is missing or older than a split that has just arrived. If so, it schedules another review
+// of the head. The node that made the split has already paid that link, so updating the link from the head would move its tokens twice. link may be
+// nil.
 func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int64) bool {
-	if head.Split == nil || head.Split.Version == 0 || head.Void || link != nil && link.Split != nil && link.Split.Version >= head.Split.Version {
+	if head.Split == nil || head.Split.Version == 0 || head.Void {
 		return false
 	}
-	if link != nil && link.Net() == head.Split.Of(limit).Used { // nothing was paid, so it is not sent again
+	if link != nil && link.Split != nil && link.Split.Version >= head.Split.Version { // the link is up to date
 		return false
 	}
-	if l := r.Takes.Find(limit); l == nil || l.Strict || now > head.ID.Deadline() || r.local()-head.changed >= int64(linkDelay) {
+	if link != nil && link.Net() == head.Split.Of(limit).Used { // the split has moved no tokens for this link, so no update will arrive
+		return false
+	}
+	l := r.Takes.Find(limit)
+	if l == nil || l.Strict || now > head.ID.Deadline() || r.local()-head.changed >= int64(linkDelay) {
 		return false
 	}
 	r.reviewLater(head)
 	return true
 }
 
-// reviewLater has a record reviewed in the next second.
+// reviewLater schedules a review of a record for the next second.
 func (r *Reservations) reviewLater(rec *reservation) {
 	if r.awaiting == nil {
 		r.awaiting = map[Part]struct{}{}
@@ -208,7 +218,7 @@ func (r *Reservations) reviewLater(rec *reservation) {
 	r.awaiting[rec.ID] = struct{}{}
 }
 
-// reviewAwaiting queues the records of reviewLater.
+// reviewAwaiting queues the records that reviewLater has scheduled.
 func (r *Reservations) reviewAwaiting() {
 	for id := range r.awaiting {
 		if head := r.find(id); head != nil {
@@ -218,8 +228,8 @@ func (r *Reservations) reviewAwaiting() {
 	r.awaiting = nil
 }
 
-// follow updates the links of a head, or a link from its head. It moves no tokens. With create, it makes the links that are missing. If the
-// original of one arrives later, their accounts merge. hasSplit says that this node has just made the split.
+// follow updates the links of a head, or a link from its head. It moves no tokens. If create is true, it creates the links that are missing. If the
+// original of such a link arrives later, the two accounts merge. hasSplit is true if this node has just made the split.
 func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool) {
 	update := func(link, head *reservation) {
 		if link != nil && head != nil && link.Known() && link.copyShare(head) {
@@ -233,7 +243,7 @@ func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool
 			return
 		}
 		update(rec, head)
-		if head != nil && head.AwaitsSplit() { // it may have waited for this link
+		if head != nil && head.AwaitsSplit() { // the head may have been waiting for this link
 			r.enqueue(head)
 		}
 		return
@@ -255,28 +265,34 @@ func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool
 	}
 }
 
-// isApplied reports whether the buckets have paid what a record says, including its links. rec is not valid afterwards if it is from peek.
+// isApplied reports whether the buckets have paid what a record and its links require. It calls peek, so a rec that came from peek is invalid
+// afterwards.
 func (r *Reservations) isApplied(rec *reservation, now int64) bool {
 	applied := rec.Known() && rec.Target(now) == rec.Net() && !rec.AwaitsSplit()
 	id, own := rec.ID, rec.Limit
 	for _, s := range rec.Split.All() {
 		if s.Limit != own {
 			link := r.peek(linkID(id, s.Limit))
-			applied = applied && (link == nil && s.Used == 0 || link != nil && (link.Net() == s.Used || link.Void))
+			isPaid := s.Used == 0
+			if link != nil {
+				isPaid = link.Net() == s.Used || link.Void
+			}
+			applied = applied && isPaid
 		}
 	}
 	return applied
 }
 
-// needsCoordinator reports whether an operation with a key has turned out to concern a strict quota of a chain, and marks its ask.
-// A new take finds that out when it is drawn.
+// needsCoordinator reports whether an operation with an idempotency key turns out to affect a strict quota of a chain. If so, it sets
+// Chain.ReachesStrict in that ask. For a new take, only the draw from the buckets can show this.
 func (r *Reservations) needsCoordinator(op *limiter.Operation) bool {
 	for i := range op.Asks {
 		a := &op.Asks[i]
 		if !a.IsChain() || a.Chain.ReachesStrict {
 			continue
 		}
-		switch rec := r.recordOf(op, a); {
+		rec := r.recordOf(op, a)
+		switch {
 		case rec != nil && op.Kind == limiter.OpCharge && rec.isUnpaid(): // it has no shares until the leader divides it
 			a.Chain.ReachesStrict = r.leadsToStrict(a.Limit.Name)
 		case rec != nil && rec.Request != reservations.Refund:

@@ -18,7 +18,8 @@ import (
 // confirmWithin is how long members have to confirm that they lack a reservation.
 const confirmWithin = time.Second
 
-// estimateOnly before an ID asks a member to disregard placeholders. An older member rejects that as an invalid ID, and so confirms nothing.
+// estimateOnly is a prefix for the ID in ConfirmLack that asks a member to ignore placeholders. An older member rejects the result as an invalid ID,
+// and so confirms nothing.
 const estimateOnly = "estimate:"
 
 var (
@@ -29,8 +30,8 @@ var (
 	errMayExist = errors.New("reserve: the reservation may exist")
 )
 
-// SettleUnlessLost is SettleTogether, except that it returns 410 and records nothing if all members confirm that they lack the reservation. It may
-// wait a second for them. A repeated settlement also gets 410 once it has been withdrawn: see withdraw.go.
+// SettleUnlessLost is like SettleTogether, but returns status 410 and records nothing if all members confirm that they lack the reservation. It may
+// wait up to a second for them. A repeated settlement also gets 410 once it has been withdrawn: see withdraw.go.
 func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	out, err := r.settle(id, used, false)
 	if err == nil && out[0].Again && r.withdrawIfLost(id) {
@@ -40,11 +41,14 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 		return out, err
 	}
 	lost := r.mayDeclareLost() && r.othersLack(id, confirmWithin)
-	if out, err = r.settle(id, used, !lost); errors.Is(err, errUnknown) { // it may have arrived meanwhile
+	out, err = r.settle(id, used, !lost) // try again even if it is lost, because the reservation may have arrived meanwhile
+	if errors.Is(err, errUnknown) {
 		return nil, errLost
 	}
-	// While a member is older, the ID of a slot has no mark, so only its record tells that it needs no amount.
-	for end := time.Now().Add(confirmWithin); err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end); {
+	// While a member runs an older release, IDs have no slotMark, so only the record shows that a concurrency limit needs no amount. Wait for that
+	// record to arrive before returning the error.
+	end := time.Now().Add(confirmWithin)
+	for err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end) {
 		time.Sleep(20 * time.Millisecond)
 		if known, failed := r.settle(id, used, false); !errors.Is(failed, errUnknown) {
 			return known, failed
@@ -53,15 +57,15 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	return out, err
 }
 
-// mayDeclareLost reports whether this node knows who could have a reservation. Without the leader of strict limits, it may be a new node that has
-// not found its cluster.
+// mayDeclareLost reports whether this node knows all members that could have a reservation. If there are strict limits, it must also reach their
+// leader, or it could be a new node that has not found its cluster yet.
 func (r *Reservations) mayDeclareLost() bool {
 	_, hasLeader := r.Takes.Coordinates()
 	return r.caughtUp() && (hasLeader || !r.Takes.HasStrict())
 }
 
-// othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.
-// Confirm fails at once for an older member, and waits for a version that is not known yet.
+// othersLack reports whether all other members confirm in time that they lack a reservation. It returns false at once if a member has been silent for
+// a lease. Config.Confirm fails at once for an older member, and waits for a member whose version is not known yet.
 func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
@@ -79,8 +83,9 @@ func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	return g.Wait() == nil
 }
 
-// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. An earlier settlement counts as a record, unless
-// the caller is about to withdraw it: it was accepted, so it may still count.
+// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. The placeholder of an earlier settlement counts as a
+// record, because that settlement was accepted and may still be applied. A node that is about to withdraw the settlement adds a prefix to id, which
+// makes ConfirmLack ignore placeholders.
 func (r *Reservations) ConfirmLack(id string) error {
 	if !r.caughtUp() {
 		return errMayExist

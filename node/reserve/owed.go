@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Responses and reads show the usage that waits for a leader. Package decision calls these methods through private.StateOf.
+// This file lets responses and reads include usage that the leader of strict limits has yet to charge. Package decision calls these methods through
+// private.StateOf.
 
 // IsUnpaid reports whether an operation with a key has left a record that the leader has yet to pay.
 func (s state) IsUnpaid(op *limiter.Operation) bool {
@@ -30,7 +31,7 @@ func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 	if payers == nil {
 		return r.Takes.LookAt(l, key)
 	}
-	r.mu.Lock() // a bucket and an account change as one
+	r.mu.Lock() // so that the bucket and the records' accounts are consistent
 	defer r.mu.Unlock()
 	var tokens int64
 	for _, first := range payers {
@@ -90,7 +91,8 @@ func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter
 
 // unpaidUsage returns what the records of a limit owe to its own bucket, and what has yet to be divided along its chain. Caller holds mu.
 func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided int64) {
-	numbers, resetAt := l.For(key), r.Takes.ResetAt(l, key)
+	numbers := l.For(key)
+	resetAt := r.Takes.ResetAt(l, key)
 	for rec := range r.unsettled(l.Name, key) {
 		used, settled := rec.Used()
 		if !settled || rec.Void || rec.TakenAt() <= resetAt {
@@ -108,7 +110,7 @@ func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided
 	return own, undivided
 }
 
-// shareOf returns what l would pay of a charge to the chain that begins with first.
+// shareOf returns how many tokens l would pay if the chain that begins with first were charged tokens.
 func (r *Reservations) shareOf(l, first *limiter.Limit, key string, tokens int64) int64 {
 	if tokens == 0 || !l.IsPresent() {
 		return 0

@@ -8,20 +8,22 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. An estimate that a config edit has set aside
-// stays there instead. The call then counts as it would without the renewal, and a revert brings back all of it. In this file, callers hold mu.
+// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If a config edit has set the estimate's bucket aside,
+// the remainder stays in that bucket instead. The call then counts as it would without the renewal, and reverting the edit restores all of its usage.
+// In this file, callers hold mu.
 
 // remainder is one limit's share of a renewed estimate.
 type remainder struct {
 	limit  string
-	tokens int64
-	used   int64        // of the old share
+	tokens int64        // to reserve again
+	used   int64        // tokens of the old share that were used
 	old    *reservation // the record of the old share, or nil
 	aside  bool         // see staysAside
 }
 
-// remainders returns what is left of a head's estimate after some usage, which empties its shares in order. The head's own limit is first.
-// A share that its bucket no longer holds, as after the end of a window, is divided like a charge from its quota on.
+// remainders returns what is left of each share of a head's estimate after used tokens, which empty the shares in the order of the chain. The head's
+// own limit is first. If a bucket no longer holds its share, as after the end of a window, that share is divided again like a charge, starting at its
+// own quota.
 func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 	l := r.Takes.Find(head.Limit)
 	isChain := l != nil && l.Then != "" && !head.Apart
@@ -62,7 +64,7 @@ func (r *Reservations) shareRecord(head *reservation, limit string) *reservation
 	return r.find(linkID(head.ID, limit))
 }
 
-// fitting returns how many of some tokens a quota of a chain can pay. The last quota pays all.
+// fitting returns how many of tokens a quota of a chain can pay. The last quota of a chain, or an unlimited one, pays all of them.
 func (r *Reservations) fitting(l *limiter.Limit, key string, tokens int64) int64 {
 	b := r.Takes.LookAt(l, key)
 	if l.Then == "" || b.Limit.Unlimited {
@@ -76,7 +78,8 @@ func (r *Reservations) staysAside(rec *reservation) bool {
 	if rec == nil || rec.Apart {
 		return false
 	}
-	l, from := r.Takes.Find(rec.Limit), rec.source()
+	l := r.Takes.Find(rec.Limit)
+	from := rec.source()
 	switch {
 	case l == nil || l.Stored(rec.Key) != rec.Key:
 		return true
@@ -93,9 +96,11 @@ func (r *Reservations) staysAside(rec *reservation) bool {
 func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 	all := r.remainders(p.rec, p.used)
 	e := p.rec.Estimate
-	e.Node, e.Cost = r.Node, all[0].tokens
+	e.Node = r.Node
+	e.Cost = all[0].tokens
 	head := r.getOrCreate(id, reservations.Reserve, now)
-	r.begin(head, now, r.chargeRemainder(all[0], e, now), e)
+	from := r.chargeRemainder(all[0], e, now)
+	r.begin(head, now, from, e)
 	head.limit, head.fresh = p.reservedOn, true
 	r.places[head.place].charged = !e.Apart
 	if len(all) == 1 {
@@ -112,14 +117,16 @@ func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 		link := r.getOrCreate(linkID(id, rest.limit), reservations.Reserve, now)
 		link.Estimate = crdt.Estimate{Limit: rest.limit, Key: e.Key, Node: e.Node, Cost: rest.tokens}
 		link.copyShare(head)
-		r.open(link, r.chargeRemainder(rest, link.Estimate, now), rest.tokens, now)
+		from := r.chargeRemainder(rest, link.Estimate, now)
+		r.open(link, from, rest.tokens, now)
 	}
 }
 
 // chargeRemainder charges the bucket for a new estimate, and returns its source.
 func (r *Reservations) chargeRemainder(rest remainder, e crdt.Estimate, now int64) source {
 	if rest.aside {
-		if uncovered := rest.tokens - r.carryOver(rest); uncovered > 0 { // the old estimate has expired
+		carried := r.carryOver(rest)
+		if uncovered := rest.tokens - carried; uncovered > 0 { // the old estimate has expired
 			r.adjust(r.Takes.Find(e.Limit), rest.old, uncovered, uncovered)
 		}
 		return rest.old.source()
@@ -129,7 +136,7 @@ func (r *Reservations) chargeRemainder(rest remainder, e crdt.Estimate, now int6
 	if e.Apart {
 		return from
 	}
-	if r.isInShadowBucket(l, rest.old) { // it has no debt, so it would drop a part of the charge
+	if r.isInShadowBucket(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
 		e.Cost -= r.carryOver(rest)
 	}
 	r.Takes.Adjust(e.Limit, e.Key, e.Cost)
@@ -144,7 +151,8 @@ func (r *Reservations) isInShadowBucket(l *limiter.Limit, rec *reservation) bool
 	return rec.made() >= l.Start().Unix() && r.isCounted(l, rec.Key, rec.source())
 }
 
-// carryOver releases a remainder from its old record without crediting the bucket, and returns how many tokens that record still held of it.
+// carryOver removes a remainder from the account of its old record without crediting the bucket, so that the new record can take those tokens over.
+// It returns how many tokens of the remainder the old record still held.
 func (r *Reservations) carryOver(rest remainder) int64 {
 	tokens := min(rest.tokens, rest.old.Net()-rest.used)
 	if tokens <= 0 || !rest.old.Apply(r.Writer, -tokens) {

@@ -16,12 +16,13 @@ import (
 // MaxRenewal is the longest time that one renewal may ask for.
 const MaxRenewal = 30 * time.Minute
 
-// Renew ends a reservation with what has been used so far, and reserves the rest of its estimate under a new id, in one step. So a long call
-// can have a short ttl: if its client dies, what it reported stays counted, and the rest comes back soon. A running call is
-// never refused for want of tokens. Sent again, it returns the same new id on every node that has heard of it.
+// Renew settles a reservation with the usage so far, and reserves the rest of its estimate under a new ID, in one step. This lets a long call use a
+// short ttl: if its client dies, the reported usage stays counted, and the rest is refunded soon. A renewal is never denied for lack of tokens. A
+// retry returns the same new ID on every node that has received the first renewal.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
 	var rest renewalRest
-	if out, err = r.renewHere(id, ttl, used, &rest); err != nil {
+	out, err = r.renewHere(id, ttl, used, &rest)
+	if err != nil {
 		return out, err
 	}
 	if forward := rest.forward; forward != nil {
@@ -36,14 +37,14 @@ func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.
 	return out, nil
 }
 
-// renewalRest is what is left to do for a renewal once the table is unlocked.
+// renewalRest is the work that remains for a renewal after the table has been unlocked.
 type renewalRest struct {
-	changed []Part
-	forward *limiter.Operation // if it is not nil, nothing has changed
+	changed []Part             // records that the leader may need
+	forward *limiter.Operation // if not nil, the leader has to execute the renewal, and nothing was changed here
 }
 
-// renewHere renews a reservation in this table, unless that is up to the leader. Each new part comes before the one that it replaces, here and in gossip, so that no
-// node sees a slot of a concurrency limit free in between.
+// renewHere renews a reservation in this table, or sets todo.forward if the leader has to do it. Each new part is created and gossiped before the
+// part that it replaces is settled, so that no node sees the slot of a concurrency limit as free in between.
 func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), todo *renewalRest) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
@@ -54,7 +55,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	defer r.mu.Unlock()
 	_, group, _ := strings.Cut(id, ".")
 	base, err := r.parseID(id, now)
-	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusGone { // its renewal may outlast it
+	refusal, isRefusal := errors.AsType[*api.Refusal](err)
+	if isRefusal && refusal.Status == http.StatusGone { // the reservation is forgotten, but this may be the retry of a renewal that still exists
 		parts := []part{{}}
 		if group != "" {
 			parts = r.groupParts(nil, base, group)
@@ -68,11 +70,11 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		return out, err
 	}
 	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.mayArrive(doubtful, parts[0].rec) {
-		parts = append(parts, doubtful...) // renewable waits for them
+		parts = append(parts, doubtful...) // renewable rejects the renewal until these parts arrive
 	}
-	// The clock is up to a tick old. Rounded down, it could end the reservation before its ttl.
+	// Wall can be up to one tick behind. Truncating it instead of rounding could make the reservation expire before its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
-	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones
+	most := r.bounds.ofPeers() // renewals get extra room, so that a running call continues when new reservations are rejected
 	missing := 0
 	for i := range parts {
 		if r.find(r.partID(next, group, parts[i].limit)) == nil {
@@ -94,19 +96,21 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	}
 	for i := range parts {
 		p := &parts[i]
-		if to := r.partID(next, group, p.limit); r.find(to) == nil || !r.find(to).Known() {
+		to := r.partID(next, group, p.limit)
+		if r.find(to) == nil || !r.find(to).Known() {
 			r.reserveRemainder(p, to, now)
 		}
 		r.end(p.rec, p.used, now)
-		todo.changed = append(todo.changed, r.partID(next, group, p.limit), p.id)
+		todo.changed = append(todo.changed, to, p.id)
 	}
 	r.counts.renewed.Add(1)
-	out.ID, out.Expires = r.clientID(next, group), time.Unix(next.Deadline(), 0).UTC()
+	out.ID = r.clientID(next, group)
+	out.Expires = time.Unix(next.Deadline(), 0).UTC()
 	return out, nil
 }
 
-// mayArrive reports whether missing parts of a reservation may still be on their way, given one that is here. A strict part may wait for
-// the end of an election. Caller holds mu.
+// mayArrive reports whether the missing parts of a reservation may still arrive. here is a part that this node has. A strict part can be delayed
+// until an election has ended. Caller holds mu.
 func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	since := here.linkedAt
 	if slices.ContainsFunc(missing, func(p part) bool { return p.reservedOn != nil && p.reservedOn.Strict }) {
@@ -115,8 +119,8 @@ func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	return r.local()-since < int64(r.Quiet)
 }
 
-// renewable refuses a renewal if this node has not heard of the reservation, or of what became of it. It cannot tell a call that has ended from
-// one that was renewed elsewhere a moment ago.
+// renewable returns a retryable error if this node lacks a part's estimate, or if the part is settled and its renewal next is not here. In the second
+// case, the node cannot tell a call that has ended from one that was renewed on another node a moment ago.
 func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	heard := p.rec != nil && p.rec.Known()
 	if heard {
@@ -129,8 +133,8 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "the reservation has not reached this node yet, or was already settled; nothing was changed; retry up to three times, a second apart, then make a new reservation"}
 }
 
-// renewalID is nextID, made in the present window of all quotas: the rest of the estimate is taken there, and has to be settled there. A retry
-// finds the id of its first try, also if a window has ended since.
+// renewalID returns the ID for a renewal. It is that of nextID, with the creation time moved into the current window of all quotas, because the rest
+// of the estimate is taken there and has to be settled there. A retry gets the ID of its first attempt, even if a window has ended since.
 func (r *Reservations) renewalID(old reservations.ID, group string, parts []part, now, ttl int64) reservations.ID {
 	if next, found := r.earlierRenewal(old, group, parts); found {
 		return next
@@ -152,8 +156,8 @@ func (r *Reservations) renewalID(old reservations.ID, group string, parts []part
 	return next
 }
 
-// nextID depends on the old id and the ttl alone, within one ttl: a renewal that is sent again gets the same id. It ends a whole number of
-// ttls from the old end, one to two of them from now, and keeps the second in which the first reservation was made.
+// nextID derives the ID of a renewal from the old ID and the ttl, in seconds. The new deadline is a whole number of ttls from the old one, and one to
+// two ttls from now, so a retry within the same interval gets the same ID. The ID keeps the creation time of the first reservation.
 func (r *Reservations) nextID(old reservations.ID, now, ttl int64) reservations.ID {
 	steps, rest := (now+ttl-old.Deadline())/ttl, (now+ttl-old.Deadline())%ttl
 	if rest > 0 {
@@ -171,7 +175,7 @@ func (r *Reservations) nextID(old reservations.ID, now, ttl int64) reservations.
 // successor returns the random part of the IDs of a reservation's renewals.
 func successor(old reservations.ID) [12]byte {
 	sum := sha256.Sum256(old[:12])
-	sum[0] &^= 8 // as newID has it
+	sum[0] &^= 8 // as in newID, so that the text does not begin with '-'
 	if isSlot(old) {
 		copy(sum[10:], slotMark)
 	}
@@ -185,7 +189,7 @@ func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts [
 	for i := range parts {
 		tries = append(tries, r.attempts(r.partID(next, group, parts[i].limit))...)
 	}
-	if made, known := old.Made(); known { // an earlier call may have had the same idempotency key
+	if made, known := old.Made(); known { // leave out the renewals of an earlier call that had the same idempotency key
 		tries = slices.DeleteFunc(tries, func(rec *reservation) bool { return rec.made() < made })
 	}
 	if len(tries) == 0 {

@@ -12,8 +12,8 @@ func used(n int64) func(*limiter.Limit) (int64, error) {
 	return func(*limiter.Limit) (int64, error) { return n, nil }
 }
 
-// A renewal counts what was used, and keeps the rest of the estimate: the bucket bears no more than before, unless more was used. Sent again,
-// it finds the same id, and the larger figure holds.
+// A renewal counts the usage so far, and keeps the rest of the estimate reserved, so the bucket pays no more than before unless the usage exceeds the
+// estimate. A repeated renewal returns the same ID, and the larger usage counts.
 func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
@@ -32,7 +32,7 @@ func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 				t.Errorf("after %d used, %d are left, want %d", c.used, b.Level.Whole(), c.left)
 			}
 		}
-		n.Take("bench", "alice", 890) // nothing is left, and the call goes on
+		n.Take("bench", "alice", 890) // empties the bucket, which must not stop the renewal
 		last, err := n.Renew(renewed, time.Minute, used(500))
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestAnEstimateOfZeroNeedsATokenAndHoldsNone(t *testing.T) {
 		}
 		wantLevel(t, n, "alice", 1)
 		unused, busy := mustReserve(t, n, "alice", 0, time.Minute), mustReserve(t, n, "alice", 0, time.Minute)
-		mustReserve(t, n, "alice", 0, time.Second) // it expires
+		mustReserve(t, n, "alice", 0, time.Second) // this one expires without a settlement
 		if held := n.Reserved(n.Find("bench"), "alice"); held != 0 {
 			t.Errorf("%d tokens are reserved", held)
 		}
@@ -107,7 +107,7 @@ func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
 type remoteCoordinator struct {
 	limiter.Coordinator
 	elected bool
-	parts   int // of the last operation
+	parts   int // number of parts in the last operation
 }
 
 func (c *remoteCoordinator) Forward(op *limiter.Operation) bool {

@@ -12,15 +12,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// errRenewalUndecided keeps a client from relying on a renewal that the leader does not know: it would let the reservation expire.
+// errRenewalUndecided is returned if the leader has not confirmed a renewal. The client must not rely on such a renewal, because the leader may let
+// the reservation expire.
 var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same amounts and ttl, and stop the work if the reservation expires first"}
 
 // logSince is the gossip version from which strict limits use a log.
 const logSince = 7
 
-// renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded. The coordinator of an older release cannot execute
-// one, so during an upgrade it is made here and then shared. Caller holds mu.
+// renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded to the leader. The coordinator of an older release
+// cannot execute renewals, so during an upgrade this node makes the renewal itself, and then shares it. Caller holds mu.
 func (r *Reservations) renewsOnLeader(parts []part) bool {
 	if r.draft != nil || !r.Takes.HasStrict() {
 		return false
@@ -37,13 +38,13 @@ func (r *Reservations) renewsOnLeader(parts []part) bool {
 	})
 }
 
-// renewalFor returns the operation that has the leader renew a reservation.
+// renewalFor returns the operation that asks the leader to renew a reservation.
 func renewalFor(id string, ttl time.Duration, parts []part) *limiter.Operation {
 	op := &limiter.Operation{Kind: private.OpRenew, ID: id, TTL: ttl}
 	for _, p := range parts {
 		op.Reservations = append(op.Reservations, p.id)
 		if !p.unreported {
-			named := &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}} // it may have been removed
+			named := &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}} // only the name, because the limit may have been removed
 			op.Asks = append(op.Asks, limiter.Ask{Decision: limiter.Decision{Limit: named, Cost: p.used}})
 		}
 	}

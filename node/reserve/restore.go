@@ -9,24 +9,25 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// restoreMargin is how many seconds a restored record must still last, so that its owner has time to apply it.
+// restoreMargin is the minimum remaining lifetime, in seconds, of a restored record that owes tokens, so that its owner has time to apply it.
 const restoreMargin = 10
 
-// Backup is the records of a backup that is being restored. It is for use within this module.
+// Backup holds the records of a backup that is being restored. It is for use within this module.
 //
-// A record that has ended cannot be merged: this cluster may have applied and forgotten it, and would apply it again. Instead, what it owes is
-// left out of the usage that its bucket adds.
+// A record whose retention has ended cannot be merged, because this cluster may have applied and forgotten it, and would apply it again. Instead, its
+// pending refund is subtracted from the usage that its bucket restores.
 type Backup struct {
 	r     *Reservations
-	live  []*reservation
+	live  []*reservation // the decoded records that Merge merges
 	owing map[bucketName][]debt
 
-	// Records that owe nothing, here or in the backup, stay in their batches. There can be millions.
+	// There can be millions of records, so those that owe nothing, in this cluster or in the backup, stay encoded in batches. The others are in
+	// decoded.
 	batches [][]byte
 	decoded map[Part]*reservation
 
 	resets map[Part]bool       // the records of quota resets
-	joined map[bucketName]bool // for each bucket with such a record, whether it has the history of the live one
+	joined map[bucketName]bool // for each bucket with such a record, whether Joined was called
 }
 
 // debt is a record's part of a crdt.Owed, in tokens.
@@ -36,17 +37,22 @@ type debt struct {
 	pending            int64 // what this node's copy owes
 }
 
-// ReadBackup decodes batches that Save made. A record may occur in several.
+// ReadBackup decodes batches that Save has made. A record may occur in several batches.
 func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 	var all []*reservation
-	byID, resets, joined := map[Part]*reservation{}, map[Part]bool{}, map[bucketName]bool{}
+	byID := map[Part]*reservation{}
+	resets := map[Part]bool{}
+	joined := map[bucketName]bool{}
 	for _, batch := range batches {
 		err := reservations.Each(batch, func(in *reservations.Reservation) {
 			rec := reservation{Reservation: *in}
 			if in.Request == reservations.QuotaReset {
-				resets[in.ID], joined[bucketName{in.Limit, in.Key}] = true, false
+				resets[in.ID] = true
+				joined[bucketName{in.Limit, in.Key}] = false
 			}
-			if known, pending := r.owedBefore(&rec); byID[in.ID] == nil && (!rec.Known() || !rec.isFinished() || known != 0 || pending != 0) {
+			known, pending := r.owedBefore(&rec)
+			mayOwe := !rec.Known() || !rec.isFinished() || known != 0 || pending != 0
+			if mayOwe && byID[in.ID] == nil {
 				byID[in.ID] = &reservation{Reservation: reservations.Reservation{ID: in.ID}}
 				all = append(all, byID[in.ID])
 			}
@@ -55,21 +61,25 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 			return nil, err
 		}
 	}
-	b, now := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined}, r.Wall().Unix()
+	b := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined}
+	now := r.Wall().Unix()
 	b.each(func(in *reservations.Reservation) {
 		if rec := byID[in.ID]; rec != nil {
 			rec.Join(in)
 		}
 	})
 	for _, rec := range all {
-		d, owed := debt{rec: rec}, rec.Net()-rec.Target(math.MaxInt64)
+		d := debt{rec: rec}
+		owed := rec.Net() - rec.Target(math.MaxInt64)
 		if now > rec.KeptUntil() || now+restoreMargin > rec.KeptUntil() && owed != 0 {
 			d.ended = owed
 		} else {
-			b.live, d.open = append(b.live, rec), owed
+			b.live = append(b.live, rec)
+			d.open = owed
 			d.known, d.pending = r.owedBefore(rec)
 		}
-		if of := (bucketName{rec.Limit, rec.Key}); d != (debt{rec: rec}) {
+		if d != (debt{rec: rec}) { // at least one amount is not 0
+			of := bucketName{rec.Limit, rec.Key}
 			b.owing[of] = append(b.owing[of], d)
 		}
 	}
@@ -82,7 +92,8 @@ func (b *Backup) each(visit func(*reservations.Reservation)) {
 	}
 }
 
-// owedBefore returns what this node's copy of a record would owe without the changes that this cluster has made to it, and with them.
+// owedBefore looks up this node's copy of a backup's record. tokens is what that copy would owe its bucket without the changes that this cluster has
+// made to it, and pending is what it owes with them. Both are 0 if there is no copy.
 func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,10 +116,13 @@ func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	var sum debt
 	for _, d := range b.owing[bucketName{limit, key}] {
-		switch l := b.r.Takes.Find(limit); {
+		l := b.r.Takes.Find(limit)
+		switch {
 		case !b.r.belongsTo(d.rec, bucket):
 		case bucket.ResetAt() < d.rec.TakenAt():
-			sum.ended, sum.open, sum.known = sum.ended+d.ended, sum.open+d.open, sum.known+d.known
+			sum.ended += d.ended
+			sum.open += d.open
+			sum.known += d.known
 		case l != nil && b.r.isCounted(l, key, d.rec.source()): // the backup brings a reset, which cancels the refund here
 			sum.known += d.pending
 		}
@@ -120,15 +134,15 @@ func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, milli(sum.open)), Known: milli(sum.known)}
 }
 
-// Joined records that a bucket of the backup has the history of the live one.
+// Joined records that a bucket of the backup shares its history with the live bucket of the same limit and key.
 func (b *Backup) Joined(limit, key string) {
 	if _, hasReset := b.joined[bucketName{limit, key}]; hasReset {
 		b.joined[bucketName{limit, strings.Clone(key)}] = true // the caller reuses the memory of key
 	}
 }
 
-// isSeparateReset reports whether a record is of a quota reset that this cluster has also made, but in another history. The two have cleared
-// different usage, so neither may be undone as a duplicate.
+// isSeparateReset reports whether a record is a quota reset that this cluster has also made with the same idempotency key, but in a bucket with an
+// unrelated history. The two resets have cleared different usage, so neither may be undone as a duplicate.
 func (b *Backup) isSeparateReset(in *reservations.Reservation) bool {
 	if in.Request != reservations.QuotaReset || b.joined[bucketName{in.Limit, in.Key}] {
 		return false
@@ -146,7 +160,8 @@ func (b *Backup) Merge() {
 		}
 	}
 	b.each(func(in *reservations.Reservation) {
-		if now := b.r.Wall().Unix(); b.decoded[in.ID] == nil && now <= in.KeptUntil() && !b.isSeparateReset(in) {
+		now := b.r.Wall().Unix()
+		if b.decoded[in.ID] == nil && now <= in.KeptUntil() && !b.isSeparateReset(in) {
 			b.r.join(in, now, true, func(uint32) {})
 		}
 	})

@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// SettleTogether records what a reservation has really used: of each limit that has a part in it, or of the one that it is for. used says how
-// much; its limit is nil if this node has not heard of the reservation. Either all is recorded, or nothing. The same again
+// SettleTogether records the actual usage of a reservation, for each limit that has a part in it. It calls used to get the tokens for a limit. That
+// limit is nil if the reservation is for a single limit and has not reached this node. Either all parts are settled, or none. Repeating a settlement
 // changes nothing. The error is an *api.Refusal.
 func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	return r.settle(id, used, true)
@@ -44,11 +44,12 @@ func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool 
 	return true
 }
 
-// settle returns errUnknown if this node has no record of the reservation, unless it may leave a placeholder.
+// settle records a settlement on this node, and sends it to the leader if it may concern a strict limit. If this node has no record of the
+// reservation, it stores the usage in a placeholder, or returns errUnknown if placeholder is false.
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))
 	if err == nil && r.Takes.HasStrict() {
-		err = r.shareSettled(id, slices.Clone(ids), out) // so that ids stays on the stack
+		err = r.shareSettled(id, slices.Clone(ids), out) // the copy lets ids stay on the stack
 	}
 	if err != nil {
 		return nil, err
@@ -56,13 +57,14 @@ func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, err
 	return out, nil
 }
 
-// settleHere appends the parts that it has settled to ids.
+// settleHere is the local step of settle. It appends the IDs of the parts that it has settled to ids.
 func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64, error), placeholder bool, ids []Part) ([]Settled, []Part, error) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(make([]part, 0, usualParts), id, now, used)
-	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil { // despite err: only a record tells which amounts are needed
+	// This takes precedence over err, because without a record, this node cannot know which amounts the caller has to report.
+	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil {
 		return nil, nil, errUnknown
 	}
 	if err != nil {
@@ -74,17 +76,18 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 		if p.rec == nil {
 			missing++
 		}
-		switch before, again := p.usedBefore(); {
+		before, again := p.usedBefore()
+		switch {
 		case again && (p.unreported || p.reservedOn != nil && p.reservedOn.InFlight): // a slot has no amount that could differ
 			p.used = before
 		case p.unreported && p.rec != nil:
-			p.used = p.rec.Cost // the estimate stands
+			p.used = p.rec.Cost // without a reported amount, the estimate counts as the usage
 		case again && before != p.used:
 			r.counts.contradicted.Add(1)
 			return nil, nil, r.settledBefore(id, p.rec, p.used)
 		}
 	}
-	if missing == len(parts) && r.states[reservationWaiting]+missing > r.bounds.waiting { // more than a peer can have issued
+	if missing == len(parts) && r.states[reservationWaiting]+missing > r.bounds.waiting { // more placeholders than a peer can have reservations
 		r.counts.full.Add(1)
 		return nil, nil, errTooManyUnknown
 	}
@@ -105,7 +108,7 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 		}
 		out[i] = Settled{ID: id, Used: p.used, Again: again}
 		r.describe(&out[i], rec, now)
-		if len(id) != idLength { // it is that of a group
+		if len(id) != idLength { // the ID is that of a group, so report the part's own ID
 			out[i].ID = idText(p.id)
 		}
 	}
@@ -123,18 +126,20 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 	return out, ids, nil
 }
 
-// describe fills in what a record says about its settlement. Caller holds mu.
+// describe fills in the fields of out that come from a settled record. Caller holds mu.
 func (r *Reservations) describe(out *Settled, rec *reservation, now int64) {
 	if (rec.Split != nil || rec.limit != nil && rec.limit.Then != "") && !r.awaitsSplit(rec) {
 		out.Spent, out.Former = r.spentBy(rec), r.formerShares(rec)
 	}
-	out.Known, out.Estimate = rec.Known(), rec.estimate()
+	out.Known = rec.Known()
+	out.Estimate = rec.estimate()
 	out.Applied = r.isApplied(rec, now)
 }
 
-// ReservedOn returns the limits that SettleTogether would ask about for an id, or none if the id is invalid.
+// ReservedOn returns the limits for which SettleTogether may call used, or none if the ID is invalid.
 func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
-	return r.appendReservedOn(make([]*limiter.Limit, 0, usualParts), id) // inlined, so that this is on the caller's stack
+	// This wrapper is inlined, so the slice can be on the caller's stack.
+	return r.appendReservedOn(make([]*limiter.Limit, 0, usualParts), id)
 }
 
 func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*limiter.Limit {
@@ -152,7 +157,7 @@ func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*l
 	return limits
 }
 
-// end records what a reservation has used, and brings its bucket to that.
+// end records the usage of a reservation. If this table may, it also charges or credits the difference to the bucket.
 func (r *Reservations) end(rec *reservation, used, now int64) {
 	if rec.Settle(used) {
 		if rec.duplicate {
@@ -170,9 +175,9 @@ const usualParts = 4
 
 // part is one limit's share in a reservation that a client names.
 type part struct {
-	limit string // "": there is no group
+	limit string // empty if the reservation is not for a group
 	id    reservations.ID
-	rec   *reservation // nil: this node has not heard of it
+	rec   *reservation // nil if this node has no record of the part
 	used  int64
 
 	unreported bool // its limit is in shadow mode, and the caller has no amount for it
@@ -187,7 +192,7 @@ func (p *part) usedBefore() (tokens int64, settled bool) {
 	return p.rec.Used()
 }
 
-// findParts returns what a client's id stands for, in the memory of an empty slice. Caller holds mu.
+// findParts returns the parts of the reservation with a client's ID, using the memory of the empty slice parts. Caller holds mu.
 func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, error) {
 	_, group, _ := strings.Cut(id, ".")
 	base, err := r.parseID(id, now)
@@ -197,13 +202,14 @@ func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, er
 	if group == "" {
 		return append(parts, r.partAt(base, "", nil)), nil
 	}
-	if parts = r.groupParts(parts, base, group); len(parts) == 0 {
+	parts = r.groupParts(parts, base, group)
+	if len(parts) == 0 {
 		return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire"}
 	}
 	return parts, nil
 }
 
-// parts is findParts with how much each has used.
+// parts is like findParts, and also calls used to set the usage of each part.
 func (r *Reservations) parts(room []part, id string, now int64, used func(l *limiter.Limit) (int64, error)) ([]part, error) {
 	_, group, _ := strings.Cut(id, ".")
 	parts, err := r.findParts(room, id, now)
@@ -212,7 +218,8 @@ func (r *Reservations) parts(room []part, id string, now int64, used func(l *lim
 	}
 	for i := range parts {
 		p := &parts[i]
-		if err := p.readUsed(r.appendCandidates(make([]*limiter.Limit, 0, 2), p, group), used); err != nil {
+		candidates := r.appendCandidates(make([]*limiter.Limit, 0, 2), p, group)
+		if err := p.readUsed(candidates, used); err != nil {
 			if group == "" && p.reservedOn == nil && isSlot(p.id) {
 				continue
 			}
@@ -228,13 +235,13 @@ func (r *Reservations) parts(room []part, id string, now int64, used func(l *lim
 	return parts, nil
 }
 
-// slotMark ends the random part of an ID that is for a concurrency limit alone. So a node that has not heard of the reservation knows that
-// it needs no amount. Another ID has the mark by chance at most, and an amount that is given for it still counts.
+// slotMark is the last two bytes of the random part of an ID that reserves only a concurrency limit. It tells a node that has no record of the
+// reservation that the settlement needs no amount. Another ID can have the mark by chance, so an amount that is given still counts.
 const slotMark = "\x51\x07"
 
 func isSlot(id reservations.ID) bool { return string(id[10:12]) == slotMark }
 
-// markSlot returns the random part of the ID for a request.
+// markSlot returns the random part of an ID, with slotMark added if the request is only for a concurrency limit.
 func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
 	if group == "" && len(asks) == 1 && asks[0].Limit.InFlight {
 		copy(random[10:], slotMark)
@@ -242,29 +249,31 @@ func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
 	return random
 }
 
-// isShadow tells whether a part of a group's reservation is for a limit that is in shadow mode, or was when the call began.
+// isShadow reports whether a part of a group's reservation is for a limit that is in shadow mode, or was when the reservation was made.
 func (r *Reservations) isShadow(p *part) bool {
 	l := r.Takes.Find(p.limit)
 	return l != nil && l.Shadow || p.reservedOn != nil && p.reservedOn.Shadow
 }
 
-// appendCandidates appends the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only
-// the limit's name and the second in which it was made.
+// appendCandidates appends the versions of a part's limit that may have been active when it was reserved, the most likely first. There can be
+// several, because a stored reservation has only the limit's name and the second in which it was made.
 func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group string) []*limiter.Limit {
 	add := func(l *limiter.Limit) {
 		if group == "" || l != nil && hasPart(group, l) {
 			limits = append(limits, l)
 		}
 	}
-	if p.rec != nil && p.rec.Known() && !p.rec.fresh && r.CountedAt != nil {
+	hasEstimate := p.rec != nil && p.rec.Known()
+	if hasEstimate && !p.rec.fresh && r.CountedAt != nil {
 		for _, s := range r.CountedAt(p.rec.Limit, p.rec.made()) {
 			former := *cmp.Or(p.reservedOn, &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}}) // the limit may have been removed
 			former.Amount, former.InFlight = s.Amount, s.InFlight
 			add(&former)
 		}
 	}
-	if l := p.reservedOn; l != nil && l.InFlight && p.rec != nil && p.rec.Known() && !p.rec.Apart { // it had buckets then
-		former := *l
+	isConcurrencyLimit := p.reservedOn != nil && p.reservedOn.InFlight
+	if isConcurrencyLimit && hasEstimate && !p.rec.Apart { // the estimate is in a bucket, so the limit was of another kind then
+		former := *p.reservedOn
 		former.InFlight = false
 		add(&former)
 	}
@@ -272,10 +281,10 @@ func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group 
 	return limits
 }
 
-// readUsed sets what the part has used, by the first candidate for which the caller has an amount.
+// readUsed sets p.used and p.reservedOn from the first candidate for which the caller has an amount. If there is none, it returns the first error.
 func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit) (int64, error)) (first error) {
 	if len(candidates) == 0 {
-		p.used = p.rec.Cost // this node does not know the name of its amount, so the estimate stands
+		p.used = p.rec.Cost // this node does not know the name of the limit's amount, so the estimate counts as the usage
 		return nil
 	}
 	for _, l := range candidates {
@@ -289,18 +298,20 @@ func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit)
 	return first
 }
 
-// partAt returns the part with this id. current is its limit in force, if the caller knows it.
+// partAt returns the part with an ID. current is the active version of its limit, or nil if the caller does not know it.
 func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
 	p := part{limit: limit, id: id, rec: r.find(id), reservedOn: current}
 	if p.rec != nil && p.rec.Known() {
-		if p.reservedOn = p.rec.limit; p.reservedOn == nil {
+		p.reservedOn = p.rec.limit
+		if p.reservedOn == nil {
 			p.reservedOn = r.Takes.Find(p.rec.Limit)
 		}
 	}
 	return p
 }
 
-// groupParts fills an empty slice with the parts of a group's reservation, sorted by limit: those that were reserved, whatever the group contains now.
+// groupParts fills an empty slice with the parts of a group's reservation, sorted by limit. It returns the limits that were reserved, even if the
+// group has changed since.
 //
 // A member of the group may have no part here because the part is still on its way from another node, because the member was added later, or
 // because the part's customer was erased. If other parts are here, and there was an edit or an erasure since, no more parts are expected.
@@ -323,12 +334,15 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 	return parts
 }
 
-// doubtfulParts returns the members of a group that groupParts has left out, although this node has not seen an edit add them. Their parts may be on
-// their way, so they are settled too, if the caller has an amount for them.
+// doubtfulParts returns the members of a group that groupParts has left out, although this node has not seen an edit that added them. Their records
+// may not have arrived yet, so they are settled too, if the caller has an amount for them.
 func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) {
 	_, group, _ := strings.Cut(id, ".")
 	first := parts[0]
-	if group == "" || first.rec == nil || first.rec.made() > r.limitsChanged || first.rec.Node == r.Node || r.mayHaveLostParts(first.rec) {
+	if group == "" || first.rec == nil {
+		return nil
+	}
+	if first.rec.made() > r.limitsChanged || first.rec.Node == r.Node || r.mayHaveLostParts(first.rec) {
 		return nil
 	}
 	for _, l := range r.limits.Named(group) {
@@ -340,9 +354,10 @@ func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) 
 	return doubtful
 }
 
-// noteLimits records when other limits came into force. The start of the node counts as such a change. Caller holds mu.
+// noteLimits records the time and the previous limits when the config has changed. The start of the node counts as such a change. Caller holds mu.
 func (r *Reservations) noteLimits(set *limit.InForce) {
 	if r.limits == nil || set.Set.Edition != r.limits.Set.Edition {
-		r.limitsBefore, r.limits, r.limitsChanged = r.limits, set, r.Wall().Unix()+1 // another node may have applied them a moment later
+		r.limitsBefore, r.limits = r.limits, set
+		r.limitsChanged = r.Wall().Unix() + 1 // another node may apply the change a moment later
 	}
 }

@@ -12,16 +12,17 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// shares is what reservations hold of each bucket. Each refused take asks it, so it has a lock of its own.
+// shares tracks, for each limit and key, the unfinished reservations and the tokens that the open ones hold. Every denied take reads it, so it has a
+// lock of its own.
 type shares struct {
-	mu sync.RWMutex // taken last, for a moment
+	mu sync.RWMutex // acquired after any other lock, and held only briefly
 	of map[string]*limitShares
 }
 
 // limitShares has the shares of one limit.
 type limitShares struct {
 	keys   map[string]*keyShare
-	tokens int64 // of open reservations, or calls at once
+	tokens int64 // tokens that open reservations hold, or the running calls of a concurrency limit
 }
 
 // find returns a share, or nil. Caller holds mu.
@@ -38,20 +39,21 @@ type bucketName struct{ limit, key string }
 type keyShare struct {
 	limit *limitShares
 	key   string
-	held  int    // those that are not finished
-	open  []hold // the first to end comes first
+	held  int    // number of unfinished reservations
+	open  []hold // sorted by deadline
 
-	unsettled *reservation // the first of those that are not final; guarded by Reservations.mu
+	unsettled *reservation // head of the list of records that are not final; guarded by Reservations.mu
 }
 
-// spareShares has empty shares. Most keys have one only for the length of a call.
+// spareShares is a pool of empty keyShares. Most keys need one only for the duration of a call.
 var spareShares = sync.Pool{New: func() any { return new(keyShare) }}
 
-// hold is what open reservations take that were made in one second, and end in one. Both are Unix seconds.
+// hold is the sum of the tokens of a key's open reservations that have the same deadline, creation time and source. until and made are in Unix
+// seconds.
 type hold struct {
 	until, made, tokens int64
 	source
-	apart bool // from no bucket: calls at once, and what another bucket served
+	apart bool // the tokens are not from the key's bucket: they are concurrency slots, or another bucket has served them
 }
 
 func (h hold) compare(o hold) int {
@@ -65,7 +67,7 @@ func (h hold) compare(o hold) int {
 	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), cmp.Compare(h.takenAt, o.takenAt), cmp.Compare(h.counter, o.counter), apart)
 }
 
-// add notes tokens more or fewer.
+// add adds h.tokens, which may be negative, to the matching hold. It creates or removes the hold as needed.
 func (k *keyShare) add(h hold) {
 	if len(k.open) == 0 {
 		k.open = append(k.open, h)
@@ -82,7 +84,8 @@ func (k *keyShare) add(h hold) {
 	}
 }
 
-// made is when a reservation was made. Ids of older nodes do not say so: those count as made just now.
+// made returns when a reservation was made, in Unix seconds. The IDs of the first release do not contain that time, so for those it returns
+// math.MaxInt64, which makes them count as just made.
 func (rec *reservation) made() int64 {
 	if at, known := rec.ID.Made(); known {
 		return at
@@ -90,7 +93,7 @@ func (rec *reservation) made() int64 {
 	return math.MaxInt64
 }
 
-// count updates the share of a reservation whose key is known.
+// count adds a reservation to the share of its key, unless it is counted there already, and records whether it is open. Its estimate must be known.
 func (s *shares) count(rec *reservation, open bool) {
 	if rec.share != nil && (rec.open.tokens > 0) == open {
 		return
@@ -103,16 +106,18 @@ func (s *shares) count(rec *reservation, open bool) {
 			l = &limitShares{keys: map[string]*keyShare{}}
 			s.of[strings.Clone(rec.Limit)] = l
 		}
-		if rec.share = l.keys[rec.Key]; rec.share == nil {
+		rec.share = l.keys[rec.Key]
+		if rec.share == nil {
 			rec.share = spareShares.Get().(*keyShare)
-			rec.share.limit, rec.share.key, l.keys[rec.Key] = l, rec.Key, rec.share
+			rec.share.limit, rec.share.key = l, rec.Key
+			l.keys[rec.Key] = rec.share
 		}
 		rec.share.held++
 	}
 	s.hold(rec, open)
 }
 
-// hold notes that a reservation is open, or is not any more. The mutex is held.
+// hold adds a reservation's tokens to its share when it opens, and removes them when it is no longer open. Caller holds s.mu.
 func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
@@ -132,7 +137,7 @@ func (s *shares) hold(rec *reservation, open bool) {
 	}
 }
 
-// forget takes out a reservation if it is counted. Caller holds Reservations.mu.
+// forget removes a reservation from the share of its key, if it is counted there. Caller holds Reservations.mu.
 func (s *shares) forget(rec *reservation) {
 	if rec.share == nil {
 		return
@@ -150,7 +155,7 @@ func (s *shares) forget(rec *reservation) {
 	rec.share = nil
 }
 
-// held is how many unfinished reservations there are on a key.
+// held returns the number of unfinished reservations on a key.
 func (s *shares) held(limit, key string) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -182,8 +187,8 @@ func (s *shares) largest() (held int) {
 	return held
 }
 
-// Reserved is how many tokens of a bucket are taken for reservations that are open, or how many calls run at once. Those of a quota that
-// is over do not count, nor those that were reset or set aside.
+// Reserved returns the tokens that open reservations hold in a key's bucket, or the number of running calls for a concurrency limit. It leaves out
+// estimates from a window that has ended, and those that a reset has removed or a config edit has set aside.
 func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	r.walkOpen(l, key, func(h hold) bool {
 		tokens += h.tokens
@@ -192,7 +197,7 @@ func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	return tokens
 }
 
-// OfLimit is how much open reservations hold of a limit, or how many calls run at once, over all keys.
+// OfLimit returns the tokens that open reservations hold over all keys of a limit, or the number of running calls for a concurrency limit.
 func (r *Reservations) OfLimit(limit string) int64 {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
@@ -202,13 +207,13 @@ func (r *Reservations) OfLimit(limit string) int64 {
 	return 0
 }
 
-// EachRunning visits, for each key that has any, how much its open reservations hold apart from a bucket. For a concurrency limit, that is the
-// number of running calls.
+// EachRunning calls visit for each key whose open reservations hold something outside its bucket, with that amount. For a concurrency limit, the
+// amount is the number of running calls.
 func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
 	r.EachRunningKey(func(limit, _ string, calls int64) { visit(limit, calls) })
 }
 
-// EachRunningKey is EachRunning with the keys.
+// EachRunningKey is like EachRunning, and also passes the key to visit.
 func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)) {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
@@ -227,9 +232,10 @@ func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)
 	}
 }
 
-// FreedBy is when so many tokens have come back from open reservations, if nobody settles them.
+// FreedBy returns the time by which expiring reservations will have refunded at least tokens to a key's bucket, if none of them is settled. ok is
+// false if they hold fewer tokens.
 func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at time.Time, ok bool) {
-	if r.held.Load()+r.committed().held.Load() == 0 { // most refused takes end here
+	if r.held.Load()+r.committed().held.Load() == 0 { // the usual case for a denied take
 		return at, false
 	}
 	r.walkOpen(l, key, func(h hold) bool {
@@ -243,11 +249,14 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 	return at, ok
 }
 
+// walkOpen calls visit for each hold that counts in a key's current bucket, in the order of their deadlines, until visit returns false.
 func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold) (more bool)) {
 	if r.shares.held(l.Name, key) == 0 && (r.draft == nil || r.draft.base.shares.held(l.Name, key) == 0) {
 		return
 	}
-	own, resetAt, editedAt := l.For(key), r.Takes.ResetAt(l, key), r.editedAt()
+	own := l.For(key)
+	resetAt := r.Takes.ResetAt(l, key)
+	editedAt := r.editedAt()
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
 	var open []hold
@@ -257,10 +266,12 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		open = k.open
 	}
 	for _, h := range open {
-		if !h.apart && (h.takenAt <= resetAt || (h.counter != 0 || h.takenAt <= editedAt) && r.isSetAside(l, h.source)) {
+		mayBeSetAside := h.counter != 0 || h.takenAt <= editedAt
+		if !h.apart && (h.takenAt <= resetAt || mayBeSetAside && r.isSetAside(l, h.source)) {
 			continue
 		}
-		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) { // it has only the second in which it was made
+		// A hold that is not in a bucket records only the second in which it was made, so compare the end of that second with the edit.
+		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) {
 			continue
 		}
 		if r.isInWindow(own, h.made, h.source) && h.apart == l.InFlight && !visit(h) {

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// What is missing comes back when enough estimates have ended, not when the last one has.
+// The missing tokens are available as soon as enough estimates have expired, without waiting for the last one.
 func TestEstimatesComeBackOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
@@ -37,11 +37,11 @@ func TestEstimatesComeBackOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// What strangers' shared bucket has served is nothing that this key's bucket gets back.
+// An estimate that the overflow bucket has served does not count as reserved in the key's own bucket, which will not get it back.
 func TestWhatAnotherBucketServedIsNotReserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
-		for i := range 10 { // there is room for no more
+		for i := range 10 { // use up the limit's buckets, so that further keys get the overflow bucket
 			n.Take("bench", fmt.Sprint("key-", i), 5)
 		}
 		out := mustReserve(t, n, "eve", 30, time.Minute)
@@ -51,7 +51,8 @@ func TestWhatAnotherBucketServedIsNotReserved(t *testing.T) {
 	})
 }
 
-// A reservation with a raw API key is settled in the bucket that counts now. The first release stored such keys without an edit, so its key is hashed.
+// A stored reservation with a raw API key is settled in the bucket that the key maps to now. The first release stored raw keys even without a config
+// edit, so the keys of its reservations are hashed when they are merged.
 func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older, n := reserver(t), reserver(t)
@@ -68,7 +69,7 @@ func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustSettle(t, n, out.ID, 80)
-		wantLevel(t, n, "sk-123", 950) // the estimate's 30 are in a bucket that was not loaded here
+		wantLevel(t, n, "sk-123", 950) // the estimate of 30 tokens is in a bucket that this node has not loaded
 
 		for _, rec := range older.byHash {
 			first := reservations.Reservation{ID: rec.ID, Estimate: rec.Estimate}

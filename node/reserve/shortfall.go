@@ -7,9 +7,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A refund stops at a usage of zero, so it returns less than its take if a reset or credit came in between. That shortfall has a record for each
-// quota, so that a repeated refund reports the same amounts on any node. Open estimates would keep the usage above zero, and be canceled too.
-// Then the record charges the shortfall first. In this file, callers hold mu.
+// A refund stops at a usage of zero, so it returns less than its take if a reset or a credit came in between. That shortfall is stored in a record
+// for each quota, so that a repeated refund reports the same amounts on any node.
+//
+// If the bucket also holds open estimates, they keep the usage above zero, and the refund would remove them too. In that case the shortfall is
+// charged to the bucket first. In this file, callers hold mu.
 
 func shortfallID(refund Part, limit string) Part { return xorLimit(refund, "shortfall "+limit) }
 
@@ -22,13 +24,14 @@ func paidShares(take *reservation) []reservations.Share {
 	return []reservations.Share{{Limit: take.Limit, Used: used}}
 }
 
-// recordShortfalls is called just before a refund voids a take, which may be nil.
+// recordShortfalls calls recordShortfall for each quota that has paid for a take. It is called just before a refund voids the take, which may be nil.
 func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int64) {
 	if take == nil || take.Request != reservations.Take || take.Void || take.Apart {
 		return
 	}
 	for _, s := range paidShares(take) {
-		l, rec := r.Takes.Find(s.Limit), take
+		l := r.Takes.Find(s.Limit)
+		rec := take
 		if s.Limit != take.Limit {
 			rec = r.find(linkID(take.ID, s.Limit))
 		}
@@ -47,7 +50,9 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	if l == nil || r.isSetAside(l, take.source()) {
 		return
 	}
-	a, from, charged := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}, source{}, int64(0)
+	a := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}
+	var from source
+	var charged int64
 	_, b := r.Takes.CopyBucket(l, take.Key)
 	if l.Sliding > 0 {
 		if b.ResetAt() >= take.TakenAt() || r.Takes.Now().Sub(time.UnixMilli(take.TakenAt())) >= l.Sliding {
@@ -57,18 +62,20 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	}
 	creditedAt := max(b.EpochAt(), b.CreditedAt())
 	mayLack := creditedAt >= take.TakenAt() || l.Strict && creditedAt > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
-	if !b.IsQuota() || !mayLack { // any missing usage is on its way
+	if !b.IsQuota() || !mayLack { // without a credit or a reset, missing usage has only not been replicated yet
 		return
 	}
 	if b.ResetAt() < take.TakenAt() {
 		used, _ := r.confirmedUsage(l, take.Key)
 		a.Cost = max(0, tokens-used.Whole())
 		if used < b.Used() && l.IsPresent() {
-			from, charged = r.sourceOf(l, take.Key, now), a.Cost
+			from = r.sourceOf(l, take.Key, now)
+			charged = a.Cost
 			r.Takes.AdjustAt(l, take.Key, charged)
 		}
 	}
-	r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, charged) // even 0, which voids that of an earlier attempt
+	// Record even a shortfall of 0, because that voids the shortfall of an earlier attempt.
+	r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, charged)
 }
 
 // reportRefund sets the amounts of an ask to what a refund has returned of a take, and returns the records of its shortfalls.
@@ -78,7 +85,8 @@ func (r *Reservations) reportRefund(a *limiter.Ask, refund Part, take *reservati
 	for _, s := range paidShares(take) {
 		if rec := r.find(shortfallID(refund, s.Limit)); rec != nil {
 			short, _ := rec.Used()
-			s.Used, parts = max(0, s.Used-short), append(parts, rec.ID)
+			s.Used = max(0, s.Used-short)
+			parts = append(parts, rec.ID)
 		}
 		split.Shares = append(split.Shares, s)
 	}

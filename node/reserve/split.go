@@ -8,26 +8,28 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A settlement replicates only its total. One node then divides it among the quotas of the chain, and moves all the tokens in one step.
-// In this file, callers hold mu.
+// A settlement of a spending chain replicates only its total usage. One node then divides that among the quotas of the chain, and moves all the
+// tokens in one step. In this file, callers hold mu.
 
 // awaitsSplit reports whether the usage of a record has yet to be divided. A plain record needs that if its usage exceeds what it has paid.
 func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	if rec.Split != nil {
 		return rec.AwaitsSplit()
 	}
-	if used, _ := rec.Used(); used <= rec.Net() || used <= 0 || rec.Tagged() || rec.Apart || rec.RefundedTwice() > 0 {
+	used, _ := rec.Used()
+	exceedsPaid := used > rec.Net() && used > 0
+	if !exceedsPaid || rec.Tagged() || rec.Apart || rec.RefundedTwice() > 0 {
 		return false
 	}
 	l := r.Takes.Find(rec.Limit)
 	return l != nil && l.Then != ""
 }
 
-// leaderVersion is set in the version of a split that the leader of strict limits has made.
+// leaderVersion is a bit that is set in the version of each split that the leader of strict limits makes, so that those outrank all others.
 const leaderVersion = 1 << 62
 
-// resolveChain divides a record's usage if that is up to this node, and updates its links. It returns false if the record has to wait.
-// settledHere says that the settlement has just arrived from its caller.
+// resolveChain divides a record's usage if this table may do so, and updates its links. It returns false if the usage still has to be divided.
+// settledHere is true if this node has just received the settlement from the client.
 func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere bool) bool {
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
@@ -36,12 +38,13 @@ func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere boo
 		r.payReplacement(rec, now)
 	}
 	if rec.Split != nil {
-		r.follow(rec, now, now < rec.lastChance(), false) // later, a missing link may have been forgotten
+		r.follow(rec, now, now < rec.lastChance(), false) // after lastChance, a missing link may have been paid and forgotten
 	}
 	return true
 }
 
-// payReplacement charges the links of the attempt that has made a head void. That comes first, because a refund can stop at a usage of zero.
+// payReplacement charges the links of the attempt that has replaced a void head. That must happen before the void head is refunded, because a refund
+// can stop at a usage of zero.
 func (r *Reservations) payReplacement(void *reservation, now int64) {
 	for _, head := range r.activeAttempts(void.ID) {
 		if head.Void || !r.resolveChain(head, now, false) {
@@ -55,16 +58,17 @@ func (r *Reservations) payReplacement(void *reservation, now int64) {
 	}
 }
 
-// portion is one quota while usage is divided.
+// portion is the state of one quota while the usage of a head is being divided.
 type portion struct {
 	reservations.Share
-	limit *limiter.Limit // nil: it has left the chain
-	held  int64          // of the estimate, in the current bucket
-	past  int64          // of the estimate, in a bucket that has ended, or was reset
+	limit *limiter.Limit // nil if the quota is no longer in the chain
+	held  int64          // tokens of the estimate that the current bucket holds
+	past  int64          // tokens of the estimate in a bucket whose window has ended, or that was reset
 }
 
-// maySplit reports whether this table may try to divide a head's usage. The leader does that for a chain with a strict quota. The owner tries
-// if it has the settlement first, or reaches no leader, because the ordinary quotas may cover it.
+// maySplit reports whether this table may try to divide a head's usage. Normally the owner does that, or the leader if the chain has a strict quota.
+// If no strict quota is involved yet, the owner also tries when it has received the settlement itself or cannot reach a leader, because the ordinary
+// quotas may cover the usage.
 func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
 	isStrict := r.isStrict(head) || r.hasStrictShare(head) || head.isUnpaid()
 	if !r.leadsToStrict(head.Limit) && !r.hasStrictShare(head) {
@@ -84,7 +88,10 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	}
 	portions, complete := r.portionsOf(head)
 	used, _ := head.Used()
-	if strict := r.divide(portions, head.Key, used); strict && r.draft == nil || !complete && now <= head.ID.Deadline() {
+	reachesStrict := r.divide(portions, head.Key, used)
+	needsLeader := reachesStrict && r.draft == nil
+	needsLinks := !complete && now <= head.ID.Deadline()
+	if needsLeader || needsLinks {
 		return false
 	}
 	if head.Split != nil || portions[0].Used != used {
@@ -108,7 +115,8 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	return true
 }
 
-// splitVersion puts the leader's splits last, and orders the others by time. The writer breaks a tie.
+// splitVersion returns the version for a new split of a record that was created at made, in Unix seconds. The leader's splits have the highest
+// versions. The others are ordered by time, and a hash of the writer ID breaks ties.
 func (r *Reservations) splitVersion(made int64) uint64 {
 	version := uint64(min(max(1, r.Wall().UnixMilli()-made*1000), 1<<26-1))<<16 | crdt.Mix(uint64(r.Writer), 1)&0xffff
 	if r.draft != nil {
@@ -129,10 +137,12 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 	}
 	complete = true
 	for i := range portions {
-		p, rec := &portions[i], head
+		p := &portions[i]
+		rec := head
 		p.Reserved = head.Cost
 		if i > 0 {
-			p.Reserved, rec = head.Split.Of(p.Limit).Reserved, r.peek(linkID(head.ID, p.Limit))
+			p.Reserved = head.Split.Of(p.Limit).Reserved
+			rec = r.peek(linkID(head.ID, p.Limit))
 		}
 		switch {
 		case rec == nil:
@@ -146,24 +156,31 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 	return portions, complete
 }
 
-// divide splits usage like a charge after the release of the estimate, and reports whether that reaches a strict quota. What a quota has reserved is
-// available even if the quota is in debt by now. If a window has ended, the reserved parts are filled first.
+// divide sets the Used of each portion, as if the estimate were released and used were then charged to the chain. It reports whether that charge
+// reaches a strict quota. What a quota has reserved stays available, even if the quota has gone into debt since. If a window has ended, the reserved
+// shares are filled first.
 func (r *Reservations) divide(portions []portion, key string, used int64) (strict bool) {
 	if slices.ContainsFunc(portions, func(p portion) bool { return p.past > 0 }) {
 		for i := range portions {
 			p := &portions[i]
-			p.Used, p.held = min(used, p.held+p.past), 0
+			p.Used = min(used, p.held+p.past)
+			p.held = 0
 			used -= p.Used
 		}
 	}
 	last := &portions[0]
 	for i := 0; i < len(portions) && portions[i].limit != nil && used > 0; i++ {
 		last = &portions[i]
-		b, more := r.Takes.LookAt(last.limit, key), used
+		b := r.Takes.LookAt(last.limit, key)
+		more := used
 		if !b.Limit.Unlimited {
-			more = min(used, max(min(last.held, last.Reserved), (crdt.Milli(last.held)*crdt.Token+b.Level+b.Limit.Withheld).Whole()))
+			reserved := min(last.held, last.Reserved)
+			available := (crdt.Milli(last.held)*crdt.Token + b.Level + b.Limit.Withheld).Whole()
+			more = min(used, max(reserved, available))
 		}
-		last.Used, used, strict = last.Used+more, used-more, strict || last.limit.Strict
+		last.Used += more
+		used -= more
+		strict = strict || last.limit.Strict
 	}
 	last.Used += used
 	return strict

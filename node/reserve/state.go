@@ -13,7 +13,7 @@ import (
 
 func init() { private.StateOf = func(r any) private.State { return state{r.(*Reservations)} } }
 
-// state is the state machine of the log of strict limits.
+// state implements private.State, through which the log of strict limits reads and changes a node's records and buckets.
 type state struct{ r *Reservations }
 
 func (s state) Apply(e private.Effects, made time.Time, spread bool) error {
@@ -29,7 +29,7 @@ func (s state) Owed(most int) (parts []Part) {
 		if len(parts) == most {
 			break
 		}
-		if rec.KeptUntil() < r.horizon.at.Load() { // another leader has finished it, and the next tick forgets it
+		if rec.KeptUntil() < r.horizon.at.Load() { // an earlier leader has applied it, and the next tick forgets it
 			continue
 		}
 		if r.isStrict(rec) || r.awaitsSplit(rec) && r.mayBeStrict(rec) {
@@ -39,7 +39,8 @@ func (s state) Owed(most int) (parts []Part) {
 	return parts
 }
 
-// merge merges buckets and records in one step, and returns the IDs of the records. It returns an error if a bucket was not kept.
+// merge merges buckets and records under one lock, and returns the IDs of the records. It returns an error if the records are malformed, or if a
+// bucket could not be stored.
 func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (parts []Part, err error) {
 	buckets := store.Committed{Batch: e.Buckets, Made: made, Spread: from.spreads}
 	if len(e.Records) == 0 {
@@ -62,16 +63,17 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 	return parts, nil
 }
 
-// Strict is the access of node/internal/strict to the records. It is for use within this module.
+// Strict gives package node/internal/strict access to the records. It is for use within this module.
 type Strict struct{ R *Reservations }
 
-// Merge merges the result of Pack in one step, and returns the records in it. It returns an error if anything that belongs to a strict limit was
-// not kept.
+// Merge merges the result of Pack under one lock, and returns the IDs of the records in it. It returns an error if anything that belongs to a strict
+// limit could not be stored.
 func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{isLogged: true})
 }
 
-// Pack returns buckets and records as of one moment. Each record brings its bucket.
+// Pack encodes the buckets of asks and the records in parts as one consistent snapshot. It includes the rest of their spending chains, and the bucket
+// of each record.
 func (s Strict) Pack(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
 	r := s.R
 	r.mu.Lock()

@@ -7,13 +7,14 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Only the working copy of the leader moves the tokens of a strict limit: see draft.go. A settlement is recorded where it arrives, and then
-// shared with the leader.
+// Only the leader's working copy changes the buckets of a strict limit: see draft.go. A settlement is recorded on the node that receives it, and then
+// sent to the leader.
 
 // Part identifies one limit's part of a reservation.
 type Part = reservations.ID
 
-// share sends parts to the coordinator if they may belong to a strict limit, and tells whether it has tried, and whether that was confirmed.
+// share sends records to the leader if any of them may belong to a strict limit. It reports whether it has tried to, and whether the leader has
+// confirmed them.
 func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 	if !r.Takes.HasStrict() || r.draft != nil {
 		return false, false
@@ -24,6 +25,7 @@ func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 	return strict, strict && r.Takes.Share(nil, parts)
 }
 
+// isUpgraded reports whether no member is known to run a release without idempotency keys. See Config.Upgraded.
 func (r *Reservations) isUpgraded() bool { return r.Upgraded != nil && r.Upgraded() }
 
 // hasStrict reports whether asks use a strict limit, even one that cannot deny them.
@@ -36,7 +38,8 @@ func hasStrict(asks []limiter.Ask) bool {
 	return false
 }
 
-// shareSettled is share for a settlement. It updates out with what the leader knows and has applied, and returns an error if that is another amount.
+// shareSettled sends a settlement to the leader if necessary, and updates out with what the leader has recorded and applied. It returns an error if
+// the leader already has a settlement with a different amount.
 func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) error {
 	tried, confirmed := r.share(parts)
 	if !tried {
@@ -45,7 +48,7 @@ func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) erro
 		}
 		return nil
 	}
-	if !confirmed && r.Journal != nil { // the outage may outlast this node, and the caller's retries
+	if !confirmed && r.Journal != nil { // write it to disk, because the outage may outlast this process and the caller's retries
 		r.Journal(parts)
 	}
 	now := r.Wall().Unix()
@@ -68,12 +71,16 @@ func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) erro
 	return nil
 }
 
-// freesAllowance reports whether a settlement has given tokens back to a quota that was nearly used up. Until the coordinator knows that, it would
-// spend the next quota of the chain.
+// freesAllowance reports whether a settlement has given tokens back to a nearly empty quota whose chain leads to a strict quota. Until the leader
+// learns of these tokens, it would spend the next quota of the chain instead.
 func (r *Reservations) freesAllowance(s Settled) bool {
 	e := &s.Estimate
 	l := r.Takes.Find(e.Limit)
-	return s.Applied && s.Used < e.Cost && l != nil && l.Then != "" && r.leadsToStrict(l.Name) && r.Takes.LookAt(l, e.Key).Level.Whole() < 2*e.Cost
+	hasRefunded := s.Applied && s.Used < e.Cost
+	if !hasRefunded || l == nil || l.Then == "" {
+		return false
+	}
+	return r.leadsToStrict(l.Name) && r.Takes.LookAt(l, e.Key).Level.Whole() < 2*e.Cost
 }
 
 func (r *Reservations) isStrict(rec *reservation) bool {
@@ -84,13 +91,18 @@ func (r *Reservations) isStrict(rec *reservation) bool {
 	return l != nil && l.Strict
 }
 
-// mayBeStrict is isStrict, and also holds for a settlement that has arrived before its estimate, and for a head that may change
-// a strict quota.
+// mayBeStrict reports whether a record may affect a strict limit. Besides the records of such limits, that includes a settlement whose estimate has
+// not arrived, and the head of a chain that may change a strict quota.
 func (r *Reservations) mayBeStrict(rec *reservation) bool {
-	return !rec.Known() || r.isStrict(rec) || r.hasStrictShare(rec) || (rec.Request == reservations.Refund || r.awaitsSplit(rec)) && r.leadsToStrict(rec.Limit)
+	if !rec.Known() || r.isStrict(rec) || r.hasStrictShare(rec) {
+		return true
+	}
+	mayChangeLaterQuotas := rec.Request == reservations.Refund || r.awaitsSplit(rec)
+	return mayChangeLaterQuotas && r.leadsToStrict(rec.Limit)
 }
 
-// mayApply reports whether this table is the one to change a reservation's bucket.
+// mayApply reports whether this table may change a reservation's bucket. For a strict limit, only the leader's working copy may. For other limits,
+// only the reservation's owner may.
 func (r *Reservations) mayApply(rec *reservation) bool {
 	if r.isStrict(rec) {
 		return r.draft != nil
@@ -99,6 +111,8 @@ func (r *Reservations) mayApply(rec *reservation) bool {
 }
 
 // PackParts returns reservations as one batch, and the buckets that they belong to.
+//
+// Deprecated: Use [Strict.Pack], which packs the records and their buckets under one lock.
 func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.Ask) {
 	if len(parts) == 0 {
 		return nil, nil
@@ -126,7 +140,12 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Lock()
 		end := min(from+lookedAtOnce, len(r.places))
 		for place := from; place < end && next == 0; place++ {
-			if rec := r.at(uint32(place)); rec != nil && r.mayBeStrict(rec) && (!rec.Tagged() || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
+			rec := r.at(uint32(place))
+			if rec == nil || !r.mayBeStrict(rec) {
+				continue
+			}
+			peersCanRead := !rec.Tagged() || r.isUpgraded()
+			if peersCanRead && !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}
@@ -136,7 +155,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 	return packer.Take(nil), next
 }
 
-// StrictSums hashes the ID and the state of each reservation that PackStrict would return.
+// StrictSums calls each with the place, a hash of the ID and a hash of the state of every reservation that may affect a strict limit.
 func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
 	c.r.sums(place.isUsed, c.r.mayBeStrict, each)
 }
@@ -146,7 +165,7 @@ func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
 	return Strict{r}.Merge(nil, batch)
 }
 
-// Review applies the settlements of reservations at once, instead of with the next tick.
+// Review applies the settlements of reservations to their buckets now, instead of at the next tick.
 func (r *Reservations) Review(parts []Part) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,23 +8,26 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// After a credit with an idempotency key, a quota keeps its surplus, in case that comes from a duplicate and is about to be corrected. But
-// different requests can also give back the same tokens, such as two resets on two nodes, or a reset and a refund. Nothing corrects that, so
-// the surplus must be discarded before it pays for takes.
+// A surplus is the amount by which credits exceed a quota's usage. After a credit with an idempotency key, the quota keeps its surplus, because the
+// surplus may come from a duplicate attempt that is about to be undone. But different requests can also give back the same tokens, such as two resets
+// on two nodes, or a reset and a refund. Nothing undoes those, so their surplus must be discarded before it pays for new takes.
 
 const (
-	watchSeconds  = 120 // a record can arrive before its change of the bucket
-	doubtSeconds  = 3   // and a change before its record, so a surplus that has come from a peer must last this long
-	watchedAtOnce = 16  // buckets that are checked under one lock
+	// watchSeconds is how long a bucket is watched, because a record can arrive before its change to the bucket.
+	watchSeconds = 120
+	// doubtSeconds is how long a surplus must stay unexplained before it is discarded, because a peer's change can arrive before its record.
+	doubtSeconds = 3
+	// watchedAtOnce is the number of watched buckets that are checked under one lock.
+	watchedAtOnce = 16
 )
 
 // watch is a bucket that may have a surplus. Its times are Unix seconds.
 type watch struct {
 	until        int64
-	surplusSince int64 // 0: it had none at the last check
+	surplusSince int64 // 0 if the last check found no unexplained surplus
 }
 
-// watchSurplus notes that a record gives tokens back to a bucket. Caller holds mu.
+// watchSurplus starts or extends the watch on a bucket to which a record gives tokens back. Caller holds mu.
 func (r *Reservations) watchSurplus(name bucketName) {
 	if r.watched == nil {
 		r.watched = map[bucketName]watch{}
@@ -55,11 +58,11 @@ func (r *Reservations) checkWatched(now int64) {
 		}
 	}
 	if kept == 0 {
-		r.watched = nil // a map does not shrink
+		r.watched = nil // release the memory, because a map does not shrink
 	}
 }
 
-// checkSurplus ends the keeping of a surplus if the usage would stay negative after all pending changes. It reports whether the bucket has to be
+// checkSurplus makes a bucket discard its surplus if the usage would stay negative after all pending changes. It reports whether the bucket has to be
 // checked again. Caller holds mu.
 func (r *Reservations) checkSurplus(name bucketName) bool {
 	isKept, unexplained := r.readSurplus(name)
@@ -69,6 +72,7 @@ func (r *Reservations) checkSurplus(name bucketName) bool {
 	return isKept
 }
 
+// readSurplus reports whether a bucket currently keeps surpluses, and whether it has one that the pending changes of its records will not remove.
 func (r *Reservations) readSurplus(name bucketName) (isKept, unexplained bool) {
 	l := r.Takes.Find(name.limit)
 	if l == nil || l.Window == crdt.NoWindow {

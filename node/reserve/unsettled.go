@@ -10,7 +10,7 @@ import (
 // Confirmed returns the usage of a key in the window of l without estimates. It leaves out open reservations, and also refunds that their owner
 // has yet to make, which Reserved does not count. final is false while a settlement could still change the usage.
 func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
-	r.mu.Lock() // a bucket and an account change as one
+	r.mu.Lock() // so that the bucket and the records' accounts are consistent
 	defer r.mu.Unlock()
 	return r.confirmedUsage(l, key)
 }
@@ -32,7 +32,7 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 	return used, final
 }
 
-// isFinal reports whether a reservation will not change its bucket again. One that has expired can still be settled.
+// isFinal reports whether a reservation will not change its bucket again. An expired reservation is not final, because it can still be settled.
 func (rec *reservation) isFinal() bool {
 	_, settled := rec.Used()
 	return rec.Apart || settled && rec.Net() == rec.Target(0) && !rec.AwaitsSplit()
@@ -47,7 +47,7 @@ func (s *shares) firstUnsettled(limit, key string) *reservation {
 	return nil
 }
 
-// listUnsettled adds a reservation to its key's list of those that are not final, or removes it. Caller holds Reservations.mu.
+// listUnsettled adds a reservation to its key's list of records that are not final, or removes it if listed is false. Caller holds Reservations.mu.
 func (rec *reservation) listUnsettled(listed bool) {
 	k := rec.share
 	if k == nil || listed == (k.unsettled == rec || rec.prevUnsettled != nil) {

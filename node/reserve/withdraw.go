@@ -9,14 +9,14 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// A settlement that got 202 waits in a placeholder for its reservation. If the caller repeats it and the reservation is lost, the node withdraws
-// the settlement and returns 410, so that the caller charges the usage. The withdrawal is a record of its own, which is replicated and stored.
-// It makes the reservation void if that appears after all.
+// A settlement that got status 202 waits in a placeholder for its reservation. If the caller repeats it and the reservation is lost, the node
+// withdraws the settlement and returns 410, so that the caller charges the usage instead. The withdrawal is a separate record, which is replicated
+// and stored. If the reservation arrives after all, the withdrawal voids it.
 
 // reconfirmWithin replaces confirmWithin for a repeated settlement. It is below the clients' timeout, or they would skip a healthy node.
 const reconfirmWithin = 150 * time.Millisecond
 
-// withdrawalID returns the ID of a part's withdrawal, which outlasts the part by as much as every release accepts.
+// withdrawalID returns the ID of a part's withdrawal. Its deadline is after the part's, and as late as every release accepts.
 func withdrawalID(id Part) Part {
 	sum := sha256.Sum256(append([]byte("withdrawn "), id[:]...))
 	made, _ := id.Made()
@@ -26,7 +26,8 @@ func withdrawalID(id Part) Part {
 // isWithdrawn reports whether a part's settlement has been withdrawn. Caller holds mu.
 func (r *Reservations) isWithdrawn(id Part) bool { return r.placeOf(withdrawalID(id)) != 0 }
 
-// withdrawIfLost handles a repeated settlement, and reports whether it is withdrawn.
+// withdrawIfLost withdraws a repeated settlement if its reservation is lost. It reports whether the settlement is withdrawn, by this call or an
+// earlier one.
 func (r *Reservations) withdrawIfLost(id string) bool {
 	lost := r.isLost(id)
 	now := r.Wall().Unix()
@@ -36,7 +37,7 @@ func (r *Reservations) withdrawIfLost(id string) bool {
 	if err != nil {
 		return false
 	}
-	lost = lost && !hasEstimate(parts) // it may have arrived meanwhile
+	lost = lost && !hasEstimate(parts) // the reservation may have arrived meanwhile
 	if !lost && !slices.ContainsFunc(parts, func(p part) bool { return r.isWithdrawn(p.id) }) {
 		return false
 	}
@@ -55,12 +56,14 @@ func (r *Reservations) isLost(id string) bool {
 	if r.Wall().Unix() < lastChance {
 		return r.othersLack(estimateOnly+id, reconfirmWithin)
 	}
-	// The missing member has not returned. Once the placeholder expires, nobody can tell whether the settlement has counted.
+	// The placeholder is about to expire, and after that nobody can tell whether the settlement has counted. So stop waiting for the unreachable
+	// members, and decide if at least half of all members are reachable.
 	state := r.Refill.State.Load()
 	return state.Majority || 2*state.Reachable == state.Members
 }
 
-// isOverdue reports whether a settlement has waited for its reservation for a lease, after which a crashed member is known to be silent.
+// isOverdue reports whether a settlement has waited for its reservation for at least a lease, which is the time that it takes to notice a crashed
+// member. It also returns the placeholder's lastChance, in Unix seconds.
 func (r *Reservations) isOverdue(id string) (lastChance int64, overdue bool) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
@@ -96,14 +99,15 @@ func (r *Reservations) voidIfWithdrawn(rec *reservation, now int64) {
 	if !rec.Known() || rec.Void || !r.isWithdrawn(rec.ID) {
 		return
 	}
-	rec.Settle(0) // the format has no void record without a settlement
+	rec.Settle(0) // a void record cannot be encoded without a settlement
 	rec.Void = true
 	r.restate(rec, now)
 	r.touch(rec, false)
 	r.note(rec, r.local())
 }
 
-// reportUnmatched counts and logs a record that is being forgotten, if it is a placeholder whose usage nobody bills. Caller holds mu.
+// reportUnmatched is called for each record that is being forgotten. If it is a placeholder whose reservation never arrived and whose settlement was
+// not withdrawn, its usage is never billed, so reportUnmatched counts and logs it. Caller holds mu.
 func (r *Reservations) reportUnmatched(rec *reservation) {
 	used, _ := rec.Used()
 	if rec.Known() || used <= 0 || r.isWithdrawn(rec.ID) {
