@@ -10,7 +10,7 @@ import (
 // A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed without a leader. Their responses say whether
 // the usage is in the log.
 
-// Applied returns the field applied of a response. It is nil for all other requests.
+// Applied returns the value of the response field "applied", which says whether such usage is committed. It is nil for all other requests.
 func Applied(res *Result) *bool { return res.applied }
 
 // unpaidRecords is implemented in reserve/owed.go.
@@ -32,7 +32,7 @@ func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	return slices.Compact(keys)
 }
 
-// noteApplied completes the result of an operation with a key.
+// noteApplied sets res.applied for an operation with an idempotency key, if it is a strict charge or the strict take of an unlimited customer.
 func (s *Service) noteApplied(op *limiter.Operation, res *Result) {
 	if !op.Allowed || !s.Limiter.HasStrict() {
 		return
@@ -54,8 +54,9 @@ func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
 	return buckets
 }
 
-// commitUnlimited puts takes without a key into the log, if this node has counted them for unlimited customers. It sends the buckets, which
-// merge. A forwarded take that got no response could be neither counted here nor dropped.
+// commitUnlimited commits to the log the takes without an idempotency key that this node has counted for unlimited customers, and sets their field
+// applied. It sends the buckets rather than the takes, because merging a bucket is idempotent. If a forwarded take got no response, this node could
+// not tell whether to count it or to drop it.
 func (s *Service) commitUnlimited(takes ...*Result) {
 	if !s.Limiter.HasStrict() {
 		return
@@ -66,7 +67,7 @@ func (s *Service) commitUnlimited(takes ...*Result) {
 		own := unlimitedBuckets(res)
 		switch {
 		case own == nil || !res.Allowed:
-		case limiter.NeedsCoordinator(res.Asks()): // the leader has decided all of it
+		case limiter.NeedsCoordinator(res.Asks()): // the leader has decided the whole take, so it is already committed
 			res.applied = new(true)
 		default:
 			if applied == nil {

@@ -22,7 +22,7 @@ type Args []Arg
 // Arg is one of Args.
 type Arg struct {
 	Name, Value string
-	Bare        bool // a query has the name without "="
+	Bare        bool // the name appears in a query without "="
 }
 
 const maxArgs = 256 // a group of 64 limits can have three keys and an amount for each
@@ -37,7 +37,7 @@ func (args Args) Get(name string) (value string, given bool) {
 	return "", false
 }
 
-// Value is Get with "" for an argument that is not given.
+// Value returns the value of an argument, or "" if it is not given.
 func (args Args) Value(name string) string {
 	value, _ := args.Get(name)
 	return value
@@ -55,13 +55,13 @@ func (args *Args) Add(name, value string) error {
 	return nil
 }
 
-// Only rejects all arguments but the named ones. kind is what the message calls an argument.
+// Only returns an error if an argument is not in names. kind is the word for an argument in the error message, such as "parameter".
 func (args Args) Only(kind string, names []string) error { return args.only(kind, names, api.Redact) }
 
 func (args Args) only(kind string, names []string, show func(string) string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			if a.Bare { // it may be a secret key, and no command line needs it back
+			if a.Bare { // a bare name may be a secret key, and command lines do not need it in the message
 				show = api.Redact
 			}
 			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
@@ -70,7 +70,7 @@ func (args Args) only(kind string, names []string, show func(string) string) err
 	return nil
 }
 
-// TTL returns the argument ttl, or its default.
+// TTL parses the argument "ttl". It returns reserve.DefaultTTL if there is none.
 func (args Args) TTL() (time.Duration, error) {
 	text, given := args.Get("ttl")
 	if !given {
@@ -83,7 +83,7 @@ func (args Args) TTL() (time.Duration, error) {
 	return ttl, nil
 }
 
-// HasName tells whether a name is in a list, in any letter case.
+// HasName reports whether a name is in a list, ignoring case.
 func HasName(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(known string) bool { return strings.EqualFold(known, name) })
 }
@@ -105,7 +105,7 @@ func appendAmountNames(names []string, limits []*limiter.Limit) []string {
 	return names
 }
 
-// ParseTokens reads a whole number of tokens, from least on.
+// ParseTokens parses a whole number of tokens from least to crdt.MaxUsed. name is the argument's name for the error message.
 func ParseTokens(name, text string, least int64) (int64, error) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
@@ -140,7 +140,8 @@ func (s *Service) AmountNames(req *Request) []string {
 // ArgNames returns the arguments that Parse accepts for a request.
 func (s *Service) ArgNames(req *Request) []string { return s.argNames(req, make([]string, 0, 8)) }
 
-// argNames is ArgNames in the memory of an empty slice. It is apart so that ArgNames is inlined, and that memory is on the caller's stack.
+// argNames implements ArgNames, using the memory of the empty slice names. It is a separate function so that ArgNames is inlined, which keeps that
+// memory on the caller's stack.
 func (s *Service) argNames(req *Request, names []string) []string {
 	limits := s.Limits(req)
 	if req.Key == "" && req.Source == nil {
@@ -163,23 +164,15 @@ func (s *Service) argNames(req *Request, names []string) []string {
 	return names
 }
 
-// Parse completes a request that has its Op, its Name and perhaps its Key. It rejects unknown arguments: a cost that does not arrive is a
-// limit that does not hold.
+// Parse fills in a request from args. The request must have its Op and Name, and may have its Key. Unknown arguments are rejected, because ignoring a
+// misspelled cost would let too much traffic through.
 func (s *Service) Parse(req *Request, args Args) (err error) {
 	limits := s.Limits(req)
-	if len(args) == 0 || limits == nil { // Do reports an unknown name, which matters more
+	if len(args) == 0 || limits == nil { // Do reports an unknown limit, which is the more useful error
 		return nil
 	}
 	if err := args.Only("parameter", s.ArgNames(req)); err != nil {
-		if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
-			return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
-		}
-		keys := appendKeyNames(nil, limits)
-		if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-			// Command lines recognize that "a=b" is a key and not a parameter by a message that begins with the whole name and a colon.
-			return args.only("parameter", s.ArgNames(req), strings.Clone)
-		}
-		return err
+		return s.explainUnknownArg(req, args, err)
 	}
 	var keyRoom, amountRoom [8]string
 	keys, amounts := appendKeyNames(keyRoom[:0], limits), appendAmountNames(amountRoom[:0], limits)
@@ -187,7 +180,8 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		if req.Key == "" && req.Source == nil && HasName(keys, a.Name) {
 			req.Keys = append(req.Keys, a)
 		}
-		switch name := strings.ToLower(a.Name); {
+		name := strings.ToLower(a.Name)
+		switch {
 		case name == "only" && req.Op == Reset:
 			if _, isKey := req.Keys.Get(name); !isKey {
 				err = req.parseOnly(a.Value)
@@ -203,7 +197,8 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 			req.Cost, err = ParseTokens(name, a.Value, req.leastCost(limits))
 			req.HasCost = true
 		case name == "ttl" && req.Op == Reserve:
-			if req.TTL, err = args.TTL(); err == nil {
+			req.TTL, err = args.TTL()
+			if err == nil {
 				err = reserve.CheckTTL(req.TTL)
 			}
 		case (name == "capacity" || name == "refill_rate") && slices.ContainsFunc(limits, (*limiter.Limit).Sized):
@@ -220,7 +215,23 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 	return nil
 }
 
-// leastCost is 0 for a charge, whose request may have been counted already, for middleware, and for an estimate. In a group, the cost is no estimate.
+// explainUnknownArg returns the error to report for an unknown argument. err is the error from Args.Only.
+func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
+	limits := s.Limits(req)
+	if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
+		return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
+	}
+	keys := appendKeyNames(nil, limits)
+	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
+		// The request has no key, so do not redact the name. Command lines recognize that "a=b" is a key and not a parameter by a message
+		// that begins with the whole name and a colon.
+		return args.only("parameter", s.ArgNames(req), strings.Clone)
+	}
+	return err
+}
+
+// leastCost returns the smallest valid cost, which is normally 1. It is 0 for a charge, whose request may have been counted already, for a take by
+// middleware, and for the estimate of a reservation. In the reservation of a group, the cost counts requests and is not an estimate.
 func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 	if req.Op == Charge || req.mayBeFree() || req.Op == Reserve && !isGroup(req, limits) {
 		return 0
@@ -228,8 +239,8 @@ func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 	return 1
 }
 
-// ParseWords is ParseKeyed for the words of a command, such as org=acme tokens=900. A word is NAME=VALUE only if the name is known. Otherwise it is
-// the key.
+// ParseWords is like ParseKeyed for the words of a command, such as org=acme tokens=900. A word is read as NAME=VALUE only if the name is known.
+// Otherwise the whole word is the customer's key.
 func (s *Service) ParseWords(req *Request, words []string) error {
 	if s.Limits(req) == nil {
 		return s.notALimit(req)
@@ -238,7 +249,8 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 	names := s.ArgNames(req)
 	keyed := s.hasIdempotencyWord(req, words, names)
 	for _, word := range words {
-		switch name, value, named := strings.Cut(word, "="); {
+		name, value, named := strings.Cut(word, "=")
+		switch {
 		case named && (HasName(names, name) || keyed && s.IsIdempotencyArg(req, name)):
 			if err := args.Add(name, value); err != nil {
 				return err

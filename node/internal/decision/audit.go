@@ -11,9 +11,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Event returns the audit event for an operation on a bucket that is about to happen. given is the key as one text, if the request has it so.
+// Event returns the audit event for an operation on a bucket that is about to happen. given is Request.Key, which may be empty.
 //
-// Applications reset and credit token buckets all the time, and refund any limit. A short window counts as a token bucket.
+// The event is marked as routine for any refund, and for resets and credits of token buckets, because applications make those all the time. A short
+// window counts as a token bucket.
 func (s *Service) Event(action audit.Action, a *limiter.Ask, given string) audit.Event {
 	routine := action == audit.Refund || a.Limit.Window == crdt.NoWindow
 	return audit.Event{Action: action, Customer: s.customerName(a, given), Limit: a.Limit.Name, Routine: routine}
@@ -23,12 +24,13 @@ func (s *Service) Event(action audit.Action, a *limiter.Ask, given string) audit
 func (s *Service) customerName(a *limiter.Ask, given string) string {
 	l := a.Limit
 	bucket := key.FromStored(l.KeySpec, l.Shown(a.Key)) // Envoy's overrides and some Go calls do not normalize keys
-	values, parts := key.Split(len(l.Keys), bucket, nil), key.Parts(l.KeySpec)
+	values := key.Split(len(l.Keys), bucket, nil)
+	parts := key.Parts(l.KeySpec)
 	if len(values) == 0 || len(values) != len(parts) {
 		return strings.Clone(bucket) // it may point into a connection's buffer
 	}
 	for i, value := range values {
-		// In one text, 32 hex digits count as a hash. Unless that bucket exists, they are more likely a secret.
+		// In Request.Key, 32 hex digits are read as a hash. Unless that bucket exists, they are more likely a secret, which must not be logged.
 		if parts[i].Hash && slices.Contains(strings.Split(given, "|"), value) && !s.hasData(l, a.Key) {
 			value = string(key.AppendHash(nil, value))
 		}
@@ -46,7 +48,7 @@ func Credited(e audit.Event, requested, given int64) audit.Event {
 	return e
 }
 
-// credit gives the costs of asks back, and records that.
+// credit gives the costs of asks back to their buckets, and records that in the audit log.
 func (s *Service) credit(action audit.Action, req *Request, asks []limiter.Ask) error {
 	before := slices.Clone(asks)
 	err := s.Limiter.GiveBack(limiter.OpCredit, asks)
@@ -62,14 +64,16 @@ func (s *Service) credit(action audit.Action, req *Request, asks []limiter.Ask) 
 
 // resetEvent returns the event for a reset that is about to happen. The end of a lockout is never routine.
 func (s *Service) resetEvent(req *Request, a *limiter.Ask) audit.Event {
-	e, b := s.Event(audit.Reset, a, req.Key), s.Limiter.LookAt(a.Limit, a.Key)
+	e := s.Event(audit.Reset, a, req.Key)
+	b := s.Limiter.LookAt(a.Limit, a.Key)
 	if req.LockoutOnly {
 		e.Action = audit.Unlock
 	} else {
 		e.Amount = new(int64(math.Ceil(max(0, b.Used.Tokens()))))
 	}
 	if a.Limit.Locks != nil {
-		e.Details, e.Routine = []any{"was_locked", b.LockedFor > 0}, e.Routine && b.LockedFor == 0
+		e.Details = []any{"was_locked", b.LockedFor > 0}
+		e.Routine = e.Routine && b.LockedFor == 0
 	}
 	return e
 }

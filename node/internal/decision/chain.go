@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// charge executes a charge without an idempotency key. If it reaches a strict quota of a chain, the coordinator splits it. That needs a key, because
-// this node counts the charge itself if it gets no response.
+// charge executes a charge without an idempotency key. If the charge reaches a strict quota of a chain, the leader has to split it, and it gets a
+// random key. This node records the charge itself if the leader does not respond, and the key keeps it from counting twice.
 func (s *Service) charge(req *Request, res *Result) error {
 	if s.ChargeReachesStrict(res) && res.Key == NoKey {
 		keyed := *req
@@ -45,11 +45,12 @@ func checkRefund(taken []limiter.Ask) error {
 	return nil
 }
 
-// sumChains makes the refreshed result of a charge describe whole chains.
+// sumChains replaces the first quota's usage, debt and level in a refreshed result by the totals of its whole chain.
 func (s *Service) sumChains(res *Result) {
 	asks := res.Asks()
 	for i := range asks {
-		if a, sum := &asks[i], &res.Buckets[i]; a.IsChain() {
+		a, sum := &asks[i], &res.Buckets[i]
+		if a.IsChain() {
 			limiter.ReadChain(s.Limiter, a)
 			left := max(0, sum.Level)
 			for _, next := range limiter.AppendFollowers(s.Limiter, nil, asks[i:i+1]) {
@@ -72,7 +73,7 @@ func (s *Service) MayBeStrict(req *Request) bool {
 	})
 }
 
-// ResultOf is Of for a decision that may be that of a chain, whose sums it reads again.
+// ResultOf is like Of, but also accepts the decision of a spending chain, whose totals it reads again.
 func (s *Service) ResultOf(a limiter.Ask) Result {
 	if a.IsChain() {
 		limiter.ReadChain(s.Limiter, &a)

@@ -13,7 +13,7 @@ import (
 // Attributes is what a front end knows about the HTTP request that is being limited.
 type Attributes = match.Attributes
 
-// hasConditions reports whether a limit may be skipped.
+// hasConditions reports whether a limit has conditions that have to be checked against this request's attributes.
 func (req *Request) hasConditions(l *limiter.Limit) bool {
 	return l.Rule != nil && req.Attributes != nil
 }

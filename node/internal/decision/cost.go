@@ -13,7 +13,7 @@ import (
 
 // price applies the caller's size to one limit, and sets its cost.
 func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
-	if a.Limit.Shadow { // resolve has checked the others
+	if a.Limit.Shadow { // resolve has already checked the enforced limits
 		if err := a.Limit.Unsupported(); err != nil {
 			return err
 		}
@@ -27,9 +27,10 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	return err
 }
 
-// size gives a limit the caller's capacity and rate, and replaces the customer's key by that of the bucket for this rate.
+// size gives an ask's limit the capacity and rate that the caller supplied. Each rate has its own bucket, so it also adds the rate to the ask's key.
 func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
-	customer, l := a.Key, a.Limit.Clamped(limit.Size{Capacity: crdt.MaxCapacity})
+	customer := a.Key
+	l := a.Limit.Clamped(limit.Size{Capacity: crdt.MaxCapacity})
 	switch {
 	case req.badSize != nil:
 		return req.badSize
@@ -43,7 +44,8 @@ func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
 	}
 	start := len(res.keys)
 	res.keys = limit.AppendSized(res.keys, customer, l.Rate)
-	a.Limit, a.Key = l, unsafe.String(&res.keys[start], len(res.keys)-start) // not overwritten until res is reused
+	a.Limit = l
+	a.Key = unsafe.String(&res.keys[start], len(res.keys)-start) // these bytes are not overwritten until res is reused
 	if req.Op == Read && !req.HasSize {
 		return s.needsSize(l, customer)
 	}
@@ -83,8 +85,9 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.cost(), nil
 	}
 	at := slices.IndexFunc(req.Amounts, func(a Amount) bool { return strings.EqualFold(a.Name, l.Amount) })
+	givesTokens := req.HasCost && (req.Op == Credit || req.Op == TopUp) // the request has the argument "tokens"
 	switch {
-	case req.HasCost && (req.Op == Credit || req.Op == TopUp) && (at >= 0 || len(all) > 1):
+	case givesTokens && (at >= 0 || len(all) > 1):
 		return 0, api.Refuse("tokens: %s counts %s; omit tokens and send the amount as %s", req.Name, l.Amount, l.Amount)
 	case at >= 0:
 		return req.Amounts[at].Value, nil
@@ -92,7 +95,8 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.Cost, nil
 	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read || req.maySkip(l):
 		return 0, nil
-	case req.HasCost && len(enforced(req.Set.Named(req.Name), nil)) == 1: // as before the others joined its group
+	// The only enforced limit accepts the cost as its amount, so adding limits in shadow mode to its group does not break callers.
+	case req.HasCost && len(enforced(req.Set.Named(req.Name), nil)) == 1:
 		return req.Cost, nil
 	}
 	return 0, missingAmount(l.Amount)

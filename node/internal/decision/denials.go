@@ -17,7 +17,7 @@ func LogDenials(s *Service, res *Result) {
 	limiter.LogDenials(s.Limiter, res.Asks(), func(int) denials.Request { return res.request })
 }
 
-// logDenialsOfAll is LogDenials for takes that were decided as one.
+// logDenialsOfAll is like LogDenials for takes that were decided together. all is the Join of parts.
 func (s *Service) logDenialsOfAll(all *Result, parts []Result) {
 	limiter.LogDenials(s.Limiter, all.Asks(), func(ask int) denials.Request {
 		i := 0

@@ -9,9 +9,11 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// This file answers what a queue needs to know before it executes a request. Nothing here takes tokens, counts a denial or starts a lockout.
+// The queues of waiting requests use this file to inspect a request before they execute it. Nothing here takes tokens, counts a denial or starts a
+// lockout.
 
-// Forecast returns how long a prepared ask has to wait if ahead more tokens are used first, which may be negative. 0 means that it fits now.
+// Forecast returns how long a prepared ask has to wait, or 0 if it fits now. ahead is the number of tokens that other requests will use first, and
+// may be negative.
 func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	if a.Exempt {
 		return 0
@@ -23,8 +25,9 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 		a.Allowed = a.Chain.Unlimited || a.Level.Whole() >= want
 	} else {
 		b := s.Bucket(a.Limit, a.Key)
-		b.Level -= crdt.Milli(want-1) * crdt.Token         // Predict asks for one token
-		if a = s.Limiter.Predict(&b, a.Key); a.Undecided { // a coordinator may be elected in time
+		b.Level -= crdt.Milli(want-1) * crdt.Token // Predict asks for one token
+		a = s.Limiter.Predict(&b, a.Key)
+		if a.Undecided { // a leader may be elected in time, so use the local level
 			a.Undecided, a.Allowed = false, b.Level >= crdt.Token
 			s.Limiter.Waits(&a.Decision)
 		}
@@ -38,7 +41,8 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	return max(time.Millisecond, a.ResetAfter)
 }
 
-// Refundable returns what reservations may still give back to an ask's bucket or chain, including those that were just settled.
+// Refundable returns the number of tokens that reservations may still give back to an ask's bucket or chain. That includes settlements whose refund
+// has not been applied yet.
 func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	if a.Limit.InFlight {
 		return s.Reservations.Reserved(a.Limit, a.Key)
@@ -56,20 +60,22 @@ func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	return tokens
 }
 
-// Postpone turns a prepared result into a denial by one of its asks, with a time to retry after.
+// Postpone turns a prepared result into a denial by the ask at index by, with wait as the time until a retry.
 func Postpone(s *Service, res *Result, by int, wait time.Duration) {
 	res.allow()
 	s.Refresh(res)
 	s.sumChains(res)
 	a := &res.Asks()[by]
-	a.Allowed, a.RetryAfter, a.ResetAfter, a.LockedFor = false, wait, wait, res.Buckets[by].LockedFor
+	a.Allowed = false
+	a.RetryAfter, a.ResetAfter = wait, wait
+	a.LockedFor = res.Buckets[by].LockedFor
 	res.Allowed, res.Reason = false, api.ReasonRateLimited
 }
 
-// Identify returns what the attempts of a prepared request with an idempotency key have in common.
+// Identify returns the hash that identifies a prepared request with an idempotency key. All retries of the request have the same hash.
 func Identify(req *Request, res *Result) [12]byte { return req.hash(res.Asks()) }
 
-// IsRetry reports whether this node has a record of such an attempt.
+// IsRetry reports whether this node has a record of an earlier attempt of a prepared request with an idempotency key.
 func IsRetry(s *Service, req *Request, res *Result) bool {
 	op := limiter.Operation{Asks: res.Asks(), Key: Identify(req, res)}
 	if op.Asks[0].Limit.Name != req.Name {

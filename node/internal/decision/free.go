@@ -13,13 +13,18 @@ func (req *Request) mayBeFree() bool { return req.Op == Take && req.Middleware }
 // stays if the customer is blocked or locked out.
 func (s *Service) skipFree(res *Result) {
 	asks := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool {
-		return a.Cost == 0 && !a.Blocked && (a.Exempt || a.Limit.Locks == nil || s.Limiter.LookAt(a.Limit, a.Key).LockedFor == 0)
+		if a.Cost != 0 || a.Blocked {
+			return false
+		}
+		return a.Exempt || a.Limit.Locks == nil || s.Limiter.LookAt(a.Limit, a.Key).LockedFor == 0
 	})
 	for i := range asks {
-		asks[i].Report = asks[i].Report || asks[i].Cost == 0 // if its lockout ends just now, it must not start the next one
+		// If the lockout ends just now, a take that costs nothing must not start the next one.
+		asks[i].Report = asks[i].Report || asks[i].Cost == 0
 	}
 	res.skipped += res.n - len(asks)
-	if res.n = len(asks); res.n == 1 {
+	res.n = len(asks)
+	if res.n == 1 {
 		res.one[0] = asks[0]
 	} else if res.n > 1 {
 		res.many = res.many[:res.n]

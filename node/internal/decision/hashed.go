@@ -7,9 +7,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// acceptsHashes reports whether the customer may be named by a hash: see key.HashPrefix. A read with a cost is a check.
+// acceptsHashes reports whether the request may name the customer by the hash of a secret key: see key.HashPrefix. Top-ups, resets and plain reads
+// may. A read with a cost may not, because it checks whether a take would be allowed.
 func (req *Request) acceptsHashes() bool {
-	return req.Source == nil && (req.Op == TopUp || req.Op == Reset || req.Op == Read && !req.HasCost)
+	isPlainRead := req.Op == Read && !req.HasCost
+	return req.Source == nil && (req.Op == TopUp || req.Op == Reset || isPlainRead)
 }
 
 // keyOf returns the customer's key for a limit, in any form that the operation accepts.
@@ -36,7 +38,7 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 	return k, err
 }
 
-// noteSecrets records in res if k has the hash of a value that resembles a hash itself.
+// noteSecrets sets the flags behind AssumedSecret and UnusedSecret, if a value that looks like a hash was read as a secret and hashed into k.
 func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values []string) {
 	counted := k.Parts()
 	for i, part := range key.Parts(l.KeySpec) {
@@ -47,14 +49,16 @@ func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values 
 	}
 }
 
-// UnusedSecret is AssumedSecret for the retry of a top-up, whose first attempt has made the customer known. It holds until the secret is used.
+// UnusedSecret reports whether a value that looks like a hash was read as a secret that no request has used yet. It replaces AssumedSecret for the
+// retry of a top-up, whose first attempt has made the customer known.
 func UnusedSecret(res *Result) bool { return res.unusedSecret }
 
-// AssumedSecret reports whether a value that looks like a hash was read as a secret only because neither reading names a known customer. As a
-// method, it would be part of the public API.
+// AssumedSecret reports whether a value that looks like a hash was read as a secret only because it matches no known customer either as a hash or as
+// a secret. It is a function because a method of Result would be part of the public API.
 func AssumedSecret(res *Result) bool { return res.assumedSecret }
 
-// UsageKey returns the key of the bucket that a query for these values shows. Unlike a Read, it accepts the network that an address counts as.
+// UsageKey returns the bucket key for the key values in a usage query. Unlike a Read, it also accepts a network in place of an address, as responses
+// show it.
 func (s *Service) UsageKey(l *limiter.Limit, args Args) (string, error) {
 	if _, shown, err := key.FromExplicit(l.KeySpec, valuesOf(l, args)); err != nil && shown.Bucket != "" {
 		return shown.Bucket, nil
@@ -63,15 +67,17 @@ func (s *Service) UsageKey(l *limiter.Limit, args Args) (string, error) {
 	return k.Bucket, err
 }
 
-// namedCustomer returns the key for values that are as a request has them, or as responses show them. They count as shown if the cluster knows only
-// that customer. A top-up is rejected if it knows both.
+// namedCustomer returns the key for values that can be read in two ways: raw, as a take gives them, or normalized and hashed, as responses show them.
+// It chooses the second reading only if that is the only one that matches a known customer. If a bare hash matches in both readings, a top-up is
+// rejected as ambiguous.
 func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, error) {
 	values := valuesOf(l, args)
 	given, shown, err := key.FromExplicit(l.KeySpec, values)
 	if err != nil || given.Bucket == shown.Bucket {
 		return given, invalid(err)
 	}
-	knowsGiven, knowsShown, hasBare := s.hasData(l, given.Bucket), s.hasData(l, shown.Bucket), false
+	knowsGiven, knowsShown := s.hasData(l, given.Bucket), s.hasData(l, shown.Bucket)
+	hasBare := false // whether a value has the form of a hash without a prefix
 	byBucket := knowsGiven || knowsShown
 	for i, part := range key.Parts(l.KeySpec) {
 		if part.Hash && key.IsHash(values[i]) {
@@ -92,7 +98,10 @@ func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, er
 // hasData reports whether a key has been used or topped up in the current or the previous window, even if it was reset since.
 func (s *Service) hasData(l *limiter.Limit, bucket string) bool {
 	b := s.Bucket(l, bucket)
-	return len(b.Slots) > 0 || b.Used > 0 || b.ToppedUp > 0 || l.IsPresent() && l.Previous() != nil && s.hasData(l.Previous(), bucket)
+	if len(b.Slots) > 0 || b.Used > 0 || b.ToppedUp > 0 {
+		return true
+	}
+	return l.IsPresent() && l.Previous() != nil && s.hasData(l.Previous(), bucket)
 }
 
 func valuesOf(l *limiter.Limit, args Args) []string {

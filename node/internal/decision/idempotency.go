@@ -18,16 +18,15 @@ import (
 // KeyStatus says what became of a request's idempotency key.
 type KeyStatus uint8
 
-// The statuses.
 const (
 	NoKey      KeyStatus = iota
 	KeyFirst             // the request was carried out, or denied
-	KeyAgain             // it had been carried out before
+	KeyAgain             // the request is a retry, and was not carried out again
 	KeyUnknown           // a refund has found no take, and cancels it if it appears
-	KeyIgnored           // it was carried out as if it had no key: a member is too old, or there is no room for the record
+	KeyIgnored           // the request ran as if it had no key, because a member is too old or there is no room for the record
 )
 
-// Again returns the field again of a response, which is nil unless a key was honored.
+// Again returns the value of the response field "again". It is nil unless an idempotency key was honored.
 func (k KeyStatus) Again() *bool {
 	if k == NoKey || k == KeyIgnored {
 		return nil
@@ -49,7 +48,8 @@ func (req *Request) SetIdempotencyKey(key string) error {
 	return nil
 }
 
-// IsIdempotencyArg reports whether a name stands for a request's idempotency key or its ttl. A configured key or amount keeps its name.
+// IsIdempotencyArg reports whether an argument name refers to the request's idempotency key or to that key's ttl. It returns false if one of the
+// limits has a key or an amount of the same name, which takes precedence.
 func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
 	if !strings.EqualFold(name, IdempotencyArg) && (req.Op == Reserve || !strings.EqualFold(name, "ttl")) {
 		return false
@@ -57,8 +57,8 @@ func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
 	return req.Op != TopUp && !slices.ContainsFunc(s.Limits(req), func(l *limiter.Limit) bool { return HasName(l.Keys, name) || strings.EqualFold(l.Amount, name) })
 }
 
-// ParseKeyed is Parse that also accepts an idempotency key and, with a key, its ttl. It overwrites args. Front ends whose arguments may come
-// from the limited client must use Parse, as a replay is free.
+// ParseKeyed is like Parse, but also accepts an idempotency key and, with a key, its ttl. It overwrites args. Front ends whose arguments may come
+// from the limited client must use Parse, because a client could repeat one key to avoid being counted.
 func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	if key, given := args.Get(IdempotencyArg); given && s.IsIdempotencyArg(req, IdempotencyArg) {
 		err = req.SetIdempotencyKey(key)
@@ -76,14 +76,15 @@ func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	return s.Parse(req, args)
 }
 
-// hasIdempotencyWord reports whether the words of a command give an idempotency key. If no other word names the customer, it is the customer's
-// key that begins with "idempotency_key=". names is ArgNames.
+// hasIdempotencyWord reports whether the words of a command contain an idempotency key. If no other word names the customer, a word that begins with
+// "idempotency_key=" is the customer's key instead. names is the result of ArgNames.
 func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 	var room [8]string
 	keys := appendKeyNames(room[:0], s.Limits(req))
 	given, hasCustomer := false, len(keys) == 0
 	for _, word := range words {
-		if name, _, named := strings.Cut(word, "="); named && s.IsIdempotencyArg(req, name) {
+		name, _, named := strings.Cut(word, "=")
+		if named && s.IsIdempotencyArg(req, name) {
 			given = given || strings.EqualFold(name, IdempotencyArg)
 		} else if !named || HasName(keys, name) || !HasName(names, name) {
 			hasCustomer = true
@@ -95,7 +96,7 @@ func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 var errEnded = &api.Refusal{Status: http.StatusConflict,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
-// operation is the memory that once needs for a usual request.
+// operation is an Operation with room for the asks of a typical request. Service.once takes it from a pool to avoid allocations.
 type operation struct {
 	limiter.Operation
 	asks [4]limiter.Ask
@@ -103,7 +104,8 @@ type operation struct {
 
 var operations = sync.Pool{New: func() any { return new(operation) }}
 
-// once carries out a prepared request that has an idempotency key. It returns false if the caller has to carry it out without one.
+// once executes a prepared request that has an idempotency key, or replays its first result. It returns false if the key is missing or cannot be
+// honored. The caller must then execute the request without it.
 func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done bool, err error) {
 	if req.IdempotencyKey == "" {
 		return false, nil
@@ -131,7 +133,8 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	if accepted, err := keyed.Accepts(op, !req.Anonymous); !accepted {
 		return err != nil, err
 	}
-	decided, events := op.Asks, s.keyedEvents(kind, req, asks)
+	decided := op.Asks
+	events := s.keyedEvents(kind, req, asks)
 	err = keyed.Do(op)
 	if op.Repeat == limiter.First {
 		for i, e := range events {
@@ -148,11 +151,13 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	}
 	if err != nil {
 		return true, err
-	} else if op.Repeat == limiter.Ended {
+	}
+	if op.Repeat == limiter.Ended {
 		return true, errEnded
 	}
 	copy(asks, decided)
-	res.Key, res.ID, res.Expires = [...]KeyStatus{limiter.First: KeyFirst, limiter.Again: KeyAgain, limiter.Unknown: KeyUnknown}[op.Repeat], op.ID, op.Expires
+	res.Key = [...]KeyStatus{limiter.First: KeyFirst, limiter.Again: KeyAgain, limiter.Unknown: KeyUnknown}[op.Repeat]
+	res.ID, res.Expires = op.ID, op.Expires
 	res.conclude(op.Allowed)
 	s.noteApplied(op, res)
 	return true, nil
@@ -175,15 +180,15 @@ func (s *Service) keyedEvents(kind limiter.OpKind, req *Request, asks []limiter.
 	return events
 }
 
-// hash identifies a request by its key, operation, limit or group, customer and amounts. It reads them as the caller gave them, so that a config
-// edit does not change it. A refund has that of its take.
+// hash identifies a request by its idempotency key, operation, limit or group, customer and amounts. It uses these as the caller gave them, so that a
+// config edit does not change the hash. A refund has the same hash as its take.
 func (req *Request) hash(asks []limiter.Ask) (sum [12]byte) {
 	text := append(make([]byte, 0, 512), byte(req.Op))
 	text = req.appendCustomer(appendText(appendText(text, req.IdempotencyKey), req.Name), asks)
 	if req.HasSize {
 		text = appendText(text, req.Size.Rate.String()) // each rate has its own bucket
 	}
-	if asks[0].Limit.Name == req.Name || req.Op == Reset { // a single limit takes its amount by either name
+	if asks[0].Limit.Name == req.Name || req.Op == Reset { // a single limit accepts its amount as cost or by name, and both must hash alike
 		text = binary.AppendVarint(text, asks[0].Cost)
 	} else {
 		text = binary.AppendVarint(text, req.cost())
@@ -204,7 +209,7 @@ func (req *Request) appendCustomer(text []byte, asks []limiter.Ask) []byte {
 	switch {
 	case req.Source != nil && req.SourceID != "":
 		parts = append(parts, req.SourceID)
-	case req.Source != nil: // only the config says what the customer is
+	case req.Source != nil: // the config selects the customer's values, so use the resulting bucket keys
 		for i := range asks {
 			if !slices.Contains(parts, asks[i].Key) {
 				parts = append(parts, asks[i].Key)

@@ -27,7 +27,8 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 	return k, req.keyError(invalid(err))
 }
 
-// bucketFor is keyFor without the parts, which the fast path does not need. lossy means that the bucket is not enough for a decision.
+// bucketFor is like keyFor, but returns only the bucket key, which is all that the fast path needs. If lossy is true, the decision also needs the
+// key's parts or its other values, so the fast path cannot be used.
 func (req *Request) bucketFor(l *limiter.Limit) (bucket string, lossy bool, err error) {
 	if req.Source == nil && key.IsBucket(&l.KeySpec, req.Key) {
 		return req.Key, false, nil
@@ -72,7 +73,8 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	}
 	var room [8]string
 	var limitRoom [8]*limiter.Limit
-	names, needy := appendKeyNames(room[:0], limits), enforced(limits, limitRoom[:0])
+	names := appendKeyNames(room[:0], limits)
+	needy := enforced(limits, limitRoom[:0]) // the limits whose keys are required
 	needed := names
 	if len(needy) < len(limits) {
 		var room [8]string
@@ -89,7 +91,8 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	if err := req.Keys.Only("key", names); err != nil {
 		return err
 	}
-	if req.Preflight || slices.ContainsFunc(limits, req.hasConditions) { // namedKey reports what the limits that apply lack
+	// Some limits may be skipped, so leave it to namedKey to report the missing keys of those that apply.
+	if req.Preflight || slices.ContainsFunc(limits, req.hasConditions) {
 		return nil
 	}
 	for _, name := range needed {

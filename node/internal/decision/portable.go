@@ -28,7 +28,7 @@ type Portable struct {
 	TTL            time.Duration `msgpack:"t,omitempty"`
 }
 
-// Detach copies a request that has neither a Source nor Attributes.
+// Detach returns a request as a Portable. The request must have neither a Source nor Attributes.
 func Detach(req *Request) Portable {
 	p := Portable{Reserves: req.Op == Reserve, Name: req.Name, Key: req.Key, Keys: slices.Clone(req.Keys), AnyParts: req.AnyParts, Cost: req.Cost,
 		HasCost: req.HasCost, Amounts: slices.Clone(req.Amounts), Missing: req.Missing, HasSize: req.HasSize, IdempotencyKey: req.IdempotencyKey, TTL: req.TTL}
@@ -38,7 +38,7 @@ func Detach(req *Request) Portable {
 	return p
 }
 
-// Request reverses Detach. The result uses the limits that are in force when it is prepared.
+// Request reverses Detach. The returned request uses the limits that are active when it is prepared.
 func (p *Portable) Request() Request {
 	req := Request{Name: p.Name, Key: p.Key, Keys: p.Keys, AnyParts: p.AnyParts, Cost: p.Cost, HasCost: p.HasCost, Amounts: p.Amounts,
 		Missing: p.Missing, HasSize: p.HasSize, IdempotencyKey: p.IdempotencyKey, TTL: p.TTL}
@@ -75,7 +75,7 @@ func flagsOf(a *limiter.Ask) [8]*bool {
 	return [...]*bool{&a.Allowed, &a.Backup, &a.Shared, &a.Untaken, &a.Blocked, &a.Exempt, &a.TooLarge, &a.Undecided}
 }
 
-// OutcomeOf copies a result.
+// OutcomeOf returns a copy of a result that can be sent to another node.
 func OutcomeOf(res *Result) *Outcome {
 	o := &Outcome{Customer: res.Customer, BlockNote: res.BlockNote, ID: res.ID, Key: res.Key}
 	if !res.Allowed {
@@ -96,9 +96,12 @@ func OutcomeOf(res *Result) *Outcome {
 	return o
 }
 
-// ApplyTo completes the prepared result of the same request. A limit that the deciding node did not have is shown as unused.
+// ApplyTo copies the outcome into res, which must be the prepared result of the same request. A limit that the deciding node did not have is shown as
+// unused.
 func (o *Outcome) ApplyTo(res *Result) {
-	res.Allowed, res.Reason, res.Customer, res.BlockNote, res.Key = o.Reason == "", o.Reason, o.Customer, o.BlockNote, o.Key
+	res.Allowed, res.Reason = o.Reason == "", o.Reason
+	res.Customer, res.BlockNote = o.Customer, o.BlockNote
+	res.Key = o.Key
 	res.ID = o.ID
 	if o.ID != "" {
 		res.Expires = time.Unix(o.Expires, 0).UTC()
@@ -113,7 +116,8 @@ func (o *Outcome) ApplyTo(res *Result) {
 		for k, flag := range flagsOf(a) {
 			*flag = one.Flags[k]
 		}
-		a.Level, a.RetryAfter, a.ResetAfter, a.LockedFor = one.Level, one.Waits[0], one.Waits[1], one.Waits[2]
+		a.Level = one.Level
+		a.RetryAfter, a.ResetAfter, a.LockedFor = one.Waits[0], one.Waits[1], one.Waits[2]
 		if one.Chain != nil {
 			a.Chain = *one.Chain
 		}

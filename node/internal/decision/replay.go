@@ -15,7 +15,8 @@ var (
 		Detail: "the leader of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
 )
 
-// Replay is Do for a reservation that this node has a record of. Any other is an error, and counts nothing.
+// Replay repeats the response to a reservation with an idempotency key, if this node has a record of it. Otherwise it returns an error, and takes
+// nothing.
 func Replay(s *Service, req *Request, res *Result) error {
 	if req.IdempotencyKey == "" {
 		return api.Refuse("%s requires an %s", api.HeaderReplay, IdempotencyArg)
@@ -26,12 +27,13 @@ func Replay(s *Service, req *Request, res *Result) error {
 	if len(res.Asks()) == 0 || s.Reservations == nil {
 		return errNoRecord
 	}
-	honored, _ := reserve.Keyed{R: s.Reservations}.Accepts(&limiter.Operation{Kind: limiter.OpReserve}, true) // a reservation gets no error
+	honored, _ := reserve.Keyed{R: s.Reservations}.Accepts(&limiter.Operation{Kind: limiter.OpReserve}, true) // Accepts never fails for a reservation
 	if honored && IsRetry(s, req, res) {
 		return s.Execute(req, res)
 	}
 	for _, a := range append(limiter.AppendFollowers(s.Limiter, nil, res.Asks()), res.Asks()...) {
-		if b := s.Bucket(a.Limit, a.Key); s.Limiter.Predict(&b, a.Key).Undecided {
+		b := s.Bucket(a.Limit, a.Key)
+		if s.Limiter.Predict(&b, a.Key).Undecided {
 			return errReplayUndecided
 		}
 	}

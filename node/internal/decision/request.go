@@ -17,7 +17,7 @@ type Op uint8
 const (
 	Take    Op = iota
 	Reserve    // take an estimate that is settled later
-	Charge     // count usage that has happened, whatever is left
+	Charge     // count usage that has already happened, even if the bucket is empty
 	Credit     // give tokens back
 	TopUp      // a Read with the arguments of a top-up, which the account service carries out
 	Read       // change nothing
@@ -33,47 +33,49 @@ func (op Op) takes() bool { return op == Take || op == Reserve }
 // Request is an operation on a limit, or on all limits of a group.
 type Request struct {
 	Op   Op
-	Name string // of the limit or group
+	Name string // name of the limit or group
 
 	// Set is where Name is looked up. The first lookup sets it if it is nil, so all steps of a request see the same limits, even across a reload. A front
 	// end that combines requests gives them all one set. Nothing may wait for the client afterwards, or the set could be long out of date.
 	Set *limit.InForce
 
-	// The customer, in one of three ways.
+	// One of these three fields identifies the customer.
 	Key    string    // one key for all limits, with its parts joined by |
 	Keys   Args      // the parts, by the names that the config gives them
-	Source KeySource // where a proxy's request has them
+	Source KeySource // extracts the parts from a request that a proxy describes
 
-	SourceID string // with an idempotency key, all that Source reads, or anything else that differs between customers; may be ""
+	// SourceID identifies the customer in the hash of an idempotency key when Source is set. It holds all values that Source reads, or any other text
+	// that differs between customers. If it is empty, the keys of the buckets are used.
+	SourceID string
 
-	AnyParts bool // Key may have another number of parts than a limit, as in all Go calls: see key.FromPath
+	AnyParts bool // the number of parts in Key need not match the limit, as in all Go calls; see key.FromPath
 
 	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
 	Attributes Attributes
-	Client     denials.Client // of that request, for the denial log; may be nil
+	Client     denials.Client // the client of that request, for the denial log; may be nil
 	Middleware bool           // the application itself describes the request, so the cost may be 0
 	Preflight  bool           // limits whose keys the request lacks are skipped
 
-	Cost    int64 // requests; for a single limit that counts an amount, it may stand for that amount
-	HasCost bool  // otherwise the cost is 1
+	Cost    int64 // number of requests; for a single limit that counts an amount, it may be that amount instead
+	HasCost bool  // if false, the cost is 1
 	Amounts []Amount
 	Missing Missing
-	Report  bool // the take only asks whether anything was left before a charge, so it starts no lockout
+	Report  bool // the take only checks whether tokens were left before a charge, so it starts no lockout
 
 	Size    limit.Size // for limits that the caller sizes
-	HasSize bool       // otherwise they have their configured maximum
+	HasSize bool       // if false, such limits have their configured maximum
 	Clamp   bool       // a size above that maximum is reduced to it, instead of being an error
-	badSize error      // from Parse, if it concerns only limits in shadow mode
+	badSize error      // Parse's error for an invalid size, if only limits in shadow mode use the size
 
-	LockoutOnly bool // a reset keeps the usage
+	LockoutOnly bool // a reset only ends the lockout, and keeps the usage
 
-	Caller *audit.Caller // of a credit, a refund or a reset; nil: it is not logged
+	Caller *audit.Caller // who makes a credit, a refund or a reset, for the audit log; if nil, nothing is logged
 
-	IdempotencyKey string // makes a retry count once; "": there is none
-	Anonymous      bool   // the caller has no token
+	IdempotencyKey string // makes a retry count once; may be empty
+	Anonymous      bool   // the caller has no API token
 
-	TTL time.Duration // of a reservation or an idempotency key; 0: reserve.DefaultTTL
-	Age time.Duration // of the take that a refund without a key undoes; 0: it is in the current window
+	TTL time.Duration // lifetime of a reservation or an idempotency key; 0 means reserve.DefaultTTL
+	Age time.Duration // age of the take that a refund without an idempotency key undoes; 0 means that it is in the current window
 
 	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.
 	Example func(op Op, name string, keys []string) string
@@ -85,7 +87,7 @@ type Amount struct {
 	Value int64
 }
 
-// Missing says what a limit costs whose amount a request does not give.
+// Missing selects how a limit that counts an amount is priced if the request does not give that amount.
 type Missing uint8
 
 // A credit or a read always treats a missing amount as 0.

@@ -12,7 +12,8 @@ import (
 )
 
 func (s *Service) reserve(req *Request, res *Result) error {
-	asks, group := res.Asks(), ""
+	asks := res.Asks()
+	group := ""
 	if asks[0].Limit.Name != req.Name {
 		group = req.Name
 	}
@@ -32,7 +33,7 @@ func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
 	return s.Reservations.SettleUnlessLost(id, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// Renew settles what was used so far, and reserves the rest of the estimate under a new id, for the argument ttl.
+// Renew settles what was used so far, and reserves the rest of the estimate under a new ID. The argument "ttl" in used gives the new lifetime.
 func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	ttl, err := used.TTL()
 	if err != nil {
@@ -41,7 +42,7 @@ func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	return s.Reservations.Renew(id, ttl, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// UsageNames returns, for each limit of a reservation that needs to know what was used, the arguments that can say so.
+// UsageNames returns, for each limit of a reservation that needs an amount, the names of the arguments that can report it.
 func (s *Service) UsageNames(id string) (all [][]string) {
 	set := s.Limiter.InForce()
 	for _, l := range s.Reservations.ReservedOn(id) {
@@ -52,7 +53,7 @@ func (s *Service) UsageNames(id string) (all [][]string) {
 	return all
 }
 
-// AppendUsageNames appends all names of UsageNames.
+// AppendUsageNames appends the names that UsageNames would return, as one flat list.
 func (s *Service) AppendUsageNames(names []string, id string) []string {
 	set := s.Limiter.InForce()
 	for _, l := range s.Reservations.ReservedOn(id) {
@@ -61,12 +62,13 @@ func (s *Service) AppendUsageNames(names []string, id string) []string {
 	return names
 }
 
-// appendUsageNames appends the names for one limit, as it was reserved. The limit is nil if this node has not heard of the reservation.
+// appendUsageNames appends the argument names that can report the usage of one limit. l is the limit as it was when the reservation was made, or nil
+// if this node has not received the reservation.
 func appendUsageNames(names []string, set *limit.InForce, id string, l *limiter.Limit) []string {
 	if l != nil && l.InFlight {
 		return names
 	}
-	if !strings.Contains(id, ".") { // not a group's
+	if !strings.Contains(id, ".") { // only the ID of a group's reservation contains a dot
 		names = append(names, "used")
 	}
 	if l == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// resetByGroup returns the limits that the reset of a group clears, which may be none. It is about one customer, so it leaves a limit with a
-// global key alone. Running calls cannot be reset.
+// resetByGroup returns the limits that the reset of a group clears, which may be none. A reset concerns one customer, so limits with a global key are
+// left out. So are concurrency limits, because running calls cannot be reset.
 func resetByGroup(group []*limiter.Limit) ([]*limiter.Limit, error) {
 	counted := slices.DeleteFunc(slices.Clone(group), func(l *limiter.Limit) bool { return l.InFlight })
 	if len(counted) == 0 {
@@ -19,9 +19,10 @@ func resetByGroup(group []*limiter.Limit) ([]*limiter.Limit, error) {
 	return slices.DeleteFunc(counted, func(l *limiter.Limit) bool { return len(l.Keys) == 0 }), nil
 }
 
-// parseOnly reads the argument only of a reset.
+// parseOnly parses the value of a reset's argument "only".
 func (req *Request) parseOnly(value string) error {
-	if req.LockoutOnly = value == "lockout"; !req.LockoutOnly {
+	req.LockoutOnly = value == "lockout"
+	if !req.LockoutOnly {
 		return api.Refuse("invalid value %.64q for only; use only=lockout to end a lockout and keep the usage, or omit it to clear both", api.Redact(value))
 	}
 	return nil
@@ -46,11 +47,11 @@ func (s *Service) reset(req *Request, asks []limiter.Ask) (err error) {
 
 // resetState is what a reset reports about top-ups.
 type resetState struct {
-	skipped  []string
-	restored []crdt.Milli // for each of Asks
+	skipped  []string     // see SkippedBalances
+	restored []crdt.Milli // for each ask; see RestoredTopUps
 }
 
-// SkippedBalances returns the limits whose usage the reset of a group has kept.
+// SkippedBalances returns the names of the prepaid balances whose usage the reset of a group has not cleared.
 func SkippedBalances(res *Result) []string {
 	if res.resets == nil {
 		return nil
@@ -66,15 +67,21 @@ func RestoredTopUps(res *Result, i int) float64 {
 	return res.resets.restored[i].Tokens()
 }
 
-// resetUsage executes a reset. That of a group only unlocks a prepaid balance: clearing its usage would give every purchase away again.
+// resetUsage executes a reset. If the request names a group, its prepaid balances only have their lockouts ended, because clearing their usage would
+// give every purchase away again.
 func (s *Service) resetUsage(req *Request, res *Result) error {
 	var state resetState
 	var cleared, unlocked []limiter.Ask
 	for _, a := range res.Asks() {
 		b := s.Limiter.LookAt(a.Limit, a.Key)
-		if prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0; !prepaid || a.Limit.Name == req.Name {
-			cleared, state.restored = append(cleared, a), append(state.restored, spentTopUps(&b))
-		} else if state.skipped = append(state.skipped, a.Limit.Name); a.Limit.Locks != nil {
+		prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0
+		if !prepaid || a.Limit.Name == req.Name {
+			cleared = append(cleared, a)
+			state.restored = append(state.restored, spentTopUps(&b))
+			continue
+		}
+		state.skipped = append(state.skipped, a.Limit.Name)
+		if a.Limit.Locks != nil {
 			unlocked = append(unlocked, a)
 		}
 	}

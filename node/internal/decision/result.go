@@ -15,28 +15,30 @@ import (
 // Result is the outcome of a request. It may be reused for the next request, which saves its allocations.
 type Result struct {
 	Allowed bool
-	Reason  api.Reason // why not
+	Reason  api.Reason // why the request was denied
 
 	Customer  string // who is blocked, such as org=acme; also set for operations that a block does not stop
-	BlockNote string // what the operator wrote
+	BlockNote string // the operator's note on the block
 
-	ID      string // of a reservation that was allowed
+	ID      string // ID of the reservation, if one was made
 	Expires time.Time
 
-	Key KeyStatus // with an idempotency key, each Cost of a credit, a refund or a reset is what that has given back
+	// Key is the status of the idempotency key. If the key was honored for a credit, a refund or a reset, the Cost of each ask is the number of
+	// tokens that were given back.
+	Key KeyStatus
 
-	Buckets []limiter.Bucket // for each of Asks, after a charge, a top-up or a read
+	Buckets []limiter.Bucket // the bucket of each ask, after a charge, a top-up or a read
 
-	set     *limit.InForce // names the quotas of chains
-	one     [1]limiter.Ask // most requests have one limit
-	many    []limiter.Ask
-	n       int
-	skipped int    // limits whose conditions did not match
-	keys    []byte // storage keys of sized limits
+	set     *limit.InForce // used to look up the quotas of spending chains
+	one     [1]limiter.Ask // holds the ask if n is 1, as for most requests, without an allocation
+	many    []limiter.Ask  // holds the asks if n is above 1
+	n       int            // number of asks
+	skipped int            // number of limits that were left out, for example because their conditions did not match
+	keys    []byte         // memory for the bucket keys of limits that the caller sizes
 
 	request denials.Request // for the denial log
 	applied *bool           // see Applied
-	resets  *resetState     // only of a reset
+	resets  *resetState     // nil unless the request is a reset
 
 	assumedSecret bool // see AssumedSecret
 	unusedSecret  bool // see UnusedSecret
@@ -50,7 +52,7 @@ func (r *Result) Asks() []limiter.Ask {
 	return r.many
 }
 
-// reset makes room for n limits.
+// reset clears the result, and makes room for n asks. It keeps the allocated memory.
 func (r *Result) reset(n int) {
 	*r = Result{n: n, many: r.many, keys: r.keys[:0]}
 	if n > 1 {
@@ -76,7 +78,8 @@ func Join(parts []Result) (all Result) {
 	rest := all.Asks()
 	for i := range parts {
 		p := &parts[i]
-		rest, all.set = rest[copy(rest, p.Asks()):], cmp.Or(all.set, p.set)
+		rest = rest[copy(rest, p.Asks()):]
+		all.set = cmp.Or(all.set, p.set)
 		allowed = allowed && (p.Allowed || p.n == 0)
 		if all.Customer == "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
 			all.Customer, all.BlockNote = p.Customer, p.BlockNote
@@ -92,7 +95,7 @@ func (r *Result) noteBlock(c crdt.Customer) {
 	}
 }
 
-// conclude sets the outcome. The reason stays empty if none of this result's own limits denies.
+// conclude sets Allowed and Reason. The reason stays empty if none of this result's own limits denies.
 func (r *Result) conclude(allowed bool) {
 	r.Allowed, r.Reason = allowed, ""
 	if !allowed && r.n > 0 {
@@ -100,7 +103,7 @@ func (r *Result) conclude(allowed bool) {
 	}
 }
 
-// allow sets the outcome of an operation that nothing denies, not even a block.
+// allow marks the result and all its asks as allowed. It is for operations that cannot be denied, not even by a block.
 func (r *Result) allow() {
 	r.conclude(true)
 	asks := r.Asks()
@@ -124,8 +127,8 @@ func ReasonOf(a *limiter.Ask) api.Reason {
 	return api.ReasonRateLimited
 }
 
-// Tightest returns the limit that a response is about: see limiter.Tightest. If all are in shadow mode it is the first, as the caller asked
-// for it by name. If all were skipped, it is an empty placeholder.
+// Tightest returns the ask whose limit the response describes: see limiter.Tightest. If all limits are in shadow mode, it returns the first, because
+// the caller asked for it by name. If all limits were skipped, it returns an empty placeholder.
 func (r *Result) Tightest() *limiter.Ask {
 	if r.Skipped() {
 		r.one[0].Limit, r.one[0].Allowed = noLimit, true
@@ -134,7 +137,7 @@ func (r *Result) Tightest() *limiter.Ask {
 	return &r.Asks()[r.TightestIndex()]
 }
 
-// TightestIndex returns where Tightest is in Asks and Buckets.
+// TightestIndex returns the index of Tightest in Asks and Buckets.
 func (r *Result) TightestIndex() int {
 	if asks := r.Asks(); len(asks) > 1 {
 		t := limiter.Tightest(asks)
@@ -170,7 +173,8 @@ type Warning struct {
 func (r *Result) Warnings() (all []Warning) {
 	asks := r.Asks()
 	for i := range asks {
-		switch a := &asks[i]; {
+		a := &asks[i]
+		switch {
 		case !r.Allowed || a.Limit.Shadow:
 		case a.Chain.Summed:
 			for k, percent := range a.Chain.WarnsAt {

@@ -41,7 +41,8 @@ func (s *Service) CreditAll(req *Request, parts []*Result) error {
 	}
 	asks = all.Asks()
 	for _, p := range parts {
-		asks, p.Allowed = asks[copy(p.Asks(), asks):], true
+		asks = asks[copy(p.Asks(), asks):]
+		p.Allowed = true
 	}
 	return nil
 }

@@ -14,9 +14,17 @@
 // A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
 // or counted then.
 //
-// args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
-// shadow.go has the exceptions for limits in shadow mode, and audit.go describes credits and resets for the audit log.
-// denials.go writes to the denial log. idempotency.go makes a retry count once. sequence.go executes several requests with one call to the coordinator of strict limits.
+// The other files have one subject each:
+//
+//	args.go          the named arguments that HTTP and Redis share
+//	reservation.go   reserving, settling and renewing
+//	reset.go         resets
+//	refund.go        undoing a take
+//	shadow.go        the exceptions for limits in shadow mode
+//	audit.go         audit log events for credits and resets
+//	denials.go       the denial log
+//	idempotency.go   making a retry count once
+//	sequence.go      executing several requests with one call to the leader of strict limits
 package decision
 
 import (
@@ -42,7 +50,7 @@ type Service struct {
 	Reservations *reserve.Reservations // may be nil for a front end that only takes, charges and credits
 }
 
-// set returns the set of limits that a request is decided by.
+// set returns the set of limits that decides a request. The first call stores the current set in req.Set.
 func (s *Service) set(req *Request) *limit.InForce {
 	if req.Set == nil {
 		req.Set = s.Limiter.InForce()
@@ -59,8 +67,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	l := s.Limit(req)
-	isPlain := l != nil && req.Keys == nil && req.Amounts == nil && !req.HasSize && !req.Preflight && l.Plain(req.cost())
-	if isPlain && req.Op == Take && req.IdempotencyKey == "" && req.checkVerifier(l) == nil {
+	if l != nil && req.isPlainTake() && l.Plain(req.cost()) && req.checkVerifier(l) == nil {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -73,7 +80,9 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		res.reset(1)
 		a := &res.one[0]
-		a.Limit, a.Cost, a.Key = l, req.cost(), bucket
+		a.Limit = l
+		a.Cost = req.cost()
+		a.Key = bucket
 		if err == nil && !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
 			if a.Blocked {
 				res.noteBlock(a.Limit.Customer(bucket))
@@ -97,6 +106,14 @@ func (s *Service) Do(req *Request, res *Result) error {
 	return err
 }
 
+// isPlainTake reports whether a request is a take without any option that the fast path of Do cannot handle.
+func (req *Request) isPlainTake() bool {
+	if req.Op != Take || req.IdempotencyKey != "" || req.Preflight {
+		return false
+	}
+	return req.Keys == nil && req.Amounts == nil && !req.HasSize
+}
+
 // Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
 // it executes any.
 func (s *Service) Prepare(req *Request, res *Result) error {
@@ -108,20 +125,23 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	named := len(limits)
 	limits = req.applying(limits, selected[:0])
 	res.reset(len(limits))
-	res.set, res.skipped, res.request = req.Set, named-len(limits), req.described()
+	res.set = req.Set
+	res.skipped = named - len(limits)
+	res.request = req.described()
 	asks := res.Asks()
 	for i, l := range limits {
 		asks[i].Limit, asks[i].Report = l, req.Report
 	}
-	var unpriced error
-	var more []limiter.Ask // for the further values of a repeated cookie
+	var unpriced error     // the first error from pricing a limit that may not be skipped
+	var more []limiter.Ask // one ask for each additional value of a repeated cookie
 	for i, l := range limits {
 		a := &asks[i]
 		k, err := s.keyOf(req, res, l)
 		if err != nil && l.Shadow && req.Op.takes() {
 			a.Exempt = true
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		err = s.prepareAsk(req, res, a, &k)
@@ -136,18 +156,21 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		}
 	}
 	if more != nil {
-		res.many, res.n = slices.Concat(asks, more), len(asks)+len(more)
+		res.many = slices.Concat(asks, more)
+		res.n = len(res.many)
 	}
 	if req.mayBeFree() && req.cost() == 0 {
 		s.skipFree(res)
 	}
 	if res.Customer != "" && req.Op.takes() {
-		return nil // such limits are skipped: an error would let a blocked customer pass where the caller fails open
+		// The customer is blocked, so ignore limits that could not be priced. An error would let the request pass if the caller fails open.
+		return nil
 	}
 	return unpriced
 }
 
-// prepareAsk prepares one limit for one key. The error says why it has no price.
+// prepareAsk sets the key and the cost of an ask, and applies the customer's plan, block and exemption. It returns an error if the cost cannot be
+// determined. The ask is then exempt, unless it is a blocked customer's take.
 func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.Key) error {
 	a.Key = k.Bucket
 	err := s.price(req, res, a)
@@ -165,7 +188,7 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 	return err
 }
 
-// resolve returns the limits that a request is about.
+// resolve validates a request against its limit or group, and returns the limits that the operation applies to.
 func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	limits := s.Limits(req)
 	if limits == nil {
@@ -197,8 +220,9 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	if req.Op == Reset && isGroup(req, limits) {
 		return resetByGroup(limits)
 	}
-	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit {
-		if others := slices.DeleteFunc(slices.Clone(limits), inFlight); len(others) > 0 { // the call has ended, and holds no slot
+	if req.Op == Charge || req.Op == Credit { // the call has ended and holds no slot, so leave out the concurrency limits of a group
+		others := slices.DeleteFunc(slices.Clone(limits), func(l *limiter.Limit) bool { return l.InFlight })
+		if len(others) > 0 {
 			return others, nil
 		}
 	}
@@ -236,11 +260,13 @@ func (s *Service) execute(req *Request, res *Result) error {
 	if req.IdempotencyKey != "" && req.Op != TopUp && req.Op != Read {
 		var err error
 		kind := [...]limiter.OpKind{Take: limiter.OpTake, Reserve: limiter.OpReserve, Charge: limiter.OpCharge, Credit: limiter.OpCredit, Reset: limiter.OpReset}[req.Op]
-		if done, err = s.once(kind, req, res); err != nil || done && req.Op.takes() {
+		done, err = s.once(kind, req, res)
+		if err != nil || done && req.Op.takes() {
 			return err
 		}
 	}
-	switch op := req.Op; {
+	op := req.Op
+	switch {
 	case done:
 	case op == Take:
 		res.conclude(s.Limiter.Draw(asks))
@@ -300,7 +326,7 @@ func (s *Service) Undecide(res *Result) {
 	res.conclude(false)
 }
 
-// Refresh reads the buckets of a result, and updates what is left and how long to wait.
+// Refresh reads the buckets of a result again, and updates the remaining tokens and the wait times of its asks.
 func (s *Service) Refresh(res *Result) {
 	asks := res.Asks()
 	res.Buckets = make([]limiter.Bucket, len(asks))
@@ -316,7 +342,8 @@ func (s *Service) Refresh(res *Result) {
 	}
 }
 
-// Bucket reads one bucket, with the usage that waits for a leader. A concurrency limit has none, so its running calls are shown as used tokens.
+// Bucket reads one bucket, including usage that the leader of strict limits has yet to charge. A concurrency limit has no bucket, so its running
+// calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
 	if !l.InFlight && s.Reservations != nil && s.Limiter.HasStrict() {
 		return s.unpaid().LookWithUnpaid(l, key)

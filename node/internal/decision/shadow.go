@@ -7,16 +7,22 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A limit in shadow mode denies only blocked customers. If it cannot judge a request, because of its key, its size or its kind, it is skipped:
-// its Ask is exempt, and has an empty key if there is none. It stays in the result, so that a reservation has a part for each member of its group.
+// A limit in shadow mode denies only blocked customers. If it cannot evaluate a request, because of the request's key, size or kind, it is skipped:
+// its Ask is exempt, and has an empty key if the request has none. The Ask stays in the result, so that a reservation has a part for each member of
+// its group.
 
-// maySkip reports whether a limit is skipped instead of rejecting the request. Other operations than a take still reject a request that names the
-// limit itself, as they would do nothing. Envoy is an exception: an error would fail its other descriptors too.
+// maySkip reports whether a limit that cannot evaluate the request is skipped, instead of causing an error. Limits in shadow mode are skipped in
+// takes, reservations and the charges of a group. Other operations return the error, because they would silently do nothing. Envoy's requests are an
+// exception, because an error would fail their other descriptors too.
 func (req *Request) maySkip(l *limiter.Limit) bool {
-	return l.Shadow && (req.Op.takes() || req.Op == Charge && l.Name != req.Name || req.Missing == MissingIsCost)
+	if !l.Shadow {
+		return false
+	}
+	isGroupCharge := req.Op == Charge && l.Name != req.Name
+	return req.Op.takes() || isGroupCharge || req.Missing == MissingIsCost
 }
 
-// onlySkipped reports whether an argument matters only to limits that may be skipped.
+// onlySkipped reports whether all limits that use an argument may be skipped. uses reports whether a limit uses it.
 func (req *Request) onlySkipped(limits []*limiter.Limit, uses func(*limiter.Limit) bool) bool {
 	return !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return uses(l) && !req.maySkip(l) })
 }
@@ -51,7 +57,8 @@ func (req *Request) withoutKeyless(limits []*limiter.Limit) []*limiter.Limit {
 	return rest
 }
 
-// keyIsFor reports whether Request.Key is the key of a limit in shadow mode. In a group, it is that of the enforced limits, if they have one.
+// keyIsFor reports whether Request.Key applies to l, a limit in shadow mode. In a group, Request.Key holds the key of the enforced limits, or of all
+// limits if the enforced ones have none. It applies to l only if l has the same key names.
 func (req *Request) keyIsFor(l *limiter.Limit) bool {
 	if l.Name == req.Name || len(l.Keys) == 0 {
 		return true

@@ -15,7 +15,7 @@ import (
 type Terms struct {
 	Capacity, ToppedUp crdt.Milli // the capacity includes the top-ups
 	Unlimited          bool
-	Window             *limiter.Limit // whose window or period is reported
+	Window             *limiter.Limit // the limit whose window or period the response reports
 }
 
 // Base returns the capacity without the top-ups.
@@ -57,10 +57,11 @@ func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int6
 	}
 }
 
-// Set returns the limits that the result was decided by. It is nil after the fast path, which takes from no chain.
+// Set returns the set of limits that decided the result. It is nil after the fast path, which never handles a spending chain.
 func (r *Result) Set() *limit.InForce { return r.set }
 
-// Spent returns what the chains of some of the result's asks have paid, or nil.
+// Spent returns the tokens that each quota has paid for asks, which must belong to the result. It returns nil if the request was denied or used no
+// spending chain.
 func (r *Result) Spent(asks []limiter.Ask) (spent api.Spent) {
 	for i := 0; r.Allowed && i < len(asks); i++ {
 		for name, tokens := range Shares(r.set, asks[i].Limit, &asks[i].Chain.Spent, asks[i].Chain.Former) {
