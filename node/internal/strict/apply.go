@@ -11,20 +11,20 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
-// machine is the state machine of the log.
+// machine is the state machine of the log. It implements group.Machine.
 type machine struct{ *Service }
 
-// applied is how far this node has applied the log, and who waits for more.
+// applied tracks how far this node has applied the log, and the batches that wait for their entries.
 type applied struct {
-	own      atomic.Uint64 // the number of the last entry that this run has proposed and applied
+	own      atomic.Uint64 // number of the last applied entry that this process has proposed
 	advanced chan struct{} // wakes the leader's loop
 
-	mu      sync.Mutex // guards what follows
-	term    group.Term // of the last entry
+	mu      sync.Mutex // guards the fields below
+	term    group.Term // term of the last applied entry
 	waiters map[batchID][]*waiter
 }
 
-// waiter gets the verdict on a batch that was sent in a term.
+// waiter receives the verdict on a batch that was sent in a particular term.
 type waiter struct {
 	term    group.Term
 	verdict chan verdict
@@ -33,13 +33,14 @@ type waiter struct {
 func (w *waiter) tell(v verdict) {
 	select {
 	case w.verdict <- v:
-	default: // the first one counts
+	default: // only the first verdict counts
 	}
 }
 
+// Apply merges a committed entry into this node's state, and then passes its results to the waiters of its batch, if there are any.
 func (m machine) Apply(t group.Term, data []byte) error {
 	m.applied.enter(t)
-	if len(data) == 0 {
+	if len(data) == 0 { // the first entry of each term is empty
 		return nil
 	}
 	e, err := decodeEntry(data)
@@ -63,9 +64,11 @@ func (m machine) Apply(t group.Term, data []byte) error {
 	return nil
 }
 
-// merge applies the changes of an entry. Its leader gossips them, for the nodes that have no log.
+// merge applies the writes and effects of an entry to this node's state. The leader that proposed the entry also gossips them, for the nodes that
+// have no log. So does a node that is still catching up after its start.
 func (s *Service) merge(e *entry) error {
-	made, spread := time.UnixMilli(e.madeMS), e.leader == s.Writer || !s.Limiter.CaughtUp()
+	made := time.UnixMilli(e.madeMS)
+	spread := e.leader == s.Writer || !s.Limiter.CaughtUp()
 	s.Refill.SetSteady(e.clock)
 	for _, w := range e.writes {
 		var err error
@@ -88,6 +91,7 @@ func (s *Service) merge(e *entry) error {
 	return nil
 }
 
+// Skipped gives all waiters the outcome unknown, because their entries may be among those that Apply will not get.
 func (m machine) Skipped() {
 	a := &m.applied
 	a.mu.Lock()
@@ -101,13 +105,15 @@ func (m machine) Skipped() {
 
 func (m machine) Floor() uint64 { return m.floor() }
 
+// Receive passes a peer's batch to the leader's loop. It drops a malformed message.
 func (m machine) Receive(_ uint64, msg []byte) {
 	if b, err := decodeBatch(msg); err == nil {
 		m.offer(&b)
 	}
 }
 
-// enter notes the term of an entry. A batch of an earlier term that has had no entry so far never gets one.
+// enter records the term of the entry that is being applied. When a new term begins, a batch of an earlier term that has no entry yet will never get
+// one, so it is refused. If the entry is from another log, the outcome of the batch is unknown.
 func (a *applied) enter(t group.Term) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -126,6 +132,7 @@ func (a *applied) enter(t group.Term) {
 	}
 }
 
+// finish passes a verdict to the waiters of a batch.
 func (a *applied) finish(id batchID, v verdict) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -134,7 +141,8 @@ func (a *applied) finish(id batchID, v verdict) {
 	}
 }
 
-// watch must be called before a batch is sent. It returns nil if the batch's term has ended.
+// watch registers a waiter for a batch. It must be called before the batch is sent, and be followed by unwatch. It returns nil if the batch's term
+// has ended.
 func (a *applied) watch(b *batch) *waiter {
 	a.mu.Lock()
 	defer a.mu.Unlock()

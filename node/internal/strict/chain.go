@@ -17,8 +17,8 @@ func hasFormerShares(asks []limiter.Ask) bool {
 	return slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Chain.Former != nil })
 }
 
-// packOrdinaryQuotas returns the ordinary buckets of an operation with a spending chain. Without this node's latest takes, the leader would
-// spend their tokens again.
+// packOrdinaryQuotas encodes this node's copies of the non-strict buckets of an operation with a spending chain. Without this node's latest takes,
+// the leader would spend the same tokens again. It returns nil if there is no chain, or if this node is the leader.
 func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	if !hasChain(asks) || s.Coordinates() {
 		return nil
@@ -55,12 +55,15 @@ func readChains(r *codec.Reader, asks []limiter.Ask) {
 		c.RenewsFirst = uint8(r.UpTo(crdt.MaxChain - 1))
 		c.Capacity, c.ToppedUp = crdt.Milli(r.Int()), crdt.Milli(r.Int())
 		for k := range c.Spent {
-			c.Spent[k], c.WarnsAt[k] = r.Int(), uint8(r.UpTo(100))
+			c.Spent[k] = r.Int()
+			c.WarnsAt[k] = uint8(r.UpTo(100))
 		}
 	}
 	for _, item := range r.List() {
 		share := codec.NewReader(item)
-		i, name, tokens := share.Uint(), share.Bytes(), share.Int()
+		i := share.Uint()
+		name := share.Bytes()
+		tokens := share.Int()
 		if share.Err() != nil || i >= uint64(len(asks)) {
 			r.Fail()
 			return

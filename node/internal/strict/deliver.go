@@ -11,27 +11,32 @@ import (
 )
 
 const (
-	retryAfter  = 20 * time.Millisecond  // after an attempt that has failed
-	resendAfter = 400 * time.Millisecond // without a verdict, because a stream drops what it holds when it breaks
+	retryAfter  = 20 * time.Millisecond  // pause after a failed attempt
+	resendAfter = 400 * time.Millisecond // wait for a verdict before sending again, because a stream that breaks drops its messages
 )
 
-// deliver sets the results of a batch, unless its deadline passes or no majority is reachable. The leader executes a batch once in its term.
-// So it can be sent again in that term, and in a later one if it was refused.
+// deliver fills a batch with the operations of requests, sends it to the leader, and stores the results in the requests. It gives up when the
+// deadline passes or no majority is reachable.
+//
+// The leader executes a batch at most once per term, so resending it in the same term is safe. In a later term, the whole batch is resent only if it
+// is known not to have been committed. Otherwise only its idempotent operations are.
 func (s *Service) deliver(b *batch, requests []*request) {
 	ctx, cancel := context.WithDeadline(s.life, requests[0].at.Add(Deadline))
 	defer cancel()
 	for _, r := range requests {
-		b.operations, b.writes, b.after = append(b.operations, r.operations...), append(b.writes, r.writes...), max(b.after, r.after)
+		b.operations = append(b.operations, r.operations...)
+		b.writes = append(b.writes, r.writes...)
+		b.after = max(b.after, r.after)
 	}
 	b.edition = s.Limiter.Edition().Number
 	for {
 		route, routeCtx := s.Route()
-		only := requests[0].term
+		requiredTerm := requests[0].term
 		switch {
 		case route.Way == group.Fail:
 			return
 		case route.Way == group.Wait:
-		case only != (group.Term{}) && only != route.Term:
+		case requiredTerm != (group.Term{}) && requiredTerm != route.Term:
 			return
 		default:
 			b.term = route.Term
@@ -50,15 +55,15 @@ func (s *Service) deliver(b *batch, requests []*request) {
 	}
 }
 
-// deliverInTerm repeats a batch until it is committed, or its term has no route any more. It watches the log throughout: when a leader dies, a
-// follower first tries a relay, and only its own log can then show that the batch was never executed.
+// deliverInTerm resends a batch until it is committed, or until the leader of b.term can no longer be reached. It watches this node's log across all
+// attempts: when a leader dies, a follower first tries a relay, and only its own log can then show that the batch was never committed.
 func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 	w := s.applied.watch(b)
 	if w == nil {
 		return verdict{outcome: refused}
 	}
 	defer s.applied.unwatch(b.batchID, w)
-	inDoubt := false
+	inDoubt := false // whether an attempt may have reached the leader
 	for {
 		route, routeCtx := s.Route()
 		switch {
@@ -83,7 +88,8 @@ func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 	}
 }
 
-// resolveDoubt returns what this node's log says of a batch whose term has ended. A peer may have told of the next term just before its entry.
+// resolveDoubt waits briefly for this node's log to show the outcome of a batch whose term has ended. The wait is needed because a peer can announce
+// the next term just before that term's first entry arrives.
 func (s *Service) resolveDoubt(ctx context.Context, w *waiter) verdict {
 	if s.NonVoter || w.term.Log == 0 {
 		return verdict{outcome: unknown}
@@ -97,7 +103,7 @@ func (s *Service) resolveDoubt(ctx context.Context, w *waiter) verdict {
 	return verdict{outcome: unknown}
 }
 
-// awaitRetry pauses, at most until the route changes. It returns false if ctx has ended.
+// awaitRetry waits for retryAfter, or until the route changes. It returns false if ctx has ended.
 func awaitRetry(ctx, routeCtx context.Context) bool {
 	select {
 	case <-ctx.Done():
@@ -107,7 +113,8 @@ func awaitRetry(ctx, routeCtx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// repeatable returns the operations of requests, with a gap for each that could count twice. Those stay undecided.
+// repeatable returns the operations of requests, with an empty placeholder for each operation that could count twice. The leader skips the
+// placeholders, so those operations stay undecided.
 func repeatable(requests []*request) (operations [][]byte) {
 	for _, r := range requests {
 		if r.isIdempotent {
@@ -119,14 +126,16 @@ func repeatable(requests []*request) (operations [][]byte) {
 	return operations
 }
 
+// handOut gives each request its results from the verdict of a committed batch.
 func handOut(v *verdict, requests []*request) {
 	rest := v.results
 	for _, r := range requests {
-		r.results, r.entry, rest = rest[:len(r.operations)], v.number, rest[len(r.operations):]
+		r.results, rest = rest[:len(r.operations)], rest[len(r.operations):]
+		r.entry = v.number
 	}
 }
 
-// attempt sends a batch in its term.
+// attempt sends a batch over the current route, and waits for the verdict. It refuses the batch if that route does not lead to the leader of b.term.
 func (s *Service) attempt(ctx context.Context, b *batch) verdict {
 	route, _ := s.Route()
 	switch {
@@ -138,7 +147,8 @@ func (s *Service) attempt(ctx context.Context, b *batch) verdict {
 	return s.sendToLeader(ctx, b)
 }
 
-// sendToLeader sends a batch, and waits until this node's log shows what has become of it.
+// sendToLeader passes a batch to the leader's loop, locally or over a stream, and waits until this node's log shows the outcome. The leader sends no
+// response, because the results arrive in the committed entry.
 func (s *Service) sendToLeader(ctx context.Context, b *batch) verdict {
 	w := s.applied.watch(b)
 	if w == nil {
@@ -164,21 +174,23 @@ func (s *Service) sendToLeader(ctx context.Context, b *batch) verdict {
 			return verdict{outcome: unknown}
 		case <-routeCtx.Done():
 		case <-resend.C:
-			if route.Way == group.Relayed { // the entries of the new term do not arrive
+			if route.Way == group.Relayed { // this node is not receiving entries, so its log will not show the outcome
 				w.tell(verdict{outcome: unknown})
 			}
 		}
 	}
 }
 
-// call sends a batch to a peer that applies the log, or to an older node.
+// call sends a batch in a gossip call, and returns the verdict in the response. The recipient is a peer that applies the log, or a node of an older
+// release.
 func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict {
 	to, ok := s.member(route.To)
 	if !ok {
 		return verdict{outcome: refused}
 	}
 	leader, _ := s.member(route.Leader)
-	b.originName, b.leader, b.leaderName = xxhash.Sum64String(s.Node), route.Leader, xxhash.Sum64String(leader.Node)
+	b.originName = xxhash.Sum64String(s.Node)
+	b.leader, b.leaderName = route.Leader, xxhash.Sum64String(leader.Node)
 	method := methodDecide
 	if route.Way == group.Legacy && route.To != route.Leader {
 		method = methodRelay
@@ -198,12 +210,14 @@ func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict
 		return verdict{outcome: unknown}
 	}
 	if v.outcome == committed {
-		_, _ = s.records().Merge(v.effects.Buckets, v.effects.Records) // so that reads on this node show it; gossip delivers it too
+		// Merge the effects now, so that reads on this node show them. An error is harmless, because gossip delivers them too.
+		_, _ = s.records().Merge(v.effects.Buckets, v.effects.Records)
 	}
 	return v
 }
 
-// awaitOtherPeer returns when ctx ends, or shortly after requests have stopped going to a peer. If that is alive, its verdict comes first.
+// awaitOtherPeer returns when ctx ends, or resendAfter after the route has moved away from peer. The delay gives a peer that is still alive time to
+// respond.
 func (s *Service) awaitOtherPeer(ctx context.Context, peer uint64) {
 	var lastChance <-chan time.Time
 	for {
@@ -221,17 +235,18 @@ func (s *Service) awaitOtherPeer(ctx context.Context, peer uint64) {
 	}
 }
 
-// answerDecide makes one attempt for a node that does not apply the log.
+// answerDecide handles the call of a node that does not apply the log. It passes the batch to the leader, and responds with the verdict.
 func (s *Service) answerDecide(request []byte) ([]byte, error) {
 	received, err := decodeBatch(bytes.Clone(request))
 	if err != nil {
 		return nil, err
 	}
-	b, v := received, verdict{outcome: refused}
+	b := received
 	route, _ := s.Route()
-	if b.term.Log == 0 && b.leader == route.Leader { // an older node knows the leader under a term of its own election
+	if b.term.Log == 0 && b.leader == route.Leader { // an older node names the same leader, but with a term from its own election
 		b.term = route.Term
 	}
+	v := verdict{outcome: refused}
 	if b.term == route.Term && (route.Way == group.Local || route.Way == group.Direct) {
 		ctx, cancel := context.WithTimeout(s.life, Deadline)
 		defer cancel()
@@ -241,8 +256,9 @@ func (s *Service) answerDecide(request []byte) ([]byte, error) {
 	return v.encode(&received), nil
 }
 
-// recall returns the verdict on a relayed batch, given that of the latest attempt. Gossip repeats a call whose response was lost. If the term has
-// ended meanwhile, a refusal would make the sender repeat what was committed.
+// recall returns the verdict to send for a relayed batch. It remembers for Deadline any verdict that is not a refusal, and returns it in place of a
+// later refusal. Gossip repeats a call whose response was lost. If the term has ended meanwhile, a refusal would make the sender resend a batch that
+// was already committed.
 func (s *Service) recall(b *batch, latest verdict) verdict {
 	key := struct {
 		batchID

@@ -9,35 +9,38 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A node repeats a denial for one gossip round, so a flood against an empty bucket sends almost nothing. After that, one request asks the
-// leader again, and the others wait for its result for as long as the bucket is not expected to have refilled.
+// A node caches a denial from the leader, and repeats it for one gossip round, so a flood against an empty bucket sends almost no messages. After
+// that round, one request asks the leader again. Identical requests wait for its result instead of asking too, as long as the bucket is not expected
+// to have refilled.
 
-// maxDenials bounds the remembered denials. With more, all are forgotten.
+// maxDenials is the maximum number of cached denials. When it is reached, the cache is cleared.
 const maxDenials = 10_000
 
+// denials is the cache of the leader's recent denials.
 type denials struct {
-	refunds atomic.Uint64 // how often this node, as the leader, may have given tokens back
+	refunds atomic.Uint64 // counts the times that this node, as the leader, may have given tokens back
 
 	mu sync.Mutex
 	by map[string]*denial // by the encoded operation
 }
 
+// denial is a cached result of an operation that the leader has denied.
 type denial struct {
-	result     []byte
-	at         time.Time
-	emptyUntil time.Time
+	result     []byte    // encoded
+	at         time.Time // when the result arrived
+	emptyUntil time.Time // the bucket is expected to deny the operation until then
 	limits     limitsVersion
-	refreshed  chan struct{} // not nil while a request is asking again
+	refreshed  chan struct{} // non-nil while a request is asking the leader again, and closed when that request ends
 }
 
-// limitsVersion changes with the config, and with every plan, block and top-up.
+// limitsVersion changes with the config, and with every plan, block and top-up. A cached denial is valid only for the version that it was made with.
 type limitsVersion struct {
 	edition   uint64
 	customers uint32
-	refunds   uint64 // see denials
+	refunds   uint64 // see denials.refunds
 }
 
-// repeatsDenials reports whether a denial would cost messages. A single node decides each request.
+// repeatsDenials reports whether this node caches denials. A single node does not, because its decisions cost no messages.
 func (s *Service) repeatsDenials() bool { return len(s.Peers.View().Members) > 1 }
 
 func (d *denials) clear() {
@@ -46,24 +49,25 @@ func (d *denials) clear() {
 	d.by = nil
 }
 
-// repeatOrSubmit is submit for a take. If it has repeated a denial instead, it has set the result in op.
+// repeatOrSubmit is like submit for a take, but tries the cache first. If it finds a denial, it stores that result in op, and returns nil and true.
 func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (result []byte, repeated bool) {
-	version, request := s.versionOf(op), encoded
-	if hasKey(op) { // each request has another one
-		encoded = encoded[:len(encoded)-len(op.Key)]
+	version := s.versionOf(op)
+	cacheKey := encoded
+	if hasKey(op) { // the idempotency key differs for each request, so leave it out
+		cacheKey = encoded[:len(encoded)-len(op.Key)]
 	}
-	last, asksAgain := s.denials.find(encoded, version, s.Round)
-	if last != nil && !asksAgain && last.refreshed != nil {
+	last, asksAgain := s.denials.find(cacheKey, version, s.Round)
+	if last != nil && !asksAgain && last.refreshed != nil { // another request is asking the leader
 		<-last.refreshed
-		last, asksAgain = s.denials.find(encoded, version, s.Round)
+		last, asksAgain = s.denials.find(cacheKey, version, s.Round)
 	}
 	if last != nil && last.refreshed == nil && decodeResult(last.result, op) {
 		s.Limiter.Repeat(op.Asks, time.Since(last.at))
 		return nil, true
 	}
 	sent := time.Now()
-	result = s.submit(op, request, began)
-	s.remember(op, encoded, &denial{result: result, limits: version}, sent)
+	result = s.submit(op, encoded, began)
+	s.remember(op, cacheKey, &denial{result: result, limits: version}, sent)
 	if asksAgain {
 		close(last.refreshed)
 	}
@@ -74,17 +78,20 @@ func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
 	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges(), s.denials.refunds.Load()}
 }
 
-// remember completes and keeps d if its result is a denial, and otherwise forgets the last denial of the operation.
+// remember decodes d.result into op. If the result is a denial, it sets the times of d and caches it. Otherwise it removes the operation's cached
+// denial.
 func (s *Service) remember(op *limiter.Operation, encoded []byte, d *denial, sent time.Time) {
 	if !decodeResult(d.result, op) || op.Allowed || op.Repeat != limiter.First {
 		s.denials.replace(encoded, nil)
 		return
 	}
-	d.at, d.emptyUntil = time.Now(), sent.Add(emptyFor(op.Asks, s.Round+time.Since(sent)))
+	d.at = time.Now()
+	d.emptyUntil = sent.Add(emptyFor(op.Asks, s.Round+time.Since(sent)))
 	s.denials.replace(encoded, d)
 }
 
-// repeatAll sets the results of several takes if all were denied within the last round. If only some were, the others could change their results.
+// repeatAll sets the results of several takes from the cache, and reports whether it did. All of them must have been denied within the last gossip
+// round. If only some were, executing the others could change their results.
 func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
 	var found []denial
 	for i, op := range ops {
@@ -95,13 +102,14 @@ func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
 		found = append(found, last)
 	}
 	for i, op := range ops {
-		decodeResult(found[i].result, op) // it was decoded before it was kept
+		decodeResult(found[i].result, op) // cannot fail, because remember has decoded it before
 		s.Limiter.Repeat(op.Asks, time.Since(found[i].at))
 	}
 	return true
 }
 
-// emptyFor returns for how long a denial holds if nothing is given back. Nobody knows that of a concurrency limit, so it gets unknown.
+// emptyFor returns how long the denial of asks stays valid if no tokens are given back. That cannot be predicted for a concurrency limit, so the
+// duration unknown is used for it.
 func emptyFor(asks []limiter.Ask, unknown time.Duration) (wait time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed && a.Limit.InFlight {
@@ -113,7 +121,8 @@ func emptyFor(asks []limiter.Ask, unknown time.Duration) (wait time.Duration) {
 	return wait
 }
 
-// find returns a copy of the last denial of an operation, if it may still hold. asksAgain says that the caller must refresh it.
+// find returns a copy of an operation's cached denial, or nil if there is no valid one. If asksAgain is true, the caller must ask the leader again,
+// and then close last.refreshed.
 func (d *denials) find(encoded []byte, version limitsVersion, round time.Duration) (last *denial, asksAgain bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,7 +130,8 @@ func (d *denials) find(encoded []byte, version limitsVersion, round time.Duratio
 	if !found.holds(version) {
 		return nil, false
 	}
-	if asksAgain = time.Since(found.at) >= round && found.refreshed == nil; asksAgain {
+	asksAgain = time.Since(found.at) >= round && found.refreshed == nil
+	if asksAgain {
 		found.refreshed = make(chan struct{})
 	}
 	return new(*found), asksAgain
@@ -142,7 +152,7 @@ func (d *denial) holds(version limitsVersion) bool {
 	return d != nil && d.limits == version && time.Now().Before(d.emptyUntil)
 }
 
-// replace remembers a denial, or with nil forgets the last one.
+// replace caches the denial of an operation. If next is nil, it removes the cached denial instead.
 func (d *denials) replace(encoded []byte, next *denial) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -153,6 +163,6 @@ func (d *denials) replace(encoded []byte, next *denial) {
 	if d.by == nil || len(d.by) >= maxDenials {
 		d.by = map[string]*denial{}
 	}
-	next.result = slices.Clone(next.result) // not the whole response
+	next.result = slices.Clone(next.result) // so that the cache does not keep the whole batch's response in memory
 	d.by[string(encoded)] = next
 }

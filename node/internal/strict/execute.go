@@ -10,10 +10,11 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// decodeOperations returns the operations of a batch, with nil for those that stay undecided. It returns false if the origin has limits that are
-// still on their way to this node.
+// decodeOperations returns the operations of a batch. An operation that is malformed or names an unknown limit is nil, and stays undecided. If a
+// limit is unknown and the sender has a newer config than this node, it returns false, so that the batch waits for that config.
 func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
-	operations, set := make([]*operation, len(b.operations)), s.Limiter.InForce()
+	set := s.Limiter.InForce()
+	operations := make([]*operation, len(b.operations))
 	for i, encoded := range b.operations {
 		op, err := decodeOperation(encoded)
 		switch {
@@ -27,13 +28,15 @@ func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 	return operations, true
 }
 
-// resolve finds the limits of an operation, with the plans and blocks that this node knows. It returns false if one is not in force.
+// resolve looks up the limits of an operation by name, and applies the plans and blocks that this node knows. It returns false if a limit is not in
+// set.
 func resolve(set *limit.InForce, op *operation) bool {
 	for i, name := range op.names {
-		a, l := &op.Asks[i], set.Find(name.limit)
+		l := set.Find(name.limit)
 		if l == nil {
 			return false
 		}
+		a := &op.Asks[i]
 		a.Limit = l.For(a.Key)
 		if l.Sized() {
 			a.Limit = a.Limit.Clamped(limit.Size{Capacity: name.capacity, Rate: a.Limit.Rate})
@@ -44,10 +47,12 @@ func resolve(set *limit.InForce, op *operation) bool {
 	return true
 }
 
+// hasKey reports whether an operation has an idempotency key.
 func hasKey(op *limiter.Operation) bool { return op.Key != [12]byte{} }
 
-// mergeShared merges what the origin has sent along: settlements, charges without a key, and ordinary buckets. Gossip would deliver the same, so
-// it need not wait for the commit. An operation whose state is not kept stays undecided.
+// mergeShared merges the state that the sender has attached to operations: settlements, charges without an idempotency key, and the buckets of
+// ordinary limits. Gossip would deliver the same state, so it goes straight into the node's own tables, without waiting for the commit. An operation
+// whose state cannot be stored is set to nil, and stays undecided.
 func (s *Service) mergeShared(operations []*operation) {
 	for i, op := range operations {
 		if op == nil || op.shared.IsEmpty() {
@@ -58,11 +63,11 @@ func (s *Service) mergeShared(operations []*operation) {
 		if err != nil {
 			operations[i] = nil
 		}
-		s.Reservations.Review(op.parts) // it pays the ordinary parts that this node owns
+		s.Reservations.Review(op.parts) // applies the settlements of ordinary limits whose reservations this node owns
 	}
 }
 
-// execute carries out operations in the working copy, and returns their encoded results.
+// execute runs operations in the working copy r, and returns their encoded results. The result of a nil or failed operation is nil.
 func execute(r *reserve.Reservations, operations []*operation) [][]byte {
 	results := make([][]byte, len(operations))
 	for i, op := range operations {
@@ -73,9 +78,11 @@ func execute(r *reserve.Reservations, operations []*operation) [][]byte {
 	return results
 }
 
+// execute runs one operation in the working copy r, and stores the result in op.
 func (op *operation) execute(r *reserve.Reservations) (err error) {
 	var reserved reserve.Reserved
-	switch kind := op.Kind; {
+	kind := op.Kind
+	switch {
 	case hasKey(&op.Operation):
 		_, err = reserve.Keyed{R: r}.DoHere(&op.Operation, 0)
 	case kind == limiter.OpTake:
@@ -100,7 +107,7 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 
 var errUnreported = errors.New("strict: the renewal has no usage for a limit")
 
-// usageOf returns what a renewal reports for a limit.
+// usageOf returns the usage that a renewal reports for a limit, in tokens. If l is nil, it returns that of the first limit.
 func (op *operation) usageOf(l *limiter.Limit) (int64, error) {
 	for i, name := range op.names {
 		if l == nil || name.limit == l.Name {

@@ -13,39 +13,40 @@ import (
 )
 
 const (
-	tickEvery = 50 * time.Millisecond // the leader looks for records that it has to pay
-	maxOwed   = 1000                  // records in one entry
-	// maxHorizonLag is after how many seconds an idle leader advances the horizon, for records that only other nodes hold.
+	tickEvery = 50 * time.Millisecond // how often the leader looks for records that it has to apply to buckets
+	maxOwed   = 1000                  // maximum number of such records in one entry
+	// maxHorizonLag is the number of seconds after which the leader advances the horizon even if none of its own records is overdue. Other nodes may
+	// hold records that it lacks. See node/reserve/horizon.go.
 	maxHorizonLag = 300
 )
 
 // leader is the state of the leader's loop.
 type leader struct {
 	*Service
-	waiting []*batch // that cannot be executed yet
-	number  uint64   // of the last edit of a working copy
+	waiting []*batch // batches that cannot be executed yet
+	number  uint64   // number of the last edit of a working copy; the edit's entry gets the same number
 	tenure
 }
 
-// tenure is what a leader forgets when its term ends.
+// tenure is the leader's state for one term. It is discarded when the term ends.
 type tenure struct {
 	term     group.Term
-	hasEnded bool // an entry was not accepted, so no later one may be proposed
-	draft    private.Draft
-	edition  crdt.Edition // of the limits with which the draft began
-	proposed uint64       // the number of the last entry
-	released uint64       // see private.Draft.Release
-	horizon  int64        // in the last entry
-	origins  map[uint64]*origin
+	hasEnded bool               // the log has rejected an entry, so no later entry may be proposed in this term
+	draft    private.Draft      // the working copy
+	edition  crdt.Edition       // version of the limits when draft was created
+	proposed uint64             // number of the last proposed entry
+	released uint64             // the edits up to this number have been released from draft
+	horizon  int64              // horizon in the last proposed entry, in Unix seconds
+	origins  map[uint64]*origin // by the sender's writer ID
 }
 
-// origin has the batches of one run of a node that were executed in this term, and may be sent again.
+// origin remembers which batches of one sender were executed in this term, so that a resent batch is not executed again.
 type origin struct {
-	floor    uint64
-	executed map[uint64]*entry
+	floor    uint64            // the highest batch.floor that the sender has reported
+	executed map[uint64]*entry // by the batch's serial
 }
 
-// offer passes a batch to the leader's loop.
+// offer passes a batch to the leader's loop. If the inbox is full, it drops the batch, and the sender retries.
 func (s *Service) offer(b *batch) {
 	b.arrived = time.Now()
 	select {
@@ -54,7 +55,7 @@ func (s *Service) offer(b *batch) {
 	}
 }
 
-// lead executes batches whenever this node is the leader, until ctx ends.
+// lead is the leader's loop. It runs on every node until ctx ends, and executes batches whenever this node is the leader.
 func (s *Service) lead(ctx context.Context) {
 	l := &leader{Service: s}
 	tick := time.NewTimer(0)
@@ -78,7 +79,7 @@ func (s *Service) lead(ctx context.Context) {
 	}
 }
 
-// follow begins a tenure if this node has become the leader, and reports that.
+// follow discards the tenure when a leader of another term is known. If this node is that leader, it begins a new tenure and returns true.
 func (l *leader) follow(route group.Route) bool {
 	if route.Term == l.term || route.Way < group.Local {
 		return false
@@ -88,14 +89,14 @@ func (l *leader) follow(route group.Route) bool {
 		return false
 	}
 	l.tenure = tenure{term: route.Term, origins: map[uint64]*origin{}}
-	l.payOwed() // before the first decision
+	l.payOwed() // so that the first decision counts the usage that was recorded without a leader
 	return true
 }
 
-// tick does what no request waits for, and returns the time until the next one.
+// tick does the periodic work, and returns the time until the next tick.
 func (l *leader) tick() time.Duration {
 	way := l.way()
-	if way == group.Relayed || way == group.Legacy { // no entries arrive
+	if way == group.Relayed || way == group.Legacy { // this node receives no entries, so it advances the horizon itself
 		at, _ := l.state.NextHorizon()
 		l.records().RaiseHorizon(at)
 	}
@@ -112,8 +113,8 @@ func (l *leader) tick() time.Duration {
 	return tickEvery
 }
 
-// prepare brings the working copy up to date, and reports whether this node may decide. After a config edit, its buckets may belong to other
-// limits, so that waits until all of them have been applied.
+// prepare brings the working copy up to date, and reports whether this node may execute batches. After a config edit, the buckets in the working copy
+// may belong to other limits, so the copy is replaced. That has to wait until all proposed entries have been applied.
 func (l *leader) prepare() bool {
 	if route, _ := l.Route(); route.Way != group.Local || route.Term != l.term || l.hasEnded {
 		return false
@@ -127,7 +128,8 @@ func (l *leader) prepare() bool {
 		if !isIdle {
 			return false
 		}
-		l.draft, l.edition = l.state.NewDraft(), edition
+		l.draft = l.state.NewDraft()
+		l.edition = edition
 	}
 	if applied > l.released {
 		l.draft.Release(applied)
@@ -136,20 +138,24 @@ func (l *leader) prepare() bool {
 	return true
 }
 
-// tryBatch proposes the entry of a batch. It returns false if the batch has to wait.
+// tryBatch executes a batch in the working copy, and proposes the entry with its results and effects. It returns false if the batch has to wait, and
+// true if it was proposed or dropped.
 func (l *leader) tryBatch(b *batch) bool {
-	if time.Since(b.arrived) > Deadline {
+	if time.Since(b.arrived) > Deadline { // the sender has given up
 		return true
 	}
-	if b.term != l.term || !l.prepare() || min(b.after, l.proposed) > l.applied.own.Load() {
+	if b.term != l.term || !l.prepare() {
+		return false
+	}
+	if min(b.after, l.proposed) > l.applied.own.Load() { // the entry that the batch depends on is not applied yet
 		return false
 	}
 	o := l.originOf(b)
-	if b.serial < o.floor {
+	if b.serial < o.floor { // a late duplicate of a batch that the sender has finished
 		return true
 	}
 	if earlier, ok := o.executed[b.serial]; ok {
-		if earlier.number <= l.applied.own.Load() { // the sender has missed its entry
+		if earlier.number <= l.applied.own.Load() { // the sender has missed the committed entry, so propose it again
 			l.number++
 			l.propose(earlier)
 		}
@@ -159,17 +165,19 @@ func (l *leader) tryBatch(b *batch) bool {
 	if !ok {
 		return false
 	}
-	e := &entry{batch: b.batchID, writes: b.writes}
 	l.mergeShared(operations)
-	if slices.ContainsFunc(operations, func(op *operation) bool { return op != nil && !op.Kind.Takes() }) {
+	mayRefund := slices.ContainsFunc(operations, func(op *operation) bool { return op != nil && !op.Kind.Takes() })
+	if mayRefund {
 		l.denials.refunds.Add(1)
 	}
+	e := &entry{batch: b.batchID, writes: b.writes}
 	e.effects, _ = l.edit(func(r *reserve.Reservations) { e.results = execute(r, operations) })
 	o.executed[b.serial] = e
 	l.propose(e)
 	return true
 }
 
+// originOf returns the state for the sender of a batch, after forgetting the batches that the sender has finished.
 func (l *leader) originOf(b *batch) *origin {
 	o := l.origins[b.origin]
 	if o == nil {
@@ -183,7 +191,8 @@ func (l *leader) originOf(b *batch) *origin {
 	return o
 }
 
-// payOwed proposes an entry for expired reservations, for usage that has arrived by gossip, and for the horizon, if any of them is due.
+// payOwed proposes an entry that refunds expired reservations, charges usage that has arrived by gossip, and advances the horizon. It does nothing if
+// none of these is due.
 func (l *leader) payOwed() {
 	if !l.prepare() {
 		return
@@ -201,7 +210,7 @@ func (l *leader) payOwed() {
 	}
 }
 
-// edit changes the working copy.
+// edit advances the refill clock, and calls change on the working copy. It returns the effects, and whether a record has changed.
 func (l *leader) edit(change func(*reserve.Reservations)) (e private.Effects, changed bool) {
 	l.Refill.SteadyNow()
 	l.number++
@@ -210,8 +219,12 @@ func (l *leader) edit(change func(*reserve.Reservations)) (e private.Effects, ch
 
 // propose completes the entry of the last edit, and appends it to the log.
 func (l *leader) propose(e *entry) {
-	e.leader, e.number, e.madeMS, e.clock = l.Writer, l.number, l.Limiter.Now().UnixMilli(), l.Refill.SteadyNow()
+	e.leader = l.Writer
+	e.number = l.number
+	e.madeMS = l.Limiter.Now().UnixMilli()
+	e.clock = l.Refill.SteadyNow()
 	e.horizon, _ = l.state.NextHorizon()
-	l.proposed, l.horizon = e.number, e.horizon
+	l.proposed = e.number
+	l.horizon = e.horizon
 	l.hasEnded = !l.Propose(l.term, e.encode())
 }

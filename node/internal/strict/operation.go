@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Older releases use the same formats, except for renewals and sliding windows:
+// Operations and their results are encoded as follows. Older releases use the same formats, but lack renewals and sliding windows.
 //
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], effects, hash of the idempotency key or ID to renew
 //	           a credit for past takes of sliding windows ends with takeTimes, and then the time of each ask's take
@@ -20,20 +20,22 @@ import (
 // operation is a limiter.Operation as the leader receives it.
 type operation struct {
 	limiter.Operation
-	names  []askName // for each of Asks
-	shared private.Effects
-	parts  []reserve.Part // in shared, once the leader has merged it
+	names  []askName       // the limit of each ask, until resolve has looked it up
+	shared private.Effects // state that the sender has attached; see mergeShared
+	parts  []reserve.Part  // IDs of the records in shared, set by mergeShared
 }
 
+// askName identifies the limit of an ask on the wire.
 type askName struct {
 	limit    string
-	capacity crdt.Milli // that the caller supplied
+	capacity crdt.Milli // supplied by the caller, for a limit that callers size; otherwise 0
 }
 
 func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	w := make(codec.Writer, 0, 64).Uint(uint64(op.Kind)).String(op.Group).Uint(uint64(op.TTL), uint64(len(op.Asks)))
 	for i := range op.Asks {
-		a, capacity := &op.Asks[i], uint64(0)
+		a := &op.Asks[i]
+		capacity := uint64(0)
 		if a.Limit.Sized() {
 			capacity = uint64(a.Limit.Capacity)
 		}
@@ -61,7 +63,8 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	return w
 }
 
-// takeTimes marks the times of takes. It differs from the length of a key's hash, which would be in the same position.
+// takeTimes is the marker that precedes the TakenAt times in an encoded operation. It differs from the length prefix of an idempotency key's hash,
+// which would be in the same position.
 const takeTimes = 1
 
 // encodeShare returns an operation that only merges buckets and records.
@@ -70,19 +73,26 @@ func encodeShare(e private.Effects) []byte {
 }
 
 func decodeOperation(b []byte) (*operation, error) {
-	r, op := codec.NewReader(b), new(operation)
-	op.Kind, op.Group, op.TTL = limiter.OpKind(r.UpTo(private.OpRenew)), string(r.Bytes()), time.Duration(r.UpTo(uint64(reserve.MaxTTL)))
+	r := codec.NewReader(b)
+	op := new(operation)
+	op.Kind = limiter.OpKind(r.UpTo(private.OpRenew))
+	op.Group = string(r.Bytes())
+	op.TTL = time.Duration(r.UpTo(uint64(reserve.MaxTTL)))
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		name, a := askName{limit: string(r.Bytes())}, limiter.Ask{Key: string(r.Bytes())}
-		a.Cost, name.capacity = int64(r.UpTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.UpTo(uint64(crdt.MaxCapacity)))
+		name := askName{limit: string(r.Bytes())}
+		a := limiter.Ask{Key: string(r.Bytes())}
+		a.Cost = int64(r.UpTo(uint64(crdt.MaxUsed) + 1))
+		name.capacity = crdt.Milli(r.UpTo(uint64(crdt.MaxCapacity)))
 		r.Flags(&a.Exempt, &a.TooLarge, &a.Report)
 		if len(a.Key) > crdt.MaxKey {
 			r.Fail()
 		}
-		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
+		op.names = append(op.names, name)
+		op.Asks = append(op.Asks, a)
 	}
 	op.shared = readEffects(r)
-	switch rest := r.Rest(); {
+	rest := r.Rest()
+	switch {
 	case op.Kind == private.OpRenew:
 		op.ID = string(r.Bytes())
 	case op.Kind == limiter.OpShare || len(op.Asks) == 0:
@@ -113,27 +123,30 @@ func encodeResult(op *limiter.Operation) []byte {
 	}
 	if hasChain(op.Asks) || hasFormerShares(op.Asks) {
 		return appendChains(w.Uint(uint64(op.Repeat)), op.Asks)
-	} else if op.Repeat != limiter.First {
+	}
+	if op.Repeat != limiter.First {
 		w = w.Uint(uint64(op.Repeat))
 	}
 	return w
 }
 
-// decodeResult sets the result of an operation, and returns false if there is none.
+// decodeResult stores an encoded result in op. It returns false if the result is empty, which means undecided, or malformed.
 func decodeResult(b []byte, op *limiter.Operation) bool {
 	if len(b) == 0 {
 		return false
 	}
 	r := codec.NewReader(b)
 	r.Flags(&op.Allowed)
-	if op.ID = string(r.Bytes()); op.ID != "" {
+	op.ID = string(r.Bytes())
+	if op.ID != "" {
 		op.Expires = time.Unix(r.Int(), 0).UTC()
 	}
 	for i := range op.Asks {
 		d := &op.Asks[i].Decision
 		flags := resultFlags(d)
 		r.Flags(flags[:]...)
-		d.Cost, d.Level = r.Int(), crdt.Milli(r.Int())
+		d.Cost = r.Int()
+		d.Level = crdt.Milli(r.Int())
 		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.Int()), time.Duration(r.Int()), time.Duration(r.Int())
 	}
 	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {

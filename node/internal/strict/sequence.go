@@ -13,15 +13,18 @@ import (
 // If that would be too large for a call, each part waits for the one before it.
 
 const (
-	// maxPart bounds the estimated size of a part's request and response. The margin is for usage that this node has not received yet.
+	// maxPart is the maximum estimated size of a part's request and response, in bytes. The margin is for usage that this node has not received yet.
 	maxPart = gossip.MaxCall / 2
-	// askOverhead is what an ask adds to a response besides names and keys: its result, and a new slot in its bucket and its lockout.
+	// askOverhead is the number of bytes that an ask adds to a response besides names and keys: its result, and a new slot in its bucket and its
+	// lockout.
 	askOverhead = 150
 )
 
-// ForwardTakes has the leader decide takes in order, and reports which it has decided by began plus Deadline.
+// ForwardTakes sends takes to the leader, which decides them in order. It stores the results in ops, and reports which takes were decided within
+// Deadline after began.
 func (s *Service) ForwardTakes(ops []*limiter.Operation, began time.Time) (decided []bool) {
-	encoded, decided := make([][]byte, len(ops)), make([]bool, len(ops))
+	decided = make([]bool, len(ops))
+	encoded := make([][]byte, len(ops))
 	for i, op := range ops {
 		encoded[i] = s.encodeOperation(op)
 	}
@@ -50,17 +53,20 @@ func (s *Service) ForwardTakes(ops []*limiter.Operation, began time.Time) (decid
 
 // forwardPart sends takes in one batch, and fills in decided. It returns false if there was no response.
 func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decided []bool, began time.Time) bool {
-	r, local := &request{operations: encoded}, s.Coordinates()
+	local := s.Coordinates()
+	r := &request{operations: encoded}
 	versions := make([]limitsVersion, len(ops))
 	for i, op := range ops {
 		r.weight += weightOf(op, encoded[i])
 		versions[i] = s.versionOf(op)
 	}
 	if !local {
-		// Gossip may not have delivered what this node has just taken from the ordinary buckets, perhaps earlier in the same sequence.
+		// Send this node's copies of the ordinary buckets first. Gossip may not have delivered what this node has just taken from them, perhaps
+		// earlier in the same sequence.
 		if ordinary := slices.DeleteFunc(asksOf(ops), isStrict); len(ordinary) > 0 {
 			share := encodeShare(private.Effects{Buckets: s.Limiter.PackAsks(ordinary)})
-			r.operations, r.weight = append([][]byte{share}, encoded...), r.weight+len(share)
+			r.operations = append([][]byte{share}, encoded...)
+			r.weight += len(share)
 		}
 	}
 	sent := time.Now()
@@ -79,14 +85,15 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 
 func isStrict(a limiter.Ask) bool { return a.Limit.Strict && !a.Limit.Unlimited }
 
-// partLength returns how many of the takes fit into one call, at least 1. A bucket grows with the nodes that use it, so it measures this node's copies.
+// partLength returns how many of the leading takes fit into one call, at least 1. A bucket grows with the number of nodes that use it, so the
+// estimate uses the size of this node's copies.
 func (s *Service) partLength(ops []*limiter.Operation, encoded [][]byte) int {
 	n := len(ops)
 	for ; n > 1; n = (n + 1) / 2 {
 		asks := asksOf(ops[:n])
 		size := len(s.Limiter.PackAsks(asks)) + askOverhead*len(asks)
 		for _, op := range encoded[:n] {
-			size += 2 * len(op) // a new bucket and a new lockout both have the key
+			size += 2 * len(op) // the key can appear twice in the response: in a new bucket, and in a new lockout
 		}
 		if size <= maxPart {
 			break

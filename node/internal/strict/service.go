@@ -1,16 +1,20 @@
-// Package strict enforces limits that no burst can exceed. The leader of a Raft group decides with the ordinary limiter in a working copy. The
-// log replicates the results together with the changed buckets and records, and every node merges those once they are committed.
+// Package strict enforces limits that no burst can exceed. The leader of a Raft group decides each request with the ordinary limiter, in a private
+// working copy of its state. The log replicates the results together with the changed buckets and reservation records, which are called the
+// effects. Every node merges the effects once they are committed.
 //
-// A request passes through these files:
+// A strict take passes through these steps:
 //
-//	denials.go   denials that a node may repeat without asking
-//	submit.go    collecting the requests of a node into batches
-//	deliver.go   sending a batch to the leader, and when it may be sent again
-//	lead.go      the leader's loop, which turns each batch into one entry
-//	execute.go   the operations of a batch
-//	apply.go     merging a committed entry, and handing out its results
+//	submit.go    Service.Forward encodes the take as an operation
+//	denials.go   Service.repeatOrSubmit returns a cached denial, if the leader has just denied the same operation
+//	submit.go    Service.enqueue adds the operation to this node's next batch, and waits for the result
+//	deliver.go   Service.deliver sends the batch to the leader, and retries where that cannot count a take twice
+//	lead.go      leader.tryBatch, in the leader's loop, turns the batch into one log entry, and proposes it
+//	execute.go   execute, which tryBatch calls, runs the operations in the working copy
+//	apply.go     machine.Apply merges the committed entry on each replica, and passes its results back to deliver
 //
-// Package group runs the log, and says where the leader is.
+// An operation is undecided if its result does not arrive in time. The limiter denies an undecided take.
+//
+// Package group runs the log, and finds the route to the leader.
 package strict
 
 import (
@@ -27,19 +31,20 @@ import (
 // Deadline is how long a request waits for a decision before it is denied.
 const Deadline = group.Deadline
 
-// The calls for batches of nodes that do not apply the log. Their numbers are part of the wire format.
+// These gossip methods carry the batches of nodes that do not apply the log. Their numbers are part of the wire format.
 const (
 	methodDecide gossip.Method = 10
-	methodRelay  gossip.Method = 11 // from and to older nodes
+	methodRelay  gossip.Method = 11 // asks a peer to pass a batch on to the coordinator; only used with older releases
 )
 
-// What the service needs of the node.
+// Config and Data are the service's dependencies, which it shares with package group.
 type (
 	Config = group.Config
 	Data   = group.Data
 )
 
-// Service is this node's part in strict limits. It is safe for concurrent use.
+// Service sends this node's strict operations to the leader, and executes those of all nodes while this node is the leader. It is safe for concurrent
+// use.
 type Service struct {
 	*group.Group
 	Config
@@ -48,36 +53,39 @@ type Service struct {
 	metrics metrics
 	denials denials
 	applied applied
-	relayed sync.Map    // see recall
-	inbox   chan *batch // of the leader
+	relayed sync.Map    // recent verdicts on relayed batches; see recall
+	inbox   chan *batch // batches for the leader's loop
 	tasks   sync.WaitGroup
-	life    context.Context // ends with Run
+	life    context.Context // canceled when Run stops
 	end     context.CancelFunc
 
-	mu      sync.Mutex // guards what follows
-	running bool       // tasks may be started
+	mu      sync.Mutex // guards the fields below
+	running bool       // Run is active, so goroutines may be added to tasks
 	queue   queue
 }
 
-// maxInbox bounds the batches that wait for the leader's loop. The senders of others repeat them.
+// maxInbox is the maximum number of batches that wait for the leader's loop. Further batches are dropped, and their senders retry.
 const maxInbox = 4096
 
 // New returns a service that denies all strict requests until it runs.
 func New(cfg Config) *Service {
 	s := &Service{Config: cfg, metrics: newMetrics(), inbox: make(chan *batch, maxInbox)}
-	s.applied.advanced, s.applied.waiters = make(chan struct{}, 1), map[batchID][]*waiter{}
+	s.applied.advanced = make(chan struct{}, 1)
+	s.applied.waiters = map[batchID][]*waiter{}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.Group = group.New(cfg, machine{s})
 	return s
 }
 
-// Attach gives the service its data. Call it once, before the first request. It is not part of New, because the limiter needs the service first.
+// Attach connects the service to the node's limiter and reservations. Call it once, before the first request. It is not part of New, because the
+// limiter cannot be created without the service.
 func (s *Service) Attach(d Data) {
-	s.Data, s.state = d, private.StateOf(d.Reservations)
+	s.Data = d
+	s.state = private.StateOf(d.Reservations)
 	s.Group.Attach(d)
 }
 
-// Handlers returns the calls that the service answers.
+// Handlers returns the handlers of the gossip methods that the service and its group implement.
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	all := s.Group.Handlers()
 	all[methodDecide], all[methodRelay] = s.answerDecide, s.answerDecide
@@ -95,12 +103,12 @@ func (s *Service) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.running = false
 	s.end()
-	s.launch()
+	s.launch() // finishes the queued requests as undecided
 	s.mu.Unlock()
 	s.tasks.Wait()
 }
 
-// Leave lets waiting requests finish, and then calls Group.Leave.
+// Leave waits for up to Deadline for pending requests to finish, and then calls Group.Leave.
 func (s *Service) Leave(givesUpVote bool) {
 	for end := time.Now().Add(Deadline); s.hasRequests() && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
@@ -120,7 +128,8 @@ func (s *Service) Coordinates() bool { return s.way() == group.Local }
 // Available reports whether this node reaches a leader.
 func (s *Service) Available() bool { return s.way() >= group.Local }
 
-// AfterStored is a released method of limiter.Coordinator. It calls refund if the reservation can be committed.
+// AfterStored commits a reservation to the log in the background, and calls refund if that succeeds. It exists only because the released interface
+// limiter.Coordinator requires it.
 func (s *Service) AfterStored(id reserve.Part, refund func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +150,7 @@ func (s *Service) way() group.Way {
 
 func (s *Service) records() reserve.Strict { return reserve.Strict{R: s.Reservations} }
 
-// member returns what gossip knows of a run of a node.
+// member returns the gossip member with a writer ID. A node has a new writer ID after each start.
 func (s *Service) member(writer uint64) (gossip.Member, bool) {
 	for _, m := range s.Peers.View().Members {
 		if m.Writer == writer {

@@ -12,41 +12,41 @@ import (
 )
 
 const (
-	maxWaiting = 20_000 // requests on one node. More are denied at once
+	maxWaiting = 20_000 // pending requests on one node; further requests are denied at once
 
-	// A batch is sent when none is under way, when it is full, or after batchDelay.
+	// The next batch is sent when no other batch is in flight, when it is full, or after batchDelay. Weights are estimated bytes: see weightOf.
 	batchDelay   = time.Millisecond
-	streamWeight = 32 << 10 // of a full batch
-	packetWeight = 1000     // the same if it is relayed, so that the response fits into a packet
+	streamWeight = 32 << 10 // weight of a full batch
+	packetWeight = 1000     // weight of a full batch that is relayed, so that the response fits into a packet
 )
 
 // request is one or more operations that wait for the leader. They stay in one batch, in order.
 type request struct {
 	operations   [][]byte
-	writes       []durable.Batch // see batch
-	after        uint64          // see batch
+	writes       []durable.Batch // see batch.writes
+	after        uint64          // see batch.after
 	term         group.Term      // if it is not zero, the request is alone in its batch, and is sent in no other term
-	weight       int
-	isIdempotent bool // it counts once, even if it is executed twice
-	isDeferrable bool // gossip can deliver it later, so its caller does not wait for an election
-	at           time.Time
+	weight       int             // see weightOf
+	isIdempotent bool            // the request counts once, even if it is executed twice
+	isDeferrable bool            // gossip can deliver the usage later, so the caller does not wait for an election
+	at           time.Time       // when the request was queued
 
-	done    chan struct{} // closed when what follows is set
-	results [][]byte      // nil: undecided
-	entry   uint64        // the number of its entry
+	done    chan struct{} // closed once results and entry are final
+	results [][]byte      // one for each operation, or nil if the request is undecided
+	entry   uint64        // entry.number of the log entry that holds the results
 }
 
-// queue is the requests of this node.
+// queue collects this node's requests into batches, and tracks the batches in flight.
 type queue struct {
-	next    []*request // not sent yet
-	weight  int        // of these
-	timer   *time.Timer
-	open    []uint64 // IDs of the batches under way, ascending
-	lastID  uint64
-	waiting int
+	next    []*request  // not sent yet
+	weight  int         // total weight of next
+	timer   *time.Timer // sends next after batchDelay
+	open    []uint64    // serials of the batches in flight, ascending
+	lastID  uint64      // serial of the last batch
+	waiting int         // number of requests that are queued or in flight
 }
 
-// floor returns the lowest ID of a batch that is not finished.
+// floor returns the lowest serial among this node's unfinished batches, or the next serial if all are finished.
 func (s *Service) floor() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,14 +57,15 @@ func (s *Service) floor() uint64 {
 	return q.lastID + 1
 }
 
-// Forward has the leader carry out an operation, and waits for at most Deadline. It returns false if there was no decision.
+// Forward sends an operation to the leader, waits for at most Deadline, and stores the result in op. It returns false if there was no decision.
 func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
 	var result []byte
-	if op.Kind.Takes() && s.repeatsDenials() && (!hasKey(op) || !(reserve.Keyed{R: s.Reservations}).Knows(op)) {
+	if s.mayRepeatDenial(op) {
 		var repeated bool
-		if result, repeated = s.repeatOrSubmit(op, encoded, began); repeated {
+		result, repeated = s.repeatOrSubmit(op, encoded, began)
+		if repeated {
 			s.metrics.count("repeated", began)
 			return true
 		}
@@ -76,13 +77,25 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 	}
 	decided := decodeResult(result, op)
 	s.countResult(decided, began)
-	if !decided && op.Kind == limiter.OpShare && len(op.Asks) > 0 { // usage without a key may be on no other node
+	// Usage without an idempotency key may exist only in this node's memory, so write it to disk.
+	if !decided && op.Kind == limiter.OpShare && len(op.Asks) > 0 {
 		s.journal(op.Asks, nil)
 	}
 	return decided
 }
 
-// mayFreeTokens returns false for the usage of unlimited customers, which is too frequent to clear the denials for.
+// mayRepeatDenial reports whether a cached denial may be the result of an operation. The retry of a request whose idempotency key has a record
+// always goes to the leader, which replays the first response.
+func (s *Service) mayRepeatDenial(op *limiter.Operation) bool {
+	if !op.Kind.Takes() || !s.repeatsDenials() {
+		return false
+	}
+	isRetry := hasKey(op) && reserve.Keyed{R: s.Reservations}.Knows(op)
+	return !isRetry
+}
+
+// mayFreeTokens reports whether an operation has to clear the cached denials. It returns false only for the usage of unlimited customers, which
+// frees nothing, and is so frequent that it would keep the cache empty.
 func mayFreeTokens(op *limiter.Operation) bool {
 	return op.Kind != limiter.OpShare || len(op.Reservations) > 0 || limiter.NeedsCoordinator(op.Asks)
 }
@@ -95,10 +108,14 @@ func (s *Service) countResult(decided bool, began time.Time) {
 	}
 }
 
-// submit returns the encoded result of an operation, or nil.
+// submit queues one operation and waits for it. It returns the encoded result, or nil if the operation is undecided.
 func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time) []byte {
-	r := &request{operations: [][]byte{encoded}, weight: weightOf(op, encoded), isDeferrable: op.Kind == limiter.OpShare || op.Kind == limiter.OpCharge}
-	r.isIdempotent = hasKey(op) || op.Kind == limiter.OpShare || op.Kind == private.OpRenew
+	r := &request{
+		operations:   [][]byte{encoded},
+		weight:       weightOf(op, encoded),
+		isIdempotent: hasKey(op) || op.Kind == limiter.OpShare || op.Kind == private.OpRenew,
+		isDeferrable: op.Kind == limiter.OpShare || op.Kind == limiter.OpCharge,
+	}
 	if results := s.enqueue(r, began); results != nil {
 		return results[0]
 	}
@@ -114,13 +131,16 @@ func weightOf(op *limiter.Operation, encoded []byte) int {
 	return weight
 }
 
-// enqueue returns the encoded results of a request, or nil if there are none by began plus Deadline.
+// enqueue adds a request to the next batch, and waits for its encoded results. It returns nil if the request cannot be sent, or if there are no
+// results within Deadline after began.
 func (s *Service) enqueue(r *request, began time.Time) [][]byte {
-	r.at, r.done = time.Now(), make(chan struct{})
-	way, fullWeight := s.way(), packetWeight
+	r.at = time.Now()
+	r.done = make(chan struct{})
+	way := s.way()
 	if way == group.Fail || way == group.Wait && r.isDeferrable {
 		return nil
 	}
+	fullWeight := packetWeight
 	if way == group.Local || way == group.Direct {
 		fullWeight = streamWeight
 	}
@@ -133,7 +153,8 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 	if q.weight+r.weight > fullWeight {
 		s.launch()
 	}
-	q.next, q.weight = append(q.next, r), q.weight+r.weight
+	q.next = append(q.next, r)
+	q.weight += r.weight
 	q.waiting++
 	if len(q.open) == 0 {
 		s.launch()
@@ -145,7 +166,8 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 		})
 	}
 	s.mu.Unlock()
-	if r.at.Sub(began) > batchDelay { // it has waited for another request already, so its deadline is earlier than that of its batch
+	// If the caller has already waited for another request, its deadline is earlier than that of the batch.
+	if r.at.Sub(began) > batchDelay {
 		select {
 		case <-r.done:
 		case <-time.After(time.Until(began.Add(Deadline))):
@@ -156,14 +178,17 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 	return r.results
 }
 
-// launch sends the requests that are queued as one batch. Caller holds mu.
+// launch starts a goroutine that delivers the queued requests as one batch. If the service has stopped, it finishes them as undecided instead. Caller
+// holds mu.
 func (s *Service) launch() {
 	q := &s.queue
 	if q.timer != nil {
 		q.timer.Stop()
 	}
 	requests := q.next
-	q.next, q.weight, q.timer = nil, 0, nil
+	q.next = nil
+	q.weight = 0
+	q.timer = nil
 	if len(requests) == 0 {
 		return
 	}

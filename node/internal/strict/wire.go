@@ -24,22 +24,22 @@ import (
 // Older releases end a batch after its operations, and a verdict after its effects.
 const entryFormat = 1
 
-// batchID identifies a batch, also when it is sent again.
+// batchID identifies a batch by its sender's writer ID and a serial number. It stays the same when the batch is resent.
 type batchID struct{ origin, serial uint64 }
 
 // batch is what a node sends to the leader in one message.
 type batch struct {
 	batchID
-	floor      uint64     // the origin has finished all its batches with lower serials
-	term       group.Term // in which it may be executed
-	edition    uint64     // of the origin's limits
+	floor      uint64     // the sender has finished all its batches with lower serials
+	term       group.Term // the only term in which the batch may be executed
+	edition    uint64     // edition number of the sender's limits
 	operations [][]byte
-	writes     []durable.Batch // go into the entry unchanged
+	writes     []durable.Batch // copied into the entry unchanged; see Service.Commit
 	after      uint64          // the number of an entry that the leader must have applied first
 
 	originName, leader, leaderName uint64 // only older releases use these
 
-	arrived time.Time // not sent
+	arrived time.Time // when the batch reached the leader; not encoded
 }
 
 func (b *batch) encode() []byte {
@@ -50,22 +50,28 @@ func (b *batch) encode() []byte {
 
 func decodeBatch(encoded []byte) (b batch, err error) {
 	r := codec.NewReader(encoded)
-	b.originName, b.origin, b.serial, b.floor, b.leaderName, b.leader = r.Uint(), r.Uint(), r.Uint(), r.Uint(), r.Uint(), r.Uint()
-	b.term.Number, _, _, b.edition = r.Uint(), r.Uint(), r.Uint(), r.Uint()
+	b.originName, b.origin = r.Uint(), r.Uint()
+	b.serial, b.floor = r.Uint(), r.Uint()
+	b.leaderName, b.leader = r.Uint(), r.Uint()
+	b.term.Number = r.Uint()
+	_, _ = r.Uint(), r.Uint() // the leader's writer ID and name again
+	b.edition = r.Uint()
 	r.Flags()
 	b.operations = r.List()
 	if len(r.Rest()) > 0 {
-		b.term.Log, b.after, b.writes = r.Uint(), r.Uint(), readWrites(r)
+		b.term.Log = r.Uint()
+		b.after = r.Uint()
+		b.writes = readWrites(r)
 	}
 	return b, r.Err()
 }
 
-// outcome is what has become of one attempt to send a batch. The numbers are part of the wire format.
+// outcome is the result of one attempt to send a batch. The numbers are part of the wire format.
 type outcome uint8
 
 const (
-	refused   outcome = 0 // it has not been executed, and never will be
-	unknown   outcome = 1
+	refused   outcome = 0 // the attempt has not been committed, and never will be
+	unknown   outcome = 1 // the attempt may have been committed, or still may be
 	committed outcome = 3
 )
 
@@ -74,7 +80,7 @@ type verdict struct {
 	outcome outcome
 	results [][]byte
 	effects private.Effects
-	number  uint64 // of its entry
+	number  uint64 // entry.number of the batch's entry
 }
 
 func (v *verdict) encode(to *batch) []byte {
@@ -84,22 +90,24 @@ func (v *verdict) encode(to *batch) []byte {
 
 func decodeVerdict(encoded []byte) (v verdict, err error) {
 	r := codec.NewReader(encoded)
-	v.outcome, _, _, _ = outcome(r.UpTo(uint64(committed))), r.Uint(), r.Uint(), r.Uint()
-	v.results, v.effects = r.List(), readEffects(r)
+	v.outcome = outcome(r.UpTo(uint64(committed)))
+	_, _, _ = r.Uint(), r.Uint(), r.Uint() // the term, and the leader's writer ID and name
+	v.results = r.List()
+	v.effects = readEffects(r)
 	if len(r.Rest()) > 0 {
 		v.number = r.Uint()
 	}
 	return v, r.Err()
 }
 
-// entry is the data of an entry of the log.
+// entry is the payload of one log entry.
 type entry struct {
-	leader  uint64
-	number  uint64       // ascends in each run of a leader
-	madeMS  int64        // Unix time
+	leader  uint64       // writer ID of the node that proposed the entry
+	number  uint64       // increases with each entry that this writer proposes; not a Raft index
+	madeMS  int64        // when the entry was proposed, in Unix milliseconds
 	clock   crdt.Instant // the refill clock of strict limits
 	horizon int64        // see node/reserve/horizon.go
-	batch   batchID      // zero if the leader has made it on its own
+	batch   batchID      // zero for an entry of leader.payOwed
 	results [][]byte
 	effects private.Effects
 	writes  []durable.Batch
@@ -117,9 +125,15 @@ func decodeEntry(encoded []byte) (e entry, err error) {
 	if r.Uint() != entryFormat {
 		return e, errors.New("strict: the log has an entry of a later release; upgrade this node")
 	}
-	e.leader, e.number, e.madeMS, e.clock, e.horizon = r.Uint(), r.Uint(), r.Int(), crdt.Instant(r.UpTo(1<<61)), r.Int()
-	e.batch, e.results = batchID{r.Uint(), r.Uint()}, r.List()
-	e.effects, e.writes = readEffects(r), readWrites(r)
+	e.leader = r.Uint()
+	e.number = r.Uint()
+	e.madeMS = r.Int()
+	e.clock = crdt.Instant(r.UpTo(1 << 61))
+	e.horizon = r.Int()
+	e.batch = batchID{r.Uint(), r.Uint()}
+	e.results = r.List()
+	e.effects = readEffects(r)
+	e.writes = readWrites(r)
 	return e, r.Err()
 }
 

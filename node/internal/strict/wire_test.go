@@ -23,7 +23,7 @@ var (
 	aLimit = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
 )
 
-// message is one format, with an example and its bytes.
+// message describes one wire format, with an example value and its expected encoding.
 type message struct {
 	name, golden string
 	example      any
@@ -35,7 +35,7 @@ func format[T any](name, golden string, example T, encode func(*T) []byte, decod
 	return message{name, golden, example, func(v any) []byte { m := v.(T); return encode(&m) }, func(b []byte) (any, error) { return decode(b) }}
 }
 
-// What older releases send.
+// These are the encodings that older releases send, in hex.
 const (
 	releasedBatch   = "03ad02050402ac0207ac0202080002010100"
 	releasedVerdict = "0307ac0202020101000162027273"
@@ -53,7 +53,7 @@ var messages = []message{
 			for i := range op.Asks {
 				op.Asks[i].Limit = &limiter.Limit{Definition: crdt.Definition{Name: op.names[i].limit}}
 			}
-			op.Kind %= limiter.OpShare // whose encoding reads the node's state
+			op.Kind %= limiter.OpShare // avoid OpShare and later kinds, because encoding them can read the node's state
 			return op.Operation, err
 		}),
 	format("result", "01026964d00f810106090c0e10",

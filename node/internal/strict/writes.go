@@ -17,18 +17,22 @@ import (
 // every later decision counts them. Otherwise they may still be committed.
 func (s *Service) Commit(writes []durable.Batch) bool { return s.CommitIn(group.Term{}, writes) }
 
-// CommitIn is Commit for writes that were checked against the state of one term, and must not be appended in another.
+// CommitIn is like Commit for writes that were validated against the state of one term, and must not be appended in another. The zero term allows any
+// term.
 func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
-	began, wasLeader := time.Now(), s.Coordinates()
-	r := &request{writes: writes, isIdempotent: true, term: term, weight: streamWeight + 1}
-	if s.enqueue(r, began) == nil || r.entry == 0 { // an older coordinator has no log
+	began := time.Now()
+	wasLeader := s.Coordinates()
+	r := &request{writes: writes, isIdempotent: true, term: term, weight: streamWeight + 1} // too heavy to share a batch
+	// The coordinator of an older release has no log, so it reports no entry.
+	if s.enqueue(r, began) == nil || r.entry == 0 {
 		return false
 	}
 	s.denials.clear()
 	if wasLeader && s.Coordinates() {
 		return true
 	}
-	// A follower can know of a commit before the leader does, and a node without a log has applied nothing.
+	// A node without a log has not applied the writes, so merge them here. A follower can apply an entry before the leader does, so also send an
+	// empty request that the leader holds back until it has applied the entry.
 	merged := s.merge(&entry{writes: writes, madeMS: s.Limiter.Now().UnixMilli()}) == nil
 	return merged && s.enqueue(&request{after: r.entry, isIdempotent: true}, began) != nil
 }
@@ -55,7 +59,7 @@ func (s *Service) SendAll(ctx context.Context) {
 	}
 }
 
-// diskPatience is how long usage that cannot be denied waits for the journal.
+// diskPatience is the longest time that a charge or a settlement waits for its write to the journal.
 const diskPatience = 250 * time.Millisecond
 
 // JournalParts writes records that are not in the log to the journal, with their buckets.
@@ -63,16 +67,23 @@ func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
 
 func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 	buckets, records := s.records().Pack(asks, parts)
-	var plain, tagged reservations.Packer                              // a node that is rolled back must still read the former
-	_ = reservations.Each(records, func(r *reservations.Reservation) { // they were just packed
+	// Tagged records get a batch of their own, so that a node that is rolled back to an older release can still read the plain ones.
+	var plain, tagged reservations.Packer
+	_ = reservations.Each(records, func(r *reservations.Reservation) { // cannot fail, because Pack has just encoded them
 		if r.Tagged() {
 			tagged.Add(r, durable.MaxBatch)
 		} else {
 			plain.Add(r, durable.MaxBatch)
 		}
 	})
-	batches := []durable.Batch{{Kind: account.BucketsKind, Data: buckets}, {Kind: account.ReservationsKind, Data: plain.Take(nil)}, {Kind: account.KeysKind, Data: tagged.Take(nil)}}
+	batches := []durable.Batch{
+		{Kind: account.BucketsKind, Data: buckets},
+		{Kind: account.ReservationsKind, Data: plain.Take(nil)},
+		{Kind: account.KeysKind, Data: tagged.Take(nil)},
+	}
+	batches = slices.DeleteFunc(batches, func(b durable.Batch) bool { return len(b.Data) == 0 })
 	ctx, cancel := context.WithTimeout(context.Background(), diskPatience)
 	defer cancel()
-	_ = s.Journal.Record(slices.DeleteFunc(batches, func(b durable.Batch) bool { return len(b.Data) == 0 }))(ctx) // the journal logs a failure
+	wait := s.Journal.Record(batches)
+	_ = wait(ctx) // the journal logs a failure
 }
