@@ -40,6 +40,11 @@ golangci() {
 	fi
 }
 
+# The rules that golangci-lint cannot express apply to the files that the first release did not have.
+conditions() {
+	git diff --name-only --no-renames --diff-filter=A "$first_release" -- '*.go' | xargs go run ./testnet/internal/conditions --
+}
+
 javascript() (cd node/client/js && npm run --silent check && npm test --silent)
 
 python() (
@@ -63,8 +68,9 @@ check 'vet of the Go recipes' go -C testnet/recipes vet ./...
 check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
 	check golangci-lint golangci --new-from-rev="$first_release"
+	check conditions conditions
 else
-	echo "golangci-lint: skipped; it checks what has changed since commit $first_release, which this clone lacks"
+	echo "golangci-lint and conditions: skipped; they check what has changed since commit $first_release, which this clone lacks"
 fi
 if [[ -d node/client/js/node_modules/oxlint ]]; then check javascript javascript; else skip javascript 'its npm packages are not installed'; fi
 if has_python_tools; then check python python; else skip python 'its tools are not installed'; fi

@@ -147,7 +147,7 @@ func TestASettlementDuringARevertCounts(t *testing.T) {
 	n.Adjust("bench", "alice", 90)
 	n.define(t, "other", crdt.Lifetime)
 	n.store.DuringEdit("alice", func() { n.define(t, "bench", crdt.Lifetime) }, func() {
-		limiter.AdjustAside(n.Limiter, &crdt.Estimate{Limit: "bench", Key: "alice"}, crdt.Generations, 1, -80)
+		limiter.AdjustAsideIf(n.Limiter, &crdt.Estimate{Limit: "bench", Key: "alice"}, crdt.Generations, 1, -80, nil)
 	})
 	wantLevel(t, n, "alice", 90)
 }
