@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -114,15 +115,27 @@ func Version() string {
 	if !ok {
 		return "unknown"
 	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
+	return moduleVersion(info)
+}
+
+// moduleVersion returns the main module's version as one word, which includes the commit if the build recorded it.
+func moduleVersion(info *debug.BuildInfo) string {
+	var commit string
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return "devel-" + s.Value[:12]
+			commit = s.Value[:12]
 		}
 	}
-	return "devel"
+	switch v := info.Main.Version; {
+	case v == "" || v == "(devel)":
+		return strings.TrimSuffix("devel-"+commit, "-")
+	case commit == "" || strings.Contains(v, commit):
+		return v
+	case strings.Contains(v, "+"): // a semantic version has only one plus sign
+		return v + "." + commit
+	default:
+		return v + "+" + commit
+	}
 }
 
 // Stats is what the core of the node tells a scrape. Gauges are as of now, counters since

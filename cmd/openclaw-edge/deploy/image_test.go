@@ -34,7 +34,7 @@ func TestTheImageRunsANode(t *testing.T) {
 	if !strings.Contains(took, `"allowed":true`) {
 		t.Errorf("a take: %s", took)
 	}
-	if got := c.podman("exec", "edge", "openclaw-edge", "version"); got != "openclaw-edge v1.2.3" {
+	if got := c.podman("exec", "edge", "openclaw-edge", "version"); got != "openclaw-edge v1.2.3+0123456789ab" {
 		t.Errorf("version: %s", got)
 	}
 	c.podman("exec", "edge", "openclaw-edge", "health", "--ready")
@@ -119,6 +119,7 @@ func (c *containers) build(version string) {
 
 	dirs := strings.Fields(c.run("go", "env", "GOROOT", "GOCACHE", "GOMODCACHE"))
 	c.buildah("bud", "--isolation=chroot", "--tag=edge", "--build-arg=GO_IMAGE=localhost/golang", "--build-arg=VERSION="+version,
+		"--build-arg=COMMIT=0123456789abcdef",
 		"--volume=/usr:/usr:ro", "--volume="+dirs[0]+":/go/root:ro", "--volume="+dirs[1]+":/go/cache", "--volume="+dirs[2]+":/go/mod:ro",
 		"--file=Containerfile", root)
 }

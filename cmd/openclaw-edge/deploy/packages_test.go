@@ -26,7 +26,7 @@ func TestThePackages(t *testing.T) {
 	if machine, ok := machines[runtime.GOARCH]; ok && !seeds.Long() { // cross-compiling every dependency takes minutes
 		machines, only = map[string]elf.Machine{runtime.GOARCH: machine}, runtime.GOARCH
 	}
-	bash(t, dir, `bash "$OLDPWD/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
+	bash(t, dir, `COMMIT=0123456789abcdef bash "$OLDPWD/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
 		only, strconv.Itoa(3*len(machines)))
 	for arch, machine := range machines {
 		bash(t, dir, "tar -xf openclaw-edge_1.2.3_"+arch+".tar.gz")
@@ -73,7 +73,7 @@ test -z "$(find "$new/above" -name '*openclaw*')"
 
 const installs = `
 dpkg -i new.deb
-test "$(openclaw-edge version)" = "openclaw-edge v1.2.3"
+test "$(openclaw-edge version)" = "openclaw-edge v1.2.3+0123456789ab"
 runuser -u openclaw-edge -- openclaw-edge check /etc/openclaw-edge/edge.yaml
 if runuser -u nobody -- ls /etc/openclaw-edge; then exit 1; fi
 

@@ -10,6 +10,7 @@ mkdir -p "${2:?missing output directory; usage: release.sh v0.1.0 DIR}"
 out=$(realpath "$2")
 architectures=${*:3}
 cd "$(dirname "$0")"
+version_with_commit=$(sh version.sh "$version")
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -21,7 +22,7 @@ for arch in ${architectures:-amd64 arm64}; do
 	mkdir "$files"
 	cp openclaw-edge.service package/* "$files"
 	CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -tags=grpcnotrace -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
-		-ldflags "-s -w -X github.com/openclaw/edge/node.version=$version" -o "$files" ..
+		-ldflags "-s -w -X github.com/openclaw/edge/node.version=$version_with_commit" -o "$files" ..
 	tar -C "$files" --owner=0 --group=0 -czf "$out/openclaw-edge_${version#v}_$arch.tar.gz" openclaw-edge openclaw-edge.service edge.yaml
 	for kind in deb rpm; do
 		(cd "$files" && ARCH=$arch VERSION=$version "$work/nfpm" package -f nfpm.yaml -p $kind -t "$out")
