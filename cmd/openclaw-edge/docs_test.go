@@ -205,7 +205,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 				line, _, _ = strings.Cut(line, " #")
 				line, _, _ = strings.Cut(line, " >")
 				words := strings.Fields(line)
-				if len(words) == 0 || words[0] != "openclaw-edge" || len(words) > 1 && (ctl.Knows(words[1]) || words[1] == "exporter" || words[1] == "schema") {
+				if len(words) == 0 || words[0] != "openclaw-edge" || len(words) > 1 && (ctl.Knows(words[1]) || slices.Contains([]string{"exporter", "schema", "--help"}, words[1])) {
 					continue
 				}
 				if _, err := describe().Parse(words[1:]); err != nil {

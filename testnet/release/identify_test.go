@@ -1,0 +1,45 @@
+package release_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+// Released packages print only a label as their version, so the upgrade guide identifies them by their commands.
+func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the releases")
+	}
+	guide := readFile(t, "../../cmd/openclaw-edge/docs/operations/upgrade.md")
+	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*`).FindString(guide)
+	rows := regexp.MustCompile("(?m)^\\| (?:`(\\w+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)
+
+	binaries := map[string]string{"Later than `" + releases[len(releases)-1] + "`": process.Command(t, "openclaw-edge")}
+	for _, release := range releases {
+		binaries["`"+release+"`"] = releasedBinary(t, release)
+	}
+	for want, binary := range binaries {
+		dir := t.TempDir()
+		if err := os.Symlink(binary, filepath.Join(dir, "openclaw-edge")); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", recipe+" || true") // grep finds nothing in the first release
+		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%q: %v", recipe, err)
+		}
+		commands := append(strings.Fields(string(out)), "") // the last row names no command
+		i := slices.IndexFunc(rows, func(row []string) bool { return slices.Contains(commands, row[1]) })
+		if i < 0 || rows[i][2] != want {
+			t.Errorf("the commands %q lead to row %d of the guide, and not to %s", commands, i+1, want)
+		}
+	}
+}
