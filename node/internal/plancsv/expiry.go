@@ -70,3 +70,14 @@ func (h *header) skipEnded(row *Row) {
 		row.Overrides = nil
 	}
 }
+
+// skipEndedBlock is skipEnded for the block of a row whose Until has been read.
+func (h *header) skipEndedBlock(row *Row) {
+	if row.Blocked == nil || row.Until == nil || row.For != nil {
+		return
+	}
+	if end, err := time.Parse(time.RFC3339, *row.Until); err == nil && !end.After(h.Now) {
+		h.warn(row.Line, "the block ended at %s, and was not imported", end.UTC().Format(time.RFC3339))
+		row.Blocked, row.Until = nil, nil
+	}
+}

@@ -28,7 +28,7 @@ import (
 // Schema has the names that the config defines.
 type Schema struct {
 	Keys, Limits, Plans []string
-	Now                 time.Time // overrides that have expired by this time are skipped
+	Now                 time.Time // overrides and blocks that have expired by this time are skipped
 	Secrets             []string  // names of the hashed keys, whose values must not appear in messages
 
 	// Check, if set, validates a sample of the rows while the file is read. A file that is wrong throughout, or has absurd values, is then
@@ -265,7 +265,11 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 	if !row.hasChange() {
 		return nil
 	}
-	return cmp.Or(h.readID(row), h.readUntil(row))
+	if err := cmp.Or(h.readID(row), h.readUntil(row)); err != nil {
+		return err
+	}
+	h.skipEndedBlock(row)
+	return nil
 }
 
 func (h *header) readID(row *Row) error {

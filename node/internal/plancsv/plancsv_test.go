@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -253,5 +254,14 @@ func TestExpiriesAsPeopleTypeThem(t *testing.T) {
 	}
 	if len(file.Warnings) != 1 || !strings.HasPrefix(file.Warnings[0], `line 1: the column "daily.until" sets no expiry`) {
 		t.Errorf("warnings %q", file.Warnings)
+	}
+}
+
+func TestABlockThatHasEndedIsSkipped(t *testing.T) {
+	later := schema
+	later.Now = time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
+	got := describe("org,plan,blocked,blocked_until\na,pro,x,2030-01-01T00:00:00Z\nb,,x,2030-01-01T00:00:00Z\nc,,x,2030-01-03T00:00:00Z", later)
+	if strings.Count(got, "until:") != 1 || strings.Contains(got, "org=b") || !strings.Contains(got, "line 2: the block ended") {
+		t.Error(got)
 	}
 }
