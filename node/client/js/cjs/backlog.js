@@ -3,10 +3,13 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Backlog = void 0;
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
+const sleep_js_1 = require("./sleep.js");
 const maxJobs = 10_000;
 const holdsProcess = 5_000;
+const closeWithin = 5_000;
 class Backlog {
     #jobs = [];
+    #running = new Set();
     #added = 0;
     #timer;
     #onError;
@@ -19,10 +22,25 @@ class Backlog {
         this.#added = Date.now();
         this.#timer?.ref?.();
         if (this.#jobs.push({ attempt, until: this.#added + lifetime }) === 1)
-            void this.#round();
+            this.track(this.#run());
     }
-    async #round() {
-        for (let left = this.#jobs.length; left > 0; left--) {
+    track(work) {
+        this.#running.add(work);
+        void work.then(() => this.#running.delete(work));
+    }
+    async wait() {
+        const drained = async () => {
+            for (const work of this.#running)
+                await work;
+        };
+        await (0, sleep_js_1.finishesWithin)(closeWithin, drained());
+    }
+    async #run() {
+        for (let left = 1; this.#jobs.length > 0; left--) {
+            if (left === 0) {
+                await this.#pause(1_000);
+                left = this.#jobs.length;
+            }
             const job = this.#jobs[0];
             try {
                 if (Date.now() > job.until)
@@ -38,8 +56,6 @@ class Backlog {
             }
             this.#jobs.shift();
         }
-        if (this.#jobs.length > 0)
-            void this.#pause(1_000).then(() => this.#round());
     }
     #pause(ms) {
         return new Promise((resolve) => {

@@ -186,6 +186,7 @@ class Client {
         this.#scheduler.endHeld();
         if (this.#streams.size > 0)
             await this.#streams.settle(this.#onError);
+        await this.#backlog.wait();
         this.#cluster.close();
     }
     async [symbols_js_1.takeDescribed](limit, { path, description }, refundable) {

@@ -52,13 +52,14 @@ class Lease {
         this.#config = config;
     }
     start() {
-        const { cluster, meter, onError } = this.#config;
+        const { backlog, cluster, meter, onError } = this.#config;
         const done = new AbortController();
         const renewals = this.#keepAlive(done.signal);
         return async () => {
             meter.ended = true;
             done.abort();
             const settled = renewals.then(() => this.#settle()).catch(onError);
+            backlog.track(settled);
             while (!(await (0, sleep_js_1.finishesWithin)(maxExit, settled))) {
                 if (!cluster.draining)
                     return this.#detach("openclaw-edge: no node has responded in time");

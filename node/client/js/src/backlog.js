@@ -1,13 +1,17 @@
 import { UnavailableError } from "./errors.js";
 import { rememberedFor } from "./idempotency.js";
+import { finishesWithin } from "./sleep.js";
 
 const maxJobs = 10_000;
 const holdsProcess = 5_000; // ms after the latest job was added
+const closeWithin = 5_000; // ms
 
 /** Retries refunds and settlements that their callers no longer wait for, one at a time. */
 export class Backlog {
   /** @type {{attempt: () => Promise<unknown>, until: number}[]} The first one is in progress. */
   #jobs = [];
+  /** @type {Set<Promise<void>>} The loop that runs the jobs, and the settlements that may still become jobs. */
+  #running = new Set();
   #added = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
@@ -23,11 +27,30 @@ export class Backlog {
     if (this.#jobs.length >= maxJobs) return this.#giveUp(new Error("too many are waiting"));
     this.#added = Date.now();
     this.#timer?.ref?.();
-    if (this.#jobs.push({ attempt, until: this.#added + lifetime }) === 1) void this.#round();
+    if (this.#jobs.push({ attempt, until: this.#added + lifetime }) === 1) this.track(this.#run());
   }
 
-  async #round() {
-    for (let left = this.#jobs.length; left > 0; left--) {
+  /** Makes `wait` include work that may still add a job. @param {Promise<void>} work  It must not reject. */
+  track(work) {
+    this.#running.add(work);
+    void work.then(() => this.#running.delete(work));
+  }
+
+  /** Waits until no work is left, but for at most five seconds. */
+  async wait() {
+    const drained = async () => {
+      for (const work of this.#running) await work; // also visits work that is added meanwhile
+    };
+    await finishesWithin(closeWithin, drained());
+  }
+
+  /** Attempts the jobs in rounds, a second apart, until none is left. */
+  async #run() {
+    for (let left = 1; this.#jobs.length > 0; left--) {
+      if (left === 0) {
+        await this.#pause(1_000);
+        left = this.#jobs.length;
+      }
       const job = this.#jobs[0];
       try {
         if (Date.now() > job.until) throw new Error("no node has confirmed it in time");
@@ -39,7 +62,6 @@ export class Backlog {
       }
       this.#jobs.shift();
     }
-    if (this.#jobs.length > 0) void this.#pause(1_000).then(() => this.#round());
   }
 
   /** The process may exit during a pause, unless a job was added recently. @param {number} ms */

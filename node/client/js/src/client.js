@@ -258,10 +258,14 @@ export class Client {
     return body.limits ?? [body];
   }
 
-  /** Denies the queued calls that wait in memory, settles open streams, and closes idle connections. Await it before `process.exit`. */
+  /**
+   * Denies the queued calls that wait in memory, settles open streams, waits up to five seconds for background retries, and closes idle
+   * connections. Await it before `process.exit`.
+   */
   async close() {
     this.#scheduler.endHeld();
     if (this.#streams.size > 0) await this.#streams.settle(this.#onError);
+    await this.#backlog.wait();
     this.#cluster.close();
   }
 

@@ -78,13 +78,14 @@ export class Lease {
 
   /** Starts renewing, and returns the function that ends the scope. That never throws, as the work's result or error must reach the caller. */
   start() {
-    const { cluster, meter, onError } = this.#config;
+    const { backlog, cluster, meter, onError } = this.#config;
     const done = new AbortController();
     const renewals = this.#keepAlive(done.signal);
     return async () => {
       meter.ended = true;
       done.abort();
       const settled = renewals.then(() => this.#settle()).catch(onError);
+      backlog.track(settled);
       while (!(await finishesWithin(maxExit, settled))) {
         if (!cluster.draining) return this.#detach("openclaw-edge: no node has responded in time");
       }

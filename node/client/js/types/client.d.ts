@@ -135,7 +135,10 @@ export declare class Client {
     }): Promise<Record<string, any>>;
     /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
     usage(limit: string, key: Key): Promise<Bucket[]>;
-    /** Denies the queued calls that wait in memory, settles open streams, and closes idle connections. Await it before `process.exit`. */
+    /**
+     * Denies the queued calls that wait in memory, settles open streams, waits up to five seconds for background retries, and closes idle
+     * connections. Await it before `process.exit`.
+     */
     close(): Promise<void>;
     /**
      * Returns a result, and how to undo it. That never throws.
