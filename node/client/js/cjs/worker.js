@@ -4,6 +4,7 @@ exports.limiter = limiter;
 const protocol_js_1 = require("./protocol.js");
 const longest = 10_000;
 const most = 10_000;
+const settleDelays = [2_500, 4_000, 8_000, 8_000];
 function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
     if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
         throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
@@ -63,8 +64,16 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
             async function settle(used) {
                 if (!decision.id)
                     return;
-                await ask(`/v1/settle/${decision.id}?${query(byName(used))}`);
-                refused.delete(name);
+                const usage = query(byName(used));
+                const attempt = async () => {
+                    const answer = await ask(`/v1/settle/${decision.id}?${usage}`);
+                    refused.delete(name);
+                    return answer;
+                };
+                if (await attempt())
+                    return;
+                const warn = (reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
+                ctx?.waitUntil(retrySettlement(attempt).catch(warn));
             }
             function meter(response, count) {
                 const used = {};
@@ -112,6 +121,14 @@ class Decision {
         const headers = { "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
         return this.annotate(Response.json(body, { status, headers }));
     }
+}
+async function retrySettlement(attempt) {
+    for (const delay of settleDelays) {
+        await new Promise((resolve) => setTimeout(resolve, delay));
+        if (await attempt())
+            return;
+    }
+    throw new Error("no node has responded");
 }
 const byName = (used) => (typeof used === "number" ? { used } : used);
 const query = (amounts) => Object.entries(amounts).map(([name, n]) => `${name}=${Math.ceil(n)}`).join("&");

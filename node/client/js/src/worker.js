@@ -12,6 +12,9 @@ import { denialOf, digest, encode, Health, isRateLimitHeader, needsHash } from "
 const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
 const most = 10_000; // maximum cached denials; the oldest is evicted
 
+// Milliseconds before each retry of a settlement. Each is longer than a failed node is skipped, and all fit into the 30 s of waitUntil.
+const settleDelays = [2_500, 4_000, 8_000, 8_000];
+
 /**
  * @typedef {object} Config
  * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
@@ -103,11 +106,18 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       const name = await nameOf(who);
       const decision = await decide("reserve", name, amounts ?? { cost }, `&ttl=${ttl}`);
 
-      /** Replaces the estimate with actual usage. @param {number | Amounts} used */
+      /** Replaces the estimate with actual usage. If no node responds, it retries in the background. @param {number | Amounts} used */
       async function settle(used) {
         if (!decision.id) return; // nothing was reserved
-        await ask(`/v1/settle/${decision.id}?${query(byName(used))}`);
-        refused.delete(name); // tokens may have been refunded
+        const usage = query(byName(used));
+        const attempt = async () => {
+          const answer = await ask(`/v1/settle/${decision.id}?${usage}`);
+          refused.delete(name); // tokens may have been refunded
+          return answer;
+        };
+        if (await attempt()) return;
+        const warn = (/** @type {unknown} */ reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
+        ctx?.waitUntil(retrySettlement(attempt).catch(warn)); // callers that do not use meter may have left ctx out
       }
 
       /**
@@ -174,6 +184,15 @@ class Decision {
     const headers = { "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
     return this.annotate(Response.json(body, { status, headers }));
   }
+}
+
+/** Repeats a settlement until a node responds. Nodes count it only once. @param {() => Promise<unknown>} attempt */
+async function retrySettlement(attempt) {
+  for (const delay of settleDelays) {
+    await new Promise((resolve) => setTimeout(resolve, delay));
+    if (await attempt()) return;
+  }
+  throw new Error("no node has responded");
 }
 
 /** @param {number | Amounts} used @returns {Amounts} */
