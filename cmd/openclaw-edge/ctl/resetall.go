@@ -123,8 +123,10 @@ func placesOf(key string) []string {
 	return places
 }
 
-// isPrepaid reports whether a balance consists only of purchased top-ups. The reset of a group skips limits by the same rule.
-func isPrepaid(u *api.Used) bool { return u.Window == "lifetime" && u.Capacity == 0 && u.ToppedUp > 0 }
+// isPrepaid reports whether a key has spent top-ups that never expire, which a reset would give back. Top-ups are spent after the capacity.
+func isPrepaid(u *api.Used) bool {
+	return u.Window == "lifetime" && u.ToppedUp > 0 && u.Used > u.Capacity
+}
 
 func (p *resetPlan) execute(s *session) error {
 	var done atomic.Int64
