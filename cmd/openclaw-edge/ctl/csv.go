@@ -40,6 +40,9 @@ func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 			others = append(others, api.EscapeCell(then))
 		}
 		for i, text := range texts {
+			if text == api.NoValue { // many CSV readers reject a NUL byte
+				text = ""
+			}
 			texts[i] = api.EscapeCell(text)
 		}
 		_ = out.Write(append(texts, others...)) // out.Error reports a failed write below
