@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 )
 
 const (
@@ -15,11 +16,12 @@ const (
 	allCells = 33               // the number of takes, a cellStep apart, that count at once
 )
 
-// minuteLimit is a limiter with one limit of some tokens per minute. Its clock moves only in pass.
+// minuteLimit is a limiter with one limit of some tokens per minute. Its clocks move only in pass.
 type minuteLimit struct {
 	*Limiter
 	tb   testing.TB
 	keys []string
+	now  time.Time // the time of day
 }
 
 // newMinuteLimit returns a sliding window, or a token bucket with the same capacity and average rate.
@@ -32,10 +34,25 @@ func newMinuteLimit(tb testing.TB, sliding bool, capacity int64, keys []string) 
 			tb.Fatal(err)
 		}
 	}
-	return &minuteLimit{n, tb, keys}
+	m := &minuteLimit{n, tb, keys, time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	n.clock.Wall = func() time.Time {
+		time.Now() // a real node reads the system clock here, and the benchmark has to include that cost
+		return m.now
+	}
+	alone := &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-1"}}}
+	n.clock.View = func() *gossip.View { return alone }
+	n.refill.Tick(m.now, alone)
+	n.Tick(true)
+	if !n.KnowsTime() {
+		tb.Fatal("the limiter does not know the time, so no cell would expire")
+	}
+	return m
 }
 
-func (m *minuteLimit) pass(d time.Duration) { m.refill.Shown[crdt.Quorum].Add(int64(d)) }
+func (m *minuteLimit) pass(d time.Duration) {
+	m.refill.Shown[crdt.Quorum].Add(int64(d))
+	m.now = m.now.Add(d)
+}
 
 // takeEach takes one token for each key, and fails unless each take has the given result.
 func (m *minuteLimit) takeEach(allowed bool) {
