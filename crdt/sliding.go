@@ -197,23 +197,30 @@ func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	}
 }
 
-// SlidingWait returns how long it takes until a sliding window has room for an amount, if nothing else is taken meanwhile. r is the present
-// reading. An amount above the capacity stands for several takes in a row, each of which is made as early as possible.
-func (b *Bucket) SlidingWait(d *Definition, r Instant, amount Milli) time.Duration {
+// SlidingWaits returns how long it takes until a sliding window has room for an amount, and until it is empty, if nothing else is taken
+// meanwhile. r is the present reading. An amount above the capacity stands for several takes in a row, each of which is made as early as possible.
+func (b *Bucket) SlidingWaits(d *Definition, r Instant, amount Milli) (fits, empty time.Duration) {
 	if d.Capacity == 0 || amount <= 0 {
-		return 0
+		return 0, 0
 	}
 	const maxWait = 50 * 365 * day
 	now, _ := d.cellTime(r)
 	fullWindows, rest := (amount-1)/d.Capacity, (amount-1)%d.Capacity+1
-	wait := b.cells.Wait(d.slidingWindow(), now, int64(d.Capacity-rest))
-	wait += min(time.Duration(fullWindows), maxWait/d.Sliding) * d.Sliding
-	if missing := amount - b.left(d, b.filledAt(d, r)+Milli(b.sum)); missing > 0 {
-		// Refill is rounded down from the clock's zero, so counting from there gives the exact time.
-		refilled := d.Rate.Time(d.Rate.Fill(0, max(r, b.Mark)) + missing)
-		wait = max(wait, refilled-time.Duration(r))
+	fits = b.cells.Wait(d.slidingWindow(), now, int64(d.Capacity-rest))
+	fits += min(time.Duration(fullWindows), maxWait/d.Sliding) * d.Sliding
+	empty = b.cells.UntilEmpty(d.slidingWindow(), now)
+
+	level := b.left(d, b.filledAt(d, r)+Milli(b.sum))
+	return max(fits, b.untilRefilled(d, r, amount-level)), max(empty, b.untilRefilled(d, r, d.Capacity-level))
+}
+
+// untilRefilled returns how long after reading r the token bucket has refilled an amount.
+func (b *Bucket) untilRefilled(d *Definition, r Instant, amount Milli) time.Duration {
+	if amount <= 0 {
+		return 0
 	}
-	return wait
+	// Refill is rounded down from the clock's zero, so counting from there gives the exact time.
+	return d.Rate.Time(d.Rate.Fill(0, max(r, b.Mark))+amount) - time.Duration(r)
 }
 
 // joinCells merges the cells of a peer, which may be nil. Unlike slots, cells do not belong to a generation.

@@ -69,7 +69,10 @@ func (p *slidingPlayer) take(cost Milli, hasRefunds bool) {
 	if p.log.since(p.now-longest)+cost <= p.d.Capacity {
 		p.Fatalf("seed %d: %v tokens were denied at %v", p.seed, cost.Tokens(), p.now)
 	}
-	wait := p.bucket.SlidingWait(p.d, p.reading(p.now), cost)
+	wait, empty := p.bucket.SlidingWaits(p.d, p.reading(p.now), cost)
+	if !p.fitsAfter(empty, p.d.Capacity) || p.fitsAfter(empty-1, p.d.Capacity) {
+		p.Fatalf("seed %d: the window is not empty %v after %v", p.seed, empty, p.now)
+	}
 	if !p.fitsAfter(wait, cost) || p.fitsAfter(wait-1, cost) {
 		p.Fatalf("seed %d: the wait of %v at %v is not when the cost fits", p.seed, wait, p.now)
 	}

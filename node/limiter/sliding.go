@@ -64,8 +64,9 @@ func (n *Limiter) slidingWaitPastOverride(d *Decision, key string, next *Limit, 
 	_, b := n.CopyBucket(d.Limit, key)
 	debt := b.UsedAt(&crdt.Definition{Rate: d.Limit.Rate}, d.Limit.Reading()+crdt.Instant(left)) - d.Limit.Capacity // see limit.CarryDebt
 	untilRepaid := left + next.Rate.Time(max(0, debt)+d.want()-next.Capacity)
-	b.Forgive(0) // so that SlidingWait only considers the cells
-	return n.withMargin(next, max(untilRepaid, b.SlidingWait(&next.Definition, next.Reading(), d.want())))
+	b.Forgive(0) // so that SlidingWaits only considers the cells
+	untilLeft, _ := b.SlidingWaits(&next.Definition, next.Reading(), d.want())
+	return n.withMargin(next, max(untilRepaid, untilLeft))
 }
 
 // refundTake gives back a take that was made at a time in Unix milliseconds. It gives back nothing if the key has been reset since.

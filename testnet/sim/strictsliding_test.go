@@ -98,13 +98,7 @@ func playStrictSliding(t *testing.T, seed uint64, nodes int, story func(c *slidi
 	must(t, err)
 	base := &strictCluster{joins: map[string][]string{}, grants: map[strictBucket][]*grant{}, snapshots: seed%2 == 0}
 	c := &slidingCluster{base, map[strictBucket][]*grant{}}
-	tune := func(cfg *config.Config) error {
-		tick := cfg.Tick
-		err := c.tune(cfg)
-		cfg.Tick = tick // a sliding window is only exact with the tick that the node chooses
-		return err
-	}
-	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: tune}, func(t *testing.T, cluster *sim.Cluster) {
+	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: c.tune}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t, c.random = cluster, t, rand.New(rand.NewPCG(seed, 0x511d))
 		defer c.clients.Wait()
 		for range nodes {

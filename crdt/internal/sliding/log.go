@@ -139,6 +139,20 @@ func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration)
 	return wait
 }
 
+// UntilEmpty returns how long it takes from now until Used is 0. Unlike Wait, it does not have to add up the cells.
+func (l *Log) UntilEmpty(w Window, now time.Duration) time.Duration {
+	if l == nil {
+		return 0
+	}
+	from, to := l.live(w, now)
+	for i := to - 1; i >= from; i-- {
+		if l.cells[i].count() > 0 {
+			return l.cells[i].last + w.lifetime() - now
+		}
+	}
+	return 0
+}
+
 // Expire drops the cells that do not count at a time.
 func (l *Log) Expire(w Window, now time.Duration) {
 	if from, to := l.live(w, now); to-from < len(l.cells) {

@@ -24,5 +24,5 @@ func (s *Store) SlidingWaits(l *Limit, key string, amount crdt.Milli) (fits, emp
 	if found := s.view(sh.find(hash, l.Series, key), l, key); found.entry != nil {
 		b = &found.Bucket
 	}
-	return b.SlidingWait(&l.Definition, r, amount), b.SlidingWait(&l.Definition, r, l.Capacity)
+	return b.SlidingWaits(&l.Definition, r, amount)
 }

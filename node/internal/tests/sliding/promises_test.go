@@ -324,3 +324,13 @@ func TestATakeFromBeforeAnEditIsRefundedFromTheTokenBucket(t *testing.T) {
 		s.used(5*second, 4)
 	})
 }
+
+func TestTheWaitConsidersAnOverrideThatEnds(t *testing.T) {
+	everywhere(t, func(s *story) {
+		s.want(`PUT /-/plans/user=k {"overrides":{"api":{"capacity":2,"for":"20s"}}}`, "^200 ")
+		s.take(2)
+		if at := s.denied(1) + time.Since(s.began); at < 20*second || at > 22*second {
+			s.Errorf("a take may retry at %v, but the override ends at 20s", at)
+		}
+	})
+}
