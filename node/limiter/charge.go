@@ -142,7 +142,11 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // a surplus could only pay for takes in the current window
 			b.Discard()
 		}
-		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), b.OwnSlot())
+		used := b.Used()
+		if l.Shadow && l.Sliding > 0 { // it records no debt, and its cells can hold more than its token bucket
+			used = max(used, b.InWindow())
+		}
+		b.Charge(&l.Definition, r, min(amount, max(0, most-used)), b.OwnSlot())
 	}
 	return true
 }
