@@ -34,6 +34,23 @@ func (n *Limiter) waitsOf(d *Decision, key string) {
 	}
 }
 
+// waitForEarlierAsks extends the wait of a denied ask if earlier asks of the same request take from the same sliding window. Their takes have been
+// undone, so the bucket alone would suggest that the request fits sooner than it does.
+func (n *Limiter) waitForEarlierAsks(a *Ask, earlier []Ask) {
+	if a.Limit.Sliding == 0 || a.Allowed || a.Shared || a.RetryAfter == api.Never {
+		return
+	}
+	var tokens int64
+	for i := range earlier {
+		if e := &earlier[i]; e.Allowed && e.Limit.Name == a.Limit.Name && e.Key == a.Key {
+			tokens += e.Cost
+		}
+	}
+	if tokens > 0 {
+		a.RetryAfter = max(a.RetryAfter, SlidingWait(n, a.Limit, a.Key, tokens+max(1, a.Cost)))
+	}
+}
+
 // SlidingWait returns the time until a sliding window can have allowed the given number of further tokens. A number above the capacity stands for
 // several takes in a row.
 func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {

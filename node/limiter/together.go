@@ -112,6 +112,7 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 		}
 		if a.TooLarge || a.mayWait() {
 			n.waitFor(&a.Decision, a.Key)
+			n.waitForEarlierAsks(a, asks[:i])
 		}
 		if a.LockedFor > 0 {
 			a.waitForLockout()
