@@ -168,15 +168,23 @@ func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
 		l.cells = append(l.cells, cell{start: now - now%w.step(), first: now, last: now})
 	}
 	c := l.newest()
+	if c.net < c.cleared { // several nodes have refunded the same tokens, and the surplus must not pay for this take
+		c = l.splitStep(now)
+	}
 	s := c.shareOf(by)
 	if s.taken > maxShare {
-		start := max(now, c.start+1)
-		l.cells = append(l.cells, cell{start: start, first: start, last: start})
-		c = l.newest()
+		c = l.splitStep(now)
 		s = c.shareOf(by)
 	}
 	c.first, c.last = min(c.first, max(c.start, now)), max(c.last, now)
 	l.raise(c, s, n, 0)
+}
+
+// splitStep starts another cell before the step of the newest one has ended, and returns it.
+func (l *Log) splitStep(now time.Duration) *cell {
+	start := max(now, l.newest().start+1)
+	l.cells = append(l.cells, cell{start: start, first: start, last: start})
+	return l.newest()
 }
 
 func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
