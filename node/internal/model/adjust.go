@@ -33,6 +33,10 @@ func (m *Model) Credit(r Request, nodes int) {
 		if debt := b.Used - capacity*Token; nodes > 1 && tokens > capacity && -b.Margin < debt && debt < b.Margin {
 			m.Forget(b, ConcurrentCredits) // either may apply
 		}
+		if l.Sliding > 0 {
+			m.reach(SlidingCredited, tokens > 0 && len(b.log) > 0)
+			b.undoNewest(tokens*Token, tokens*Token*int64(nodes)) // simultaneous credits may undo the same takes
+		}
 		if min(tokens*Token, b.Used) <= capacity*Token {
 			tokens *= int64(nodes)
 		}
@@ -45,6 +49,11 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 	b.requested = true
 	if tokens > 0 {
 		b = m.servedBy(b)
+	}
+	if tokens > 0 && m.Config.Limit(b.Limit).Sliding > 0 {
+		m.chargeSliding(b, tokens*Token)
+		m.noteWrite(b, tokens)
+		return
 	}
 	used := max(0, b.Used+tokens*Token)
 	if m.Config.Limit(b.Limit).UsesRefillClock() || b.Overflow {
@@ -63,5 +72,6 @@ func (m *Model) maxUsed(b *Bucket) int64 {
 	case l.Carries():
 		return math.MaxInt64 // histories do not reach a day's worth
 	}
-	return size.Capacity*Token + max(size.Capacity*Token, size.Rate.Over(24*time.Hour))
+	const milli = Token / 1000 // the product counts in thousandths of a token
+	return size.Capacity*Token + max(size.Capacity*Token, size.Rate.Over(24*time.Hour)/milli*milli)
 }

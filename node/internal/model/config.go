@@ -54,12 +54,13 @@ func (r Rate) timeFor(amount int64) time.Duration {
 	return time.Duration(float64(amount) / Token / float64(r) * float64(week))
 }
 
-// Limit is one entry under limits. It has a refill rate, a Window or InFlight.
+// Limit is one entry under limits. It has a refill rate, a Window, Sliding or InFlight.
 type Limit struct {
 	Name string
 	Key  []string // names of the parts; none: global
 	Size
 	Window     string
+	Sliding    time.Duration  // the length of a sliding window, which must divide a week; Window is then empty
 	Starts     int            // day of the month; 0: the first
 	Zone       *time.Location // nil: UTC
 	Then       string         // the quota that is spent next

@@ -116,9 +116,14 @@ func (m *Model) resize(change func()) {
 			b.Margin += max(rate, was.Rate).Tolerance()
 		}
 		l, size := m.Config.Limit(b.Limit), m.SizeOf(b)
+		m.adaptLog(b, config.Limit(b.Limit).Sliding)
+		b.mayOwe = b.mayOwe || size != was
 		if l.UsesRefillClock() && (size.Capacity < was.Capacity || l.Shadow && !config.Limit(b.Limit).Shadow) {
 			debt := max(0, b.Used-was.Capacity*Token)
 			b.Used = min(b.Used, size.Capacity*Token+debt, m.maxUsed(b))
+		}
+		if size.Rate < was.Rate {
+			b.Used = min(b.Used, m.maxUsed(b))
 		}
 	}
 }
@@ -213,7 +218,11 @@ func (m *Model) SizeOf(b *Bucket) Size {
 	if l.Rate == 0 {
 		override.Rate = 0
 	}
-	return size.with(override)
+	size = size.with(override)
+	if l.Sliding > 0 {
+		size.Rate = slidingRate(size.Capacity, l.Sliding)
+	}
+	return size
 }
 
 // with returns s with the fields that other sets.

@@ -174,7 +174,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
 	b := m.getOrCreate(l, r.Keys, size)
-	v := Verdict{Limit: l, Report: r.Report, Bucket: *b, Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
+	v := Verdict{Limit: l, Report: r.Report, Bucket: m.Visible(b), Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
@@ -182,7 +182,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	blocked := m.isBlocked(b)
 	if r.served && !blocked && sizeOK && !l.exempts(r.Keys) && need <= v.Effective() {
 		b = m.servedBy(b)
-		v.Bucket = *b
+		v.Bucket = m.Visible(b)
 	}
 	b.requested = b.requested || r.served
 	v.Level = v.Effective()*Token - m.Used(b)
@@ -208,10 +208,10 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 		v.Outcome = RateLimited
 	case b.Unknown:
 		v.Unsure = true
-	case v.Level+b.Margin < need*Token:
+	case v.Level+v.Bucket.Margin < need*Token:
 		v.Outcome, v.Unsure = RateLimited, v.AfterUnsure
 	default:
-		v.Unsure = v.Level-b.Margin < need*Token || v.locks() && m.Now.Before(v.Lock.AtMost)
+		v.Unsure = v.Level-v.Bucket.Margin < need*Token || v.locks() && m.Now.Before(v.Lock.AtMost)
 	}
 	return v
 }
@@ -310,6 +310,7 @@ func (m *Model) Apply(node int, d Decision) {
 	if d.Outcome == RateLimited {
 		defer m.noteRetry(d, m.RetryAfter(d))
 	}
+	m.tallySliding(d)
 	m.reach(ChainSplit, len(d.Spent()) > 1)
 	for _, v := range ByQuota(d.Verdicts) {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
@@ -320,6 +321,7 @@ func (m *Model) Apply(node int, d Decision) {
 			m.adjust(b, v.Cost)
 		default:
 			b.Used += v.Cost * Token
+			m.logTake(b, v.Cost*Token, v.Cost*Token)
 			m.noteWrite(b, v.Cost)
 			if v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() {
 				m.Forget(b, ShadowVerdict)

@@ -3,6 +3,7 @@
 //
 //	config.go        limits, groups and plans
 //	windows.go       when windows end, and what carries over
+//	sliding.go       sliding windows
 //	conditions.go    when and unless
 //	keys.go          how keys are normalized, and which are exempt
 //	model.go         the state, and how it changes with time

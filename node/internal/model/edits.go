@@ -132,6 +132,9 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 		}
 	}
 	for id, was := range before.buckets {
+		if b, window := m.buckets[id], before.Config.Limit(id.Limit).Sliding; b != nil && window > 0 {
+			m.adaptLog(b, window) // takes may have left the old window meanwhile
+		}
 		if b := m.buckets[id]; b != nil && m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 {
 			old, rate := before.SizeOf(was).Rate, m.SizeOf(b).Rate
 			b.Margin += min(was.Used+was.Margin, max(old-rate, rate-old).Over(m.Now.Sub(before.Now)))
@@ -141,6 +144,7 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 
 // catchUp records that the refill clock follows the clock of strict limits from now on, from which restarts have withheld nothing.
 func (m *Model) catchUp() {
+	m.shiftLogs(m.behind, 0)
 	for _, b := range m.buckets {
 		if l := m.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 {
 			b.Margin += m.SizeOf(b).Rate.Over(m.behind)
@@ -226,6 +230,8 @@ func (m *Model) bringBack(l Limit) {
 		}
 		b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn
 		if l.UsesRefillClock() {
+			b.log, b.mayOwe = a.log, true
+			m.adaptLog(b, a.limit.Sliding)
 			m.refillReturned(b, a)
 		}
 	}
@@ -257,6 +263,9 @@ func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 // meanwhile, it is only known not to have lost tokens.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
+	if size.Rate < a.size.Rate {
+		b.Used = min(b.Used, m.maxUsed(b))
+	}
 	if size.Capacity < a.size.Capacity || l.Shadow {
 		b.Used = min(b.Used, size.Capacity*Token+max(0, b.Used-a.size.Capacity*Token), m.maxUsed(b))
 	}

@@ -30,7 +30,8 @@ func (m *Model) Reset(r Request) {
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {
-				b.Used, b.Margin = 0, 0
+				m.reach(SlidingReset, len(b.log) > 0)
+				b.Used, b.Margin, b.log = 0, 0, nil
 				if !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
 					b.resetAt = m.Now
 				}
@@ -108,6 +109,7 @@ func (m *Model) MayStillWait() {
 
 // PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
 func (m *Model) PauseClock(d time.Duration) {
+	m.shiftLogs(0, d)
 	for id, lock := range m.locks {
 		if m.Now.Before(lock.AtMost) {
 			lock.AtMost = lock.AtMost.Add(d)

@@ -65,6 +65,9 @@ type Bucket struct {
 	credited  bool  // something was given back
 	mayReturn int64 // usage that was cleared during the current short window: see MayMissErasure
 
+	log    []loggedTake // of a sliding window, oldest first; never modified, so that copies can share it
+	mayOwe bool         // Used may exceed the sum of the log: see sliding.go
+
 	chargedAt time.Time
 	resetAt   time.Time // a reset in a window without a charge leaves no record
 }
@@ -120,7 +123,7 @@ func (m *Model) Used(b *Bucket) int64 {
 	if m.Config.Limit(b.Limit).InFlight {
 		return m.Reserved(b) * Token
 	}
-	return b.Used
+	return m.Visible(b).Used
 }
 
 // Advance lets time pass: buckets refill, windows end, and reservations, blocks and overrides expire.
@@ -144,7 +147,11 @@ func (m *Model) advance(now time.Time) {
 		}
 		m.refill(b, now.Sub(m.Now))
 	}
+	passed := now.Sub(m.Now)
 	m.Now = now
+	for _, b := range m.buckets {
+		m.slide(b, passed)
+	}
 	m.takeOver()
 	m.expire()
 	m.expireBlocks()
@@ -182,6 +189,7 @@ func (m *Model) StopAll() {
 	m.PauseClock(time.Second * 5 / 4)
 	m.behind += time.Second * 5 / 4
 	for _, b := range m.buckets {
+		m.reach(SlidingStopped, len(b.log) > 0)
 		m.reach(ShortWindowStopped, b.Used > 0 && m.Config.Limit(b.Limit).Carries())
 		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {
 			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) + perSecond*5/4

@@ -204,6 +204,10 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 		m.adjustUnplaced(p, tokens, m.Now)
 		return
 	}
+	if tokens < 0 && m.Config.Limit(b.Limit).Sliding > 0 {
+		m.refundSliding(b, -tokens*Token, p.Made)
+		return
+	}
 	if tokens < 0 || !m.Config.Limit(b.Limit).exempts(b.Keys) { // the address may have become exempt while its estimate was held
 		m.adjust(b, tokens)
 	}

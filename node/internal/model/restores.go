@@ -45,6 +45,7 @@ func (m *Model) RestoreIntoEmpty() {
 	}
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
+		m.reach(SlidingRestored, len(b.log) > 0)
 		if l.Carries() {
 			b.Used, b.Margin, b.mayReturn = 0, 0, 0
 		}

@@ -5,7 +5,8 @@ import "slices"
 // Vague returns the buckets whose usage a tolerance has left open, and that one reading would settle. They include overflow buckets.
 func (m *Model) Vague() []*Bucket {
 	return slices.DeleteFunc(m.allBuckets(), func(b *Bucket) bool {
-		return !b.Unknown && b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.hasUnsureEstimate(b)
+		isNarrow := b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.Config.Limit(b.Limit).Sliding > 0 // a reading does not show the times of takes
+		return !b.Unknown && isNarrow || m.hasUnsureEstimate(b)
 	})
 }
 
@@ -21,6 +22,10 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	tolerance := m.SizeOf(b).Rate.Tolerance()
 	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance {
 		return false
+	}
+	if m.Config.Limit(b.Limit).Sliding > 0 {
+		m.resumeSliding(b, used)
+		return true
 	}
 	if b.Unknown {
 		b.Previous = previous

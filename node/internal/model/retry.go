@@ -54,6 +54,9 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 	if v.Shares != nil {
 		return m.waitForChain(v)
 	}
+	if v.Limit.Sliding > 0 {
+		return m.waitForSliding(v)
+	}
 	used, room := v.Effective()*Token-v.Level, (v.Effective()-max(1, v.Cost))*Token
 	low, high := max(0, used-v.Bucket.Margin), used+v.Bucket.Margin
 	if v.Bucket.Unknown {

@@ -20,6 +20,22 @@ const (
 	ChainSettledLate   Feature = "a chain is settled after a reset or the end of a window"
 	RefundedLate       Feature = "a take is refunded after the end of its window"
 	ResetKeepsEstimate Feature = "a reset with a key clears usage next to an estimate"
+
+	SlidingAllowed         Feature = "a take from a sliding window is allowed"
+	SlidingDenied          Feature = "a sliding window is exhausted"
+	SlidingDeniedInGroup   Feature = "a sliding window denies a request with several limits"
+	SlidingDeniedInShadow  Feature = "a sliding window in shadow mode would deny"
+	SlidingDeniedStrictly  Feature = "a strict sliding window denies"
+	SlidingDeniedByAccount Feature = "a sliding window denies at the capacity of a plan or an override"
+	SlidingLocked          Feature = "a sliding window denies during a lockout"
+	SlidingDebt            Feature = "a charge puts a sliding window in debt"
+	SlidingRefundedOlder   Feature = "a take is refunded from an older cell than the newest"
+	SlidingRefundedLate    Feature = "a take is refunded after it has left its sliding window"
+	SlidingCredited        Feature = "a sliding window with takes is credited"
+	SlidingReset           Feature = "a sliding window with takes is reset"
+	SlidingEdited          Feature = "an edit begins, ends or changes a sliding window with usage"
+	SlidingStopped         Feature = "all nodes stop with takes in a sliding window"
+	SlidingRestored        Feature = "a sliding window with takes is restored into an empty cluster"
 )
 
 // Tally counts what has happened in a history. Copies of a Model share it.

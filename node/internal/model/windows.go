@@ -20,8 +20,8 @@ func (l Limit) Length() time.Duration {
 // Carries reports whether the window is shorter than a minute. Usage above the capacity then counts in the next windows.
 func (l Limit) Carries() bool { return 0 < l.Length() && l.Length() < time.Minute }
 
-// UsesRefillClock reports whether the limit has a refill rate or a window that is shorter than a minute.
-func (l Limit) UsesRefillClock() bool { return l.Rate > 0 || l.Carries() }
+// UsesRefillClock reports whether the limit has a refill rate, a sliding window, or a fixed window that is shorter than a minute.
+func (l Limit) UsesRefillClock() bool { return l.Rate > 0 || l.Sliding > 0 || l.Carries() }
 
 // KeepsPrevious reports whether the limit is a quota with a window of a day or longer.
 func (l Limit) KeepsPrevious() bool {

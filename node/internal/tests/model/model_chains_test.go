@@ -32,7 +32,7 @@ var chainOperations = []weightedOperation{
 	{2, takeThrough((*world).redisTake, nil)},
 	{2, takeThrough((*world).redisDecide, nil)},
 	{2, takeThrough((*world).nodeDecide, forGo)},
-	{1, takeThrough((*world).clientMiddleware, forMiddleware)},
+	{1, takeThrough((*world).clientMiddleware, forClient)},
 	{2, takeBatch},
 	{2, takeEnvoy},
 	{8, takeWithKey},

@@ -18,6 +18,7 @@ type generator struct {
 	config  model.Config // the initial one
 	callers []model.Keys
 	nodes   int
+	sliding bool // most limits are sliding windows
 }
 
 func pick[T any](g *generator, options ...T) T { return options[g.IntN(len(options))] }
@@ -94,7 +95,7 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.WarnAt = nil },
 	yaml:  func(l model.Limit) string { return yamlList("%d%%", l.WarnAt) },
 }, {
-	name: "max_buckets", percent: 20, applies: func(l model.Limit) bool { return !l.InFlight && !l.Strict },
+	name: "max_buckets", percent: 20, applies: func(l model.Limit) bool { return !l.InFlight && !l.Strict && l.Sliding == 0 },
 	set:   func(g *generator, l *model.Limit) { l.MaxBuckets = 1 + g.IntN(3) },
 	clear: func(l *model.Limit) { l.MaxBuckets = 0 },
 	yaml:  func(l model.Limit) string { return when(l.MaxBuckets > 0, fmt.Sprint(l.MaxBuckets)) },
@@ -186,9 +187,13 @@ func (g *generator) key() []string {
 		{queryKey}, {cookieKey}, {"org", queryKey}, {model.HostKey}, {model.HostKey, "user"}, nil}...)
 }
 
-// setKind gives a limit a refill rate, a window or in_flight.
+// setKind gives a limit a refill rate, a fixed or sliding window, or in_flight.
 func (g *generator) setKind(l *model.Limit) {
-	l.Rate, l.Window, l.InFlight = 0, "", false
+	l.Rate, l.Window, l.Sliding, l.InFlight = 0, "", 0, false
+	if g.sliding && g.percent(65) {
+		l.Sliding = g.slidingWindow()
+		return
+	}
 	switch n := g.IntN(100); {
 	case n < 40:
 		l.Rate = g.rate()
@@ -342,6 +347,7 @@ func limitYAML(l model.Limit) string {
 	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
 	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
 	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true") + when(l.Then != "", ", then: "+l.Then)
+	text += slidingYAML(l.Sliding)
 	for _, s := range settings {
 		text += when(s.yaml(l) != "", ", "+s.name+": "+s.yaml(l))
 	}

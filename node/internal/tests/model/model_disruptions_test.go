@@ -109,12 +109,30 @@ func crashNode(w *world, g *generator) {
 			w.model.Forget(b, model.CrashLoss)
 			continue
 		}
+		if v.Limit.Sliding > 0 {
+			w.followLostTake(b, without, lost.Visible(without))
+			continue
+		}
 		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) && w.model.Tolerates(model.CrashLoss) {
 			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 		}
 		if b.Previous != without.Previous { // its window has ended meanwhile, with or without the take
 			w.model.Forget(b, model.CrashLoss)
 		}
+	}
+}
+
+// followLostTake tells the model whether a crash has lost the last take of a sliding window. without is the bucket in a model that lacks the take,
+// and visible is its usage there.
+func (w *world) followLostTake(b, without *model.Bucket, visible model.Bucket) {
+	got, _ := w.readBucket(b)
+	kept := w.model.Visible(b)
+	switch {
+	case kept.Used == visible.Used, !isNear(got.Used, visible.Used, visible.Margin):
+	case isNear(got.Used, kept.Used, kept.Margin):
+		w.model.Forget(b, model.CrashLoss)
+	case w.model.Tolerates(model.CrashLoss):
+		b.LoseTake(without)
 	}
 }
 

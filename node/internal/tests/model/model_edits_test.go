@@ -22,10 +22,12 @@ func (g *generator) editLimit(c *model.Config, l *model.Limit) {
 		l.Rate = g.rate()
 	case n < 6 && l.Window != "":
 		l.Window = g.quotaWindow()
+	case n < 6 && l.Sliding > 0:
+		l.Sliding = g.slidingWindow()
 	case n < 8:
 		g.setKind(l)
 	case n == 12: // the shortest way to lift a limit
-		l.Size, l.Window, l.InFlight = model.Size{Capacity: model.Unlimited}, "lifetime", false
+		l.Size, l.Window, l.Sliding, l.InFlight = model.Size{Capacity: model.Unlimited}, "lifetime", 0, false
 	case n < 10:
 		l.Key = g.key()
 	case n == 10 && len(c.Limits) > 1:

@@ -23,16 +23,21 @@ func (k *keyedTake) url(verb string) string { return k.call.url(verb, k.param, "
 func (w *world) newKeyParam() string { return fmt.Sprint("idempotency_key=", len(w.history)) }
 
 func takeWithKey(w *world, g *generator) {
-	c, ok := w.callFor(g, takable)
-	if !ok {
-		return
+	if c, ok := w.callFor(g, takable); ok {
+		w.takeWithKey(c)
 	}
+}
+
+// takeWithKey sends a take with a new idempotency key. It returns nil unless the take is allowed.
+func (w *world) takeWithKey(c call) *keyedTake {
 	c.Keyed = true
 	k := &keyedTake{call: c, param: w.newKeyParam(), at: time.Now()}
 	if d := w.decide(w.decodeTake(w.send("POST", k.url("take"), "")), c.Request); d.Outcome == model.Allowed {
 		w.model.RememberTake(k.param, d)
 		k.spent, w.keyed = d.Spent(), append(w.keyed, k)
+		return k
 	}
+	return nil
 }
 
 // pickTake returns a take whose record still lasts, or nil.

@@ -119,6 +119,8 @@ func (w *world) isExplainedByTime(was, now balance) bool {
 	case l.Carries():
 		cleared := max(1, was.Capacity) * float64(l.WindowsBetween(was.at, now.at))
 		least, most = was.Used-was.Reserved-cleared, max(0, was.Used-cleared)
+	case l.Sliding > 0: // a reading does not show when the takes leave
+		least, most = 0, was.Used+was.Capacity*clock.Seconds()/l.Sliding.Seconds()
 	case l.Rate > 0:
 		var tolerance float64
 		if w.model.Tolerates(model.RefillTicks) {

@@ -55,10 +55,13 @@ func TestModelDetectsMutations(t *testing.T) {
 // playUntilFailure runs a build of the model test with a mutation, and stops it at the first history that fails.
 func playUntilFailure(t *testing.T, binary, step string) (string, error) {
 	histories := "Nodes"
-	if step == "" {
-		histories = "(Chains|Nodes)"
-	} else if strings.Contains(step, "chain") {
+	switch {
+	case step == "":
+		histories = "(Chains|Nodes|SlidingWindows)"
+	case strings.Contains(step, "chain"):
 		histories = "Chains"
+	case strings.Contains(step, "sliding"):
+		histories = "SlidingWindows"
 	}
 	cmd := exec.CommandContext(t.Context(), binary, "-test.failfast", "-test.timeout=10m", "-test.run=^Test"+histories+"MatchModel$/nodes=1")
 	cmd.Env = append(os.Environ(), "MODEL_MUTATION="+step, "OPENCLAW_LONG=", "OPENCLAW_SEED=", "OPENCLAW_MODEL_SEEDS=100", "OPENCLAW_MODEL_SHRINK=0")

@@ -27,6 +27,7 @@ const (
 	lockoutFile = "limiter/lockout.go"
 	resetFile   = "limiter/reset.go"
 	matchFile   = "internal/match/match.go"
+	cellsDir    = "../crdt/internal/sliding/"
 	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
 )
 
@@ -103,6 +104,13 @@ var mutations = []mutation{
 	{"set lockouts aside with the usage", asideFile, "r.variant == meaningOf(owner):", "r.variant != 0:"},
 	{"save what is set aside", "internal/store/saved.go", "\t\t\tadd(r)\n", ""},
 	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
+
+	// Steps with "sliding" in their name are tried on the histories with sliding windows.
+	{"refund the own take of a sliding window", "limiter/sliding.go", "n.pastTake(amount, takenAt), b.OwnSlot()", "crdt.PastTake{Amount: amount}, b.OwnSlot()"},
+	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.Tick()", "time.Duration(w) - w.step()"},
+	{"count for at most 33/32 of a sliding window", cellsDir + "window.go", "time.Duration(w) + w.Tick()", "time.Duration(w) + 2*w.step()"},
+	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
+	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
 	// Steps with "chain" in their name are tried on the histories with a chain.
 	{"count no debt in a chain", "limiter/chain.go", "a.Level += max(0, c.levels[i])", "a.Level += c.levels[i]"},

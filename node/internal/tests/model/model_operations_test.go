@@ -36,7 +36,7 @@ var operations = []weightedOperation{
 	{4, takeThrough((*world).redisDecide, nil)},
 	{4, takeThrough((*world).nodeDecide, forGo)},
 	{4, takeThrough((*world).embeddedMiddleware, func(g *generator, c *call) { forGo(g, c); forMiddleware(g, c) })},
-	{4, takeThrough((*world).clientMiddleware, forMiddleware)},
+	{4, takeThrough((*world).clientMiddleware, forClient)},
 	{4, takeEmbedded},
 	{6, takeBatch},
 	{7, takeEnvoy},
@@ -102,6 +102,12 @@ func forMiddleware(g *generator, c *call) {
 	if len(c.Keys) > 1 {
 		c.key = "" // Config.Key returns one value, in which | has no meaning
 	}
+}
+
+// forClient is forMiddleware for node/client, which gives takes from strict limits an idempotency key.
+func forClient(g *generator, c *call) {
+	forMiddleware(g, c)
+	c.Keyed = true
 }
 
 // forGo restores a part of the key that a mistake has removed. Go calls accept such a key, but no other front end can read its bucket.

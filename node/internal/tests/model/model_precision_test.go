@@ -80,7 +80,7 @@ func (s *summary) String() string {
 	return fmt.Sprint(text, "tolerances: ", s.Tolerated)
 }
 
-func (s *summary) check(t *testing.T) {
+func (s *summary) check(t *testing.T, leastReached map[model.Feature]int) {
 	if s.verdicts.exceeds(maxVaguePercent) {
 		t.Errorf("%v decisions have an unsure verdict, want at most %d%%", s.verdicts, maxVaguePercent)
 	}

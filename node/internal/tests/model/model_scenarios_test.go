@@ -23,7 +23,7 @@ type scenario struct {
 func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
 	s, cfg := scenario{w, g, fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)}, w.model.Config.Clone()
 	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, cmp.Or(l.Capacity, 5)
-	if l.Window = pick(g, windows...); l.Window == "" {
+	if l.Window = pick(g, windows...); l.Window == "" && l.Sliding == 0 {
 		l.Rate = pick(g, perMinute(2), fivePer15m, threePer7m)
 	}
 	cfg.Limits = append(cfg.Limits, l)

@@ -15,6 +15,7 @@ package model_test
 //	model_conditions_test.go   when and unless, and the attributes of requests
 //	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_chains_test.go       histories with a spending chain
+//	model_sliding_test.go      histories with sliding windows
 //	model_keyed_test.go        takes, refunds and resets with idempotency keys
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
@@ -60,7 +61,7 @@ func TestNodesMatchModel(t *testing.T) {
 	t.Run("nodes=3", func(t *testing.T) { checkModel(t, newHistory, 3, onThreeNodes, all) })
 	t.Log(all)
 	if all.histories == onOneNode+onThreeNodes && os.Getenv("OPENCLAW_MODEL_SEEDS") == "" {
-		all.check(t)
+		all.check(t, leastReached)
 	}
 }
 

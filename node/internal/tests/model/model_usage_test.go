@@ -56,14 +56,15 @@ func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
 }
 
 func (w *world) compareUsage(got api.Used, b *model.Bucket) {
+	margin := w.model.Visible(b).Margin
 	used, capacity, toppedUp := w.model.Used(b), w.model.SizeOf(b).Capacity, w.model.ToppedUp(b)
 	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+toppedUp)*model.Token-used
 	w.precision.amounts.add(b.Unknown)
 	if got.Key != b.Key || got.Capacity != float64(capacity) || got.ToppedUp != float64(toppedUp) ||
-		!b.Unknown && (!isNear(got.Used, used, b.Margin) || !isNear(got.Reserved, reserved, b.Margin) || !isRemaining(got.Remaining, left, b.Margin)) {
+		!b.Unknown && (!isNear(got.Used, used, margin) || !isNear(got.Reserved, reserved, margin) || !isRemaining(got.Remaining, left, margin)) {
 		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.3f ± %.3f, reserved %.2f, remaining %.2f of %d+%d",
 			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, got.ToppedUp,
-			b.Limit, b.Key, inTokens(used), inTokens(b.Margin), inTokens(reserved), inTokens(left), capacity, toppedUp)
+			b.Limit, b.Key, inTokens(used), inTokens(margin), inTokens(reserved), inTokens(left), capacity, toppedUp)
 	}
 }
 
@@ -97,7 +98,7 @@ func (w *world) compareStep(got int, b *model.Bucket) {
 }
 
 func isNear(tokens float64, usage, margin int64) bool {
-	return math.Abs(tokens-inTokens(usage)) <= inTokens(margin)
+	return math.Abs(tokens-inTokens(usage)) <= inTokens(margin)+1e-9 // for the rounding of floats
 }
 
 // countedKeys returns those of a caller's keys that some limit counts by.
