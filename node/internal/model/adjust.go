@@ -9,7 +9,8 @@ import (
 // Charge counts usage that has already happened. It also counts for blocked customers, and beyond the capacity.
 func (m *Model) Charge(r Request) {
 	for _, l := range m.Config.Resolve(r.Target) {
-		switch cost, _ := m.costOf(r, l); {
+		cost, _ := m.costOf(r, l)
+		switch {
 		case l.InFlight, l.exempts(r.Keys):
 		case l.Then != "":
 			m.chargeChain(l, r.Keys, cost)
@@ -20,8 +21,8 @@ func (m *Model) Charge(r Request) {
 	}
 }
 
-// Credit gives tokens back, on one node or on several at the same moment. Concurrent credits add up, unless each is larger than
-// the effective capacity: such a correction counts once. A credit that names amounts gives back no requests.
+// Credit gives tokens back, on the given number of nodes at the same moment. Concurrent credits add up, unless each is larger than the effective
+// capacity, in which case they count once. A credit that names amounts does not affect limits that count requests.
 func (m *Model) Credit(r Request, nodes int) {
 	for _, l := range m.Config.Resolve(r.Target) {
 		if l.InFlight {
@@ -31,7 +32,7 @@ func (m *Model) Credit(r Request, nodes int) {
 		b, tokens := m.getOrCreate(l, r.Keys, size), r.Amounts[cmp.Or(l.Counts, Cost)]
 		capacity := cmp.Or(size, new(m.SizeOf(b))).Capacity + m.ToppedUp(b)
 		if debt := b.Used - capacity*Token; nodes > 1 && tokens > capacity && -b.Margin < debt && debt < b.Margin {
-			m.Forget(b, ConcurrentCredits) // either may apply
+			m.Forget(b, ConcurrentCredits) // the credits may add up or count once
 		}
 		if l.Sliding > 0 {
 			m.reach(SlidingCredited, tokens > 0 && len(b.log) > 0)
@@ -44,7 +45,7 @@ func (m *Model) Credit(r Request, nodes int) {
 	}
 }
 
-// adjust adds tokens to a bucket's usage, up to the bound on debts, or gives back at most what was used.
+// adjust adds tokens to a bucket's usage, up to the bound on debts. If tokens is negative, it gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
 	b.requested = true
 	if tokens > 0 {
@@ -70,7 +71,7 @@ func (m *Model) maxUsed(b *Bucket) int64 {
 	case l.Shadow, b.Overflow:
 		return size.Capacity * Token
 	case l.Carries():
-		return math.MaxInt64 // histories do not reach a day's worth
+		return math.MaxInt64 // the real bound is a day's worth of windows, which histories do not reach
 	}
 	const milli = Token / 1000 // the product counts in thousandths of a token
 	return size.Capacity*Token + max(size.Capacity*Token, size.Rate.Over(24*time.Hour)/milli*milli)

@@ -13,7 +13,7 @@ func (c Config) Chain(l Limit) []Limit {
 	return append([]Limit{l}, c.Chain(*c.Limit(l.Then))...)
 }
 
-// split divides a cost among balances in order. The last one also gets what none can pay.
+// split divides a cost among balances in order. Whatever the balances cannot cover is added to the last share.
 func split(cost int64, balances []int64) []int64 {
 	shares := make([]int64, len(balances))
 	for i, balance := range balances {
@@ -106,8 +106,8 @@ func (m *Model) usageByPart(res Reservation, used map[string]int64) (usage []int
 	return usage
 }
 
-// divide splits the usage of a chain's reservation like a charge. A quota can also pay what it still holds of the estimate. Once a share
-// belongs to an ended window, or was reset, the reserved shares are filled first.
+// divide splits the usage of a chain's reservation among its quotas, as a charge would. A quota's balance includes the share of the estimate that it
+// still holds. If any share belongs to an ended window or was reset, the reserved shares are filled first.
 func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	isPast := func(p Part) bool { return p.Estimate > 0 && (p.cleared || m.WindowEnded(p)) }
 	reservedFirst := slices.ContainsFunc(parts, isPast)
@@ -131,8 +131,8 @@ func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	return usage
 }
 
-// restByPart returns the estimates that a renewal keeps. Usage empties the shares of a chain in order. A share that is no longer held moves
-// on to later quotas as far as it does not fit.
+// restByPart returns the estimates that a renewal keeps. Usage is subtracted from the shares of a chain in order. A share that is no longer held is
+// reserved again, and whatever does not fit in its quota moves to later quotas.
 func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 	rest := make([]int64, len(res.Parts))
 	for i := 0; i < len(res.Parts); i += 1 + res.Parts[i].followers {

@@ -10,9 +10,9 @@ import (
 
 // Attributes describes the HTTP request that a proxy or a middleware asks about.
 type Attributes struct {
-	Method, Host, Path string            // "": not supplied
-	Headers            map[string]string // no entry: not supplied; "": the request lacks it
-	Query, Cookies     map[string]string // the same; the query is supplied only with the path
+	Method, Host, Path string            // empty if not supplied
+	Headers            map[string]string // a missing entry was not supplied; an empty value means that the request lacks the header
+	Query, Cookies     map[string]string // like Headers; the query is supplied only with the path
 }
 
 // Condition is one entry of when or unless. All its fields must match, each with any of its values.
@@ -20,7 +20,7 @@ type Condition struct {
 	Methods, Hosts, Paths []string
 	Present               []string            // headers that must not be empty
 	Equal                 map[string][]string // by header
-	Query, Cookies        map[string][]string // by name; no values: it must not be empty
+	Query, Cookies        map[string][]string // by name; without values, the parameter must not be empty
 
 	// Regular expressions. Those for the host and the path are further alternatives to Hosts and Paths.
 	HostExpression, PathExpression string

@@ -19,7 +19,7 @@ const (
 	Inherited = -1                // in an override: the capacity of the plan or the limit
 )
 
-// Size is a capacity and a refill rate. In a plan or an override, a rate of 0 keeps the one that would apply otherwise.
+// Size is a capacity and a refill rate. In a plan or an override, a rate of 0 means that the rate is inherited.
 type Size struct {
 	Capacity int64 // tokens
 	Rate     Rate  // 0 for quotas and concurrency limits
@@ -28,12 +28,13 @@ type Size struct {
 // Rate is a number of tokens per week, a unit in which 1/m, 5/15m and 3/7m are all whole numbers.
 type Rate int64
 
-// ticks covers the tick of the refill clock, the early refill of two ticks, and the delay until a new rate reaches all nodes.
+// ticks is how early or late a refill may be. It covers one tick of the refill clock, the early refill of two ticks, and the delay until a new rate
+// reaches all nodes.
 const ticks = 250 * time.Millisecond
 
 const week = 7 * 24 * time.Hour
 
-// Per returns the rate of so many tokens per period. The period must divide a week.
+// Per returns the rate of the given number of tokens per period. The period must divide a week.
 func Per(tokens int64, period time.Duration) Rate { return Rate(tokens * int64(week/period)) }
 
 // Over returns the refill during d, in units of Token.
@@ -57,26 +58,26 @@ func (r Rate) timeFor(amount int64) time.Duration {
 // Limit is one entry under limits. It has a refill rate, a Window, Sliding or InFlight.
 type Limit struct {
 	Name string
-	Key  []string // names of the parts; none: global
+	Key  []string // the names of the key's parts; empty for a global limit
 	Size
 	Window     string
 	Sliding    time.Duration  // the length of a sliding window, which must divide a week; Window is then empty
-	Starts     int            // day of the month; 0: the first
-	Zone       *time.Location // nil: UTC
+	Starts     int            // the day on which a monthly window starts; 0 means the first
+	Zone       *time.Location // nil means UTC
 	Then       string         // the quota that is spent next
 	InFlight   bool
-	Counts     string // name of an amount; "": requests
+	Counts     string // the name of the amount that the limit counts; empty if it counts requests
 	Sized      bool   // sized_by: caller
 	Exempt     []string
 	Shadow     bool
 	Strict     bool
 	WarnAt     []int64 // percent, ascending
-	MaxBuckets int     // 0: never reached
+	MaxBuckets int     // 0 means the default, which histories never reach
 
-	OnPartition  string // "": quorum
+	OnPartition  string // empty means quorum
 	When, Unless []Condition
 	Lockout      time.Duration
-	LockoutMore  []time.Duration // the second and further lockouts
+	LockoutMore  []time.Duration // the durations of the second and later lockouts
 }
 
 // Clone returns a copy whose limits, groups and plans can be replaced without changing c.
@@ -98,7 +99,7 @@ func (c Config) Limit(name string) *Limit {
 	return nil
 }
 
-// HasStrict reports whether any limit is strict. In shadow mode, none is.
+// HasStrict reports whether any limit is strict. A limit in shadow mode does not count as strict.
 func (c Config) HasStrict() bool {
 	return slices.ContainsFunc(c.Limits, func(l Limit) bool { return l.Strict && !l.Shadow })
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Customer is a key's name and a value for it, as a caller sends that. The value of AddressKey may also be a network.
+// Customer is a key's name and a value for it, as a caller sends it. The value of AddressKey may also be a network.
 type Customer struct{ Name, Value string }
 
 // String returns the normalized form, as in org=acme.
@@ -18,20 +18,20 @@ func (c Customer) String() string { return c.Name + "=" + normalize(c.Name, c.Va
 type Account struct {
 	Plan      string
 	Blocked   bool
-	BlockEnds time.Time       // zero: never
+	BlockEnds time.Time       // zero if the block does not expire
 	Overrides map[string]Size // by limit; never modified, so that copies can share it
 
-	OverrideEnds map[string]time.Time // of the overrides that expire, by limit; never modified either
+	OverrideEnds map[string]time.Time // when overrides expire, by limit; never modified, like Overrides
 }
 
-// Change is a write to an account. What it does not name stays as it is.
+// Change is a write to an account. Nil fields, and overrides that it does not list, are left unchanged.
 type Change struct {
 	Plan       *string
 	Blocked    *bool
-	BlockedFor time.Duration   // with Blocked; 0: until it is lifted
+	BlockedFor time.Duration   // how long the block lasts; 0 means until it is lifted
 	Overrides  map[string]Size // by limit
 
-	OverridesFor time.Duration // with Overrides; 0: until they are removed
+	OverridesFor time.Duration // how long the overrides last; 0 means until they are removed
 }
 
 // NoOverride removes an override in a Change.
@@ -103,8 +103,8 @@ func (m *Model) belongsTo(b *Bucket, c Customer) bool {
 	return slices.ContainsFunc(m.customersOf(b), func(part Customer) bool { return part.String() == c.String() })
 }
 
-// resize makes a change that may lower capacities. That creates no new debt on a limit that refills, or whose window carries
-// debts over. Other quotas keep their usage.
+// resize calls change, which may alter the sizes of buckets, and adapts the buckets. A lower capacity creates no new debt on a limit that refills or
+// whose window carries debts over. Other quotas keep their usage.
 func (m *Model) resize(change func()) {
 	before, config := map[*Bucket]Size{}, m.Config
 	for _, b := range m.buckets {
@@ -128,8 +128,8 @@ func (m *Model) resize(change func()) {
 	}
 }
 
-// MayHaveResizedApart records that the sides of a partition have changed a customer, and have refilled and forgiven by the sizes that each knew.
-// That adds no usage. before is a copy from before the partition.
+// MayHaveResizedApart records that a customer was changed during a partition. Each side has refilled and forgiven usage by the sizes that it knew,
+// which can only lower the usage. before is a copy of the model from before the partition.
 func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	for id, was := range before.buckets {
 		if b := m.buckets[id]; m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 && m.belongsTo(b, c) && m.Tolerates(PartitionedAccount) {
@@ -194,16 +194,16 @@ func (m *Model) hasAccount(b *Bucket) bool {
 	})
 }
 
-// SizeOf returns the size that applies to a bucket unless the caller brings one. The last part of the key that has an override,
+// SizeOf returns the size that applies to a bucket unless the caller specifies one. The last part of the key that has an override,
 // or a plan that mentions the limit, decides. What an override leaves out comes from the plan that would apply without it.
 func (m *Model) SizeOf(b *Bucket) Size {
 	l := m.Config.Limit(b.Limit)
 	size, override := Size{l.Capacity, cmp.Or(b.Rate, l.Rate)}, NoOverride
 	if b.Overflow {
-		return l.Size // callers with all rates share it
+		return l.Size // an overflow bucket is shared by callers with any rate
 	}
 	if l.Sized {
-		return size // overrides may be left from another kind of limit
+		return size // ignore overrides that remain from before callers sized the limit
 	}
 	for _, c := range slices.Backward(m.customersOf(b)) {
 		a := m.Account(c)

@@ -13,20 +13,20 @@ const Cost = "cost"
 type Request struct {
 	Target  string // a limit or a group
 	Keys    Keys
-	Amounts map[string]int64 // those that the caller gives, including Cost
-	Size    *Size            // for limits that are sized by callers; nil: their maximum
+	Amounts map[string]int64 // the amounts that the caller sends, including Cost
+	Size    *Size            // for limits that are sized by callers; nil means the limit's maximum
 
-	Attributes *Attributes // nil: the front end has none, so all limits apply
+	Attributes *Attributes // nil if the front end has no attributes, in which case all limits apply
 	Repeated   string      // a key that the request has twice, other than a cookie
 	Second     Keys        // the second value of a cookie that the request has twice
 
-	Reserve      bool // concurrency limits are allowed
+	Reserve      bool // the request is a reservation, so it may include concurrency limits
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
-	Report       bool // it accompanies a report of usage, and has no effect on lockouts
-	Keyed        bool // it has an idempotency key
+	Report       bool // the request accompanies a report of usage, and has no effect on lockouts
+	Keyed        bool // the request has an idempotency key
 
-	served bool // the product has decided it
+	served bool // the request was sent to the product, and is not only a prediction
 }
 
 // Outcome is the result of a request. When its limits disagree, the highest one applies.
@@ -54,12 +54,12 @@ type Verdict struct {
 	Outcome  Outcome
 	Exempt   bool
 	Report   bool  // see Request
-	Locked   bool  // by an earlier denial
+	Locked   bool  // an earlier denial has locked the key out
 	Unsure   bool  // the product may answer either Allowed or RateLimited
 	Cost     int64 // tokens
 	Capacity int64 // tokens, without top-ups
 	ToppedUp int64 // tokens
-	Level    int64 // what was left for this take, in units of Token
+	Level    int64 // the tokens available to this take, in units of Token
 
 	AfterUnsure bool // Level assumes that an earlier, unsure take from this bucket has passed
 
@@ -78,7 +78,7 @@ func (v Verdict) Effective() int64 { return v.Capacity + v.ToppedUp }
 // takes reports whether the cost is taken if the request is allowed.
 func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
 
-// counts reports whether the usage of an allowed request goes to its bucket. A shadow quota also counts what it would have denied.
+// counts reports whether the usage of an allowed request is added to its bucket. A shadow quota also counts requests that it would have denied.
 func (v Verdict) counts() bool {
 	return !v.Exempt && !v.Limit.InFlight && (v.Outcome == Allowed || !v.Limit.UsesRefillClock())
 }
@@ -91,7 +91,8 @@ type Decision struct {
 	keyed bool
 }
 
-// Judge decides on requests that pass or fail together, and that the product has just served. It takes and counts nothing: see Apply.
+// Judge decides on requests that pass or fail together, and that the product has just served. It does not take tokens or count the decision; Apply
+// does.
 func (m *Model) Judge(requests ...Request) Decision {
 	requests = slices.Clone(requests)
 	for i := range requests {
@@ -102,7 +103,7 @@ func (m *Model) Judge(requests ...Request) Decision {
 
 // Predict is Judge for requests that were not sent. Like a bucket's view, it ignores overflow buckets.
 func (m *Model) Predict(requests ...Request) (d Decision) {
-	chains := map[int]Request{} // by verdict
+	chains := map[int]Request{} // the requests of spending chains, by index in d.Verdicts
 	var earlier []Verdict
 	for _, r := range requests {
 		d.keyed = r.Keyed
@@ -129,7 +130,7 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 		}
 	}
 	for i, v := range d.Verdicts {
-		if r, ok := chains[i]; ok { // a chain gets what the other limits of the request leave
+		if r, ok := chains[i]; ok { // chains are judged last, against what the request's other limits leave
 			v = m.judgeChain(r, v, ByQuota(earlier))
 			d.Verdicts[i], earlier = v, append(earlier, v)
 		}
@@ -141,9 +142,10 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 }
 
 func (m *Model) wellFormed(r Request, limits []Limit) bool {
-	settles := m.Config.Limit(r.Target) != nil // a group needs a limit whose usage is known only afterwards
+	settles := m.Config.Limit(r.Target) != nil // a group can only be reserved if it has a concurrency limit or counts an amount
 	for _, l := range limits {
-		if !l.Shadow && (r.lacksKey(l) && l.AppliesTo(r.Attributes) || l.InFlight && !r.Reserve) {
+		missesKey, needsReservation := r.lacksKey(l) && l.AppliesTo(r.Attributes), l.InFlight && !r.Reserve
+		if !l.Shadow && (missesKey || needsReservation) {
 			return false
 		}
 		settles = settles || l.InFlight || l.Counts != ""
@@ -180,7 +182,8 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	}
 	need := max(1, cost) // a cost of 0 asks whether a token is left
 	blocked := m.isBlocked(b)
-	if r.served && !blocked && sizeOK && !l.exempts(r.Keys) && need <= v.Effective() {
+	canTake := !blocked && sizeOK && need <= v.Effective()
+	if r.served && canTake && !l.exempts(r.Keys) {
 		b = m.servedBy(b)
 		v.Bucket = m.Visible(b)
 	}
@@ -216,7 +219,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	return v
 }
 
-// callerSize returns the size that a request brings for a limit, or nil.
+// callerSize returns the size that a request specifies for a limit, or nil if there is none. ok is false if the size is invalid.
 func callerSize(r Request, l Limit) (size *Size, ok bool) {
 	if !l.Sized || r.Size == nil {
 		return nil, true
@@ -255,12 +258,14 @@ func (d *Decision) Follow(got Outcome) {
 	}
 }
 
-// mayBeReplay reports whether the coordinator is asked despite a cost above the capacity, which may have been lowered since a first attempt.
+// mayBeReplay reports whether the coordinator of strict limits is asked although the cost exceeds the capacity. That happens for a request with an
+// idempotency key, because the capacity may have been lowered since its first attempt.
 func (d *Decision) mayBeReplay() bool { return d.keyed && d.Outcome == ExceedsCapacity }
 
 func (d *Decision) isStrict() bool {
 	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool {
-		return v.Limit.Strict && !v.Limit.Shadow && !v.Exempt && v.Outcome != Invalid && v.Capacity != Unlimited
+		enforced := !v.Limit.Shadow && !v.Exempt
+		return v.Limit.Strict && enforced && v.Outcome != Invalid && v.Capacity != Unlimited
 	})
 }
 
@@ -286,7 +291,7 @@ func (v Verdict) Warning(level int64) (percent int64) {
 // Counts is openclaw_token_bucket_takes_total for one limit on one node.
 type Counts struct {
 	Allowed, Rejected, Shadow int64
-	Unsure                    int64 // takes that may be in any of the three, or in none
+	Unsure                    int64 // takes that may be counted under any of the three results, or not at all
 }
 
 type counter struct {
@@ -327,16 +332,11 @@ func (m *Model) Apply(node int, d Decision) {
 				m.Forget(b, ShadowVerdict)
 			}
 		}
-		if lock := m.LockAfter(d, v); lock != v.Lock {
-			if other := m.LockOf(b); other != v.Lock { // another verdict of this decision has changed it, or another node at the same moment
-				lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
-				lock.Steps = lock.Steps.join(other.Steps, m.Now)
-			}
-			m.locks[b.anyRate()] = lock
-		}
+		m.applyLock(d, v)
+		rejectedByOther := d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies())
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked
-		case d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies()) && d.isStrict() && !d.mayBeReplay(): // the coordinator is not asked
+		case rejectedByOther && d.isStrict() && !d.mayBeReplay(): // the request is rejected before the coordinator is asked
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++
 		case v.Denies():
@@ -348,4 +348,18 @@ func (m *Model) Apply(node int, d Decision) {
 		}
 		m.counts[counter{node, v.Limit.Name}] = c
 	}
+}
+
+// applyLock stores the lock that a decision leaves on the bucket of one verdict.
+func (m *Model) applyLock(d Decision, v Verdict) {
+	lock := m.LockAfter(d, v)
+	if lock == v.Lock {
+		return
+	}
+	// Another verdict of this decision, or another node at the same moment, may have changed the lock since v was made.
+	if other := m.LockOf(&v.Bucket); other != v.Lock {
+		lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
+		lock.Steps = lock.Steps.join(other.Steps, m.Now)
+	}
+	m.locks[v.Bucket.anyRate()] = lock
 }

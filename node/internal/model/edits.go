@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// keptAsideFor is how long a later definition finds the data that an edit has left without a place.
+// keptAsideFor is how long nodes keep the data that an edit has made unreachable. A revert within that time brings the data back.
 const keptAsideFor = 30 * 24 * time.Hour
 
-// place is what usage belongs to, besides the limit's name and the key. Definitions that have the same place share that usage.
+// place identifies the counter that usage belongs to, together with the limit's name and the key. Two definitions of a limit share their usage if they
+// have the same place.
 type place struct {
-	window      int64 // of a quota: see Limit.windowAt
+	window      int64 // the start of a quota's window: see Limit.windowAt
 	onPartition string
 	refills     bool
 	inFlight    bool
 }
 
-// placeAt returns where the limit counts at t.
+// placeAt returns the place in which the limit counts usage at time t.
 func (l Limit) placeAt(t time.Time) place {
 	switch {
 	case l.InFlight:
@@ -28,17 +29,17 @@ func (l Limit) placeAt(t time.Time) place {
 	return place{window: l.windowAt(t)}
 }
 
-// shows reports whether a place is the limit's present one, or the previous window that it keeps. l may be nil.
+// shows reports whether p is the limit's current place, or its previous window if the limit keeps that. l may be nil.
 func (l *Limit) shows(p place, now time.Time) bool {
 	return l != nil && (p == l.placeAt(now) || l.KeepsPrevious() && p == l.placeAt(l.lastOfPrevious(now)))
 }
 
-// counting has the settings that give a count its meaning.
+// counting holds the settings that determine how a limit counts. An edit of any of them sets the limit's usage aside.
 type counting struct {
 	window, zone string
 	starts       int
 	sized        bool
-	place        place // without a window
+	place        place // with its window field set to 0
 }
 
 func (l Limit) counting() counting {
@@ -55,11 +56,11 @@ type asideID struct {
 // aside is usage that no request can reach under the present config.
 type aside struct {
 	Bucket
-	limit   Limit // under which it was counted last
+	limit   Limit // the definition under which the usage was last counted
 	size    Size
 	since   time.Time
-	ends    time.Time // of the longest window that it was counted in
-	expires time.Time // zero: only the key setting has changed, so it lasts as long as its place
+	ends    time.Time // the end of the longest window in which the usage was counted
+	expires time.Time // zero if only the key setting has changed; the usage then lasts as long as the limit shows its place
 
 	editedAt time.Time // when the nodes applied the edit: later than since if they were stopped
 }
@@ -121,12 +122,13 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	}
 }
 
-// MayHaveKeptRates records that a reload may have taken effect at any time up to now. before is a copy from before it.
+// MayHaveKeptRates records that a reload may have taken effect at any time up to now, so the old rates may have applied until then. before is a copy
+// of the model from before the reload.
 func (m *Model) MayHaveKeptRates(before *Model) {
 	if !m.Tolerates(EditByRestart) {
 		return
 	}
-	for _, d := range before.deferred { // charged before or after the refill of that time
+	for _, d := range before.deferred { // a deferred charge may have come before or after that refill
 		if b := m.buckets[d.Bucket]; b != nil && m.Config.Limit(b.Limit).UsesRefillClock() {
 			b.Margin += max(d.tokens, -d.tokens) * Token
 		}
@@ -142,7 +144,8 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 	}
 }
 
-// catchUp records that the refill clock follows the clock of strict limits from now on, from which restarts have withheld nothing.
+// catchUp records that the refill clock now follows the clock of strict limits. That clock loses no time in restarts, so the refill clock may jump
+// ahead by up to m.behind.
 func (m *Model) catchUp() {
 	m.shiftLogs(m.behind, 0)
 	for _, b := range m.buckets {
@@ -158,7 +161,8 @@ func (m *Model) catchUp() {
 	m.behind = 0
 }
 
-// setAside removes all buckets and locks of a limit. next is its new definition, or nil.
+// setAside moves all buckets of a limit to m.aside, and its locks to m.asideLocks unless they still apply. next is the limit's new definition, or nil
+// if it was removed.
 func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	for id, b := range m.buckets {
 		if id.Limit != was.Name {
@@ -185,7 +189,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		}
 	}
 	if next != nil && next.placeAt(m.Now).byMinute() == was.placeAt(m.Now).byMinute() && next.Sized == was.Sized {
-		return // locks follow the usage
+		return // the new definition continues the usage, so it keeps the locks too
 	}
 	for id, lock := range m.locks {
 		if id.Limit == was.Name {
@@ -203,7 +207,8 @@ func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
 	return l.windowEnd(now).Before(a.ends)
 }
 
-// bringBack gives a limit the usage that belongs to its places. What a shorter window continues also stays aside.
+// bringBack restores the set-aside usage that belongs to the places that a limit shows. Usage that continues in a shorter window also stays aside, for
+// a return to the longer one.
 func (m *Model) bringBack(l Limit) {
 	for id, a := range m.aside {
 		if id.Limit != l.Name || !l.shows(id.place, m.Now) {
@@ -237,7 +242,7 @@ func (m *Model) bringBack(l Limit) {
 	}
 }
 
-// receive returns the bucket to which usage returns, with all that is known about that usage except its amount.
+// receive returns the bucket to which set-aside usage returns. It copies the flags of that usage to the bucket; the caller copies the amount.
 func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	b := m.buckets[a.BucketID]
 	if b == nil {
@@ -252,15 +257,15 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	return b
 }
 
-// mayHaveLapsed reports whether usage without a top-up may or may not return: it has waited for more than 30 days under another key setting, or
-// its own window has ended, and l has a longer one with the same start.
+// mayHaveLapsed reports whether nodes may have discarded set-aside usage that has no top-up. That is so if it has been aside for more than 30 days
+// under another key setting, or if its own window has ended and l has a longer window with the same start.
 func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 	ended := !a.ends.IsZero() && !m.Now.Before(a.ends) && l.counting() != a.limit.counting()
 	return (ended || m.Now.Sub(a.since) > keptAsideFor) && m.granted(id.BucketID, id.place) == 0
 }
 
-// refillReturned refills a bucket for the time that it was aside. It has no more debt than it had. If its size or its clock has changed
-// meanwhile, it is only known not to have lost tokens.
+// refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If its size or its clock has changed meanwhile, the
+// model only knows that its usage has not grown.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
 	if size.Rate < a.size.Rate {
@@ -288,7 +293,8 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 	b.Margin = b.Used + r.Tolerance()
 }
 
-// bringLocksBack gives a limit the locks that started under its kind and window. Those of other definitions may return with their usage.
+// bringLocksBack restores the locks that started when the limit had the same kind and window. A lock from another definition may or may not return, if
+// the limit continues that definition's usage.
 func (m *Model) bringLocksBack(l Limit) {
 	for id, a := range m.asideLocks {
 		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now).byMinute() != l.placeAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
@@ -308,12 +314,12 @@ func (m *Model) bringLocksBack(l Limit) {
 	}
 }
 
-// outlast sets aside the usage of the window around a time, if that has a top-up and is no longer shown at now. A longer window with the same start
-// brings back both.
+// outlast sets aside the usage of the window that contains at, if the key has a top-up there and the limit no longer shows that window at now. An edit
+// to a longer window with the same start brings back the usage and the top-up.
 func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.placeAt(at)}
-	if a, known := m.aside[id]; known { // the longer window that this one has continued
+	if a, known := m.aside[id]; known { // this window continued a longer one, whose usage is already aside
 		a.Used, a.Unknown = used, b.Unknown
 		m.aside[id] = a
 		return
@@ -336,7 +342,7 @@ func (m *Model) expireAside() {
 	})
 }
 
-// eraseAside discards what a customer has under earlier definitions.
+// eraseAside discards a customer's usage, locks, grants and reservations that belong to earlier definitions of limits.
 func (m *Model) eraseAside(c Customer) {
 	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool { return !id.Overflow && a.limit.isKeyOf(id.Key, c) })
 	maps.DeleteFunc(m.asideLocks, func(id asideLockID, a asideLock) bool { return a.limit.isKeyOf(id.Key, c) })
@@ -402,7 +408,8 @@ func (m *Model) bucketOf(p Part) *Bucket {
 // Unplaced reports whether the present definition has no bucket for a part: its limit is missing, or has another kind or key.
 func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
 
-// adjustUnplaced is adjustPart for such a part. It changes the usage that is set aside for the window around a time.
+// adjustUnplaced is adjustPart for a part that is Unplaced. It changes the set-aside usage of the window that contains at. If the limit is missing,
+// the change is deferred until the limit returns.
 func (m *Model) adjustUnplaced(p Part, tokens int64, at time.Time) {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil {

@@ -29,7 +29,8 @@ func (m *Model) MayBeFull(l Limit) bool { return l.MaxBuckets > 0 && m.Crowded(l
 
 // mayBeAbsent reports whether a node is permitted to have no bucket for a key after a request for it.
 func (m *Model) mayBeAbsent(b *Bucket) bool {
-	return !b.Overflow && m.MayBeFull(*m.Config.Limit(b.Limit)) && !m.hasAccount(b) && (b.Unknown || b.Used <= Token+b.Margin)
+	mayBeNearlyUnused := b.Unknown || b.Used <= Token+b.Margin
+	return !b.Overflow && m.MayBeFull(*m.Config.Limit(b.Limit)) && !m.hasAccount(b) && mayBeNearlyUnused
 }
 
 func (m *Model) overflowOf(b *Bucket) *Bucket {
@@ -71,7 +72,8 @@ func (m *Model) FollowEvictions() {
 	}
 }
 
-// MayHaveEvicted records that the takes of one request have evicted buckets, so Holds does not tell what each of them has found.
+// MayHaveEvicted records that the takes of one request have evicted buckets. Holds only shows the state after the request, so the model cannot know
+// which buckets each take found.
 func (m *Model) MayHaveEvicted(requests []Request) {
 	for _, v := range m.Predict(requests...).Verdicts {
 		m.buckets[v.Bucket.BucketID].requested = true
@@ -84,7 +86,7 @@ func (m *Model) MayHaveEvicted(requests []Request) {
 	}
 }
 
-// MayUndoEvictions records that a node has read a snapshot or a backup, which may have the token that an eviction has forgotten.
+// MayUndoEvictions records that a node has read a snapshot or a backup, which may bring back the usage of an evicted bucket.
 func (m *Model) MayUndoEvictions() {
 	for _, b := range m.buckets {
 		if b.evicted {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// grantKeptFor is how long a grant's id is known at least.
+// grantKeptFor is the minimum time for which nodes remember a grant's id.
 const grantKeptFor = 7 * 24 * time.Hour
 
 // GrantID identifies a grant.
@@ -55,7 +55,7 @@ func (m *Model) TopUp(id GrantID, tokens int64) {
 	m.grants[id] = g
 }
 
-// Revoke takes a grant back for good. Its id stays known.
+// Revoke revokes a grant permanently. Its id stays known.
 func (m *Model) Revoke(id GrantID) {
 	g := m.grants[id]
 	g.Revoked = true

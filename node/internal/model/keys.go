@@ -91,7 +91,8 @@ func (l Limit) isKeyOf(key string, c Customer) bool {
 	return i >= 0 && len(parts) == len(l.Key) && parts[i] == normalize(c.Name, c.Value)
 }
 
-// keysFor returns values that lead to a bucket that was counted under another key setting. known are the values that led to it then.
+// keysFor returns request keys that lead to a bucket under the limit's current key setting. The bucket was counted under another setting, where known
+// led to it. ok is false if no request can reach the bucket.
 func (l Limit) keysFor(key string, known Keys) (keys Keys, ok bool) {
 	keys, parts := maps.Clone(known), strings.Split(key, "|")
 	for i, name := range l.Key {

@@ -12,14 +12,14 @@ type Limitation string
 const (
 	RefillTicks        Limitation = "RefillTicks"        // a partly refilled bucket has a margin
 	WholeSeconds       Limitation = "WholeSeconds"       // the end of a lockout has a margin
-	Downtime           Limitation = "Downtime"           // each restart of all nodes widens both margins
+	Downtime           Limitation = "Downtime"           // each restart of all nodes widens the margins of buckets, lockouts and sliding windows
 	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
 	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
 	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
-	OldGrant           Limitation = "OldGrant"           // the id of an old top-up is not sent again
-	ShadowVerdict      Limitation = "ShadowVerdict"      // no response tells whether an unsure shadow limit has counted
-	ShadowDebt         Limitation = "ShadowDebt"         // a debt from a burst is dropped at any time
+	OldGrant           Limitation = "OldGrant"           // nodes may forget the id of an old top-up, so histories do not send it again
+	ShadowVerdict      Limitation = "ShadowVerdict"      // responses do not show whether a shadow limit with an unsure verdict took tokens
+	ShadowDebt         Limitation = "ShadowDebt"         // a shadow limit's debt from a burst may be canceled at any time
 	Eviction           Limitation = "Eviction"           // see eviction.go
 	LockRoom           Limitation = "LockRoom"           // a denial at max_buckets may start no lockout
 	StepRoom           Limitation = "StepRoom"           // earlier lockouts may be forgotten at max_buckets
@@ -27,15 +27,15 @@ const (
 	Burst              Limitation = "Burst"              // simultaneous requests have no order
 	ConcurrentCredits  Limitation = "ConcurrentCredits"  // simultaneous credits near the capacity add up or count once
 	CrashLoss          Limitation = "CrashLoss"          // the last take before a crash may be lost, with its lockout
-	OpenPartition      Limitation = "OpenPartition"      // other sides may have refilled a bucket, too
+	OpenPartition      Limitation = "OpenPartition"      // the other sides of a partition may have refilled a bucket, too
 	MissedErasure      Limitation = "MissedErasure"      // erased usage of a short window may return from a node that was away
-	PartitionedAccount Limitation = "PartitionedAccount" // the sides refill and forgive by different sizes
-	EditByRestart      Limitation = "EditByRestart"      // either rate may apply during the restart
+	PartitionedAccount Limitation = "PartitionedAccount" // the sides of a partition refill and forgive usage by different sizes
+	EditByRestart      Limitation = "EditByRestart"      // the old or the new rate may apply during a restart with an edited config
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and its steps may or may not follow usage to another definition
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
 	RekeyedErasure     Limitation = "RekeyedErasure"     // an erasure may cover a bucket that an edit gives to the customer
-	RekeyedPart        Limitation = "RekeyedPart"        // such a customer is not erased
+	RekeyedPart        Limitation = "RekeyedPart"        // a customer is not erased while it has a reservation from before an edit of the key
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
 )
 

@@ -12,7 +12,7 @@ const lockTolerance = 1300 * time.Millisecond
 type Lock struct {
 	AtLeast, AtMost time.Time
 
-	// The latest time at which a client was told to retry is between these two. No lockout starts before it while Waiting.
+	// RetryFrom and RetryBy bound the latest time at which a client was told to retry. While Waiting is set, no lockout starts before that time.
 	RetryFrom, RetryBy time.Time
 	Waiting            bool // no request has been allowed since the last denial
 
@@ -40,7 +40,7 @@ func (m *Model) Reset(r Request) {
 	}
 }
 
-// keepsPurchase reports whether a group's reset keeps the usage of a quota, because the key has only bought tokens there.
+// keepsPurchase reports whether the reset of a group leaves a quota's usage alone. It does so for a lifetime quota whose only tokens are top-ups.
 func (m *Model) keepsPurchase(r Request, l Limit) bool {
 	b := m.Lookup(l, r.Keys)
 	return l.Name != r.Target && l.Window == "lifetime" && m.SizeOf(b).Capacity == 0 && m.ToppedUp(b) > 0
@@ -59,12 +59,12 @@ func (m *Model) EndLockout(r Request) {
 	}
 }
 
-// resetBy returns the limits that a reset applies to. One with a global key has to be named directly.
+// resetBy returns the limits that a reset applies to. A limit with a global key is only reset if the request names it directly.
 func (m *Model) resetBy(r Request) []Limit {
 	return slices.DeleteFunc(m.Config.Resolve(r.Target), func(l Limit) bool { return l.InFlight || len(l.Key) == 0 && l.Name != r.Target })
 }
 
-// anyRate returns what the buckets of one key have in common if callers size the limit. They share one lock.
+// anyRate returns the id without its rate and overflow flag. If callers size the limit, a key has one bucket per rate, and those share one lock.
 func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id.Key} }
 
 // LockOf returns the lock of a bucket's key.
@@ -75,7 +75,8 @@ func (l Lock) IsVague(now time.Time) bool {
 	return l.AtMost.Sub(latest(now, l.AtLeast)) > 2*lockTolerance
 }
 
-// NarrowLock records the least and the most that any node reports as left of a lockout. The caller has checked that both are within its bounds.
+// NarrowLock narrows the bounds of a lock to the shortest and longest remaining lockout that any node reports. The caller has checked that both are
+// within the current bounds.
 func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.AtMost = m.Now.Add(least-lockTolerance), m.Now.Add(most+lockTolerance)
@@ -96,7 +97,7 @@ func (m *Model) MayLoseLock(b *Bucket, why Limitation) {
 	m.locks[b.anyRate()] = lock
 }
 
-// MayStillWait records that several nodes have decided at the same moment, so it is open whether an allowed request or a denial came last.
+// MayStillWait records that several nodes have decided at the same moment, so it is unknown whether an allowed request or a denial came last.
 func (m *Model) MayStillWait() {
 	if !m.Tolerates(Burst) {
 		return
@@ -107,7 +108,7 @@ func (m *Model) MayStillWait() {
 	}
 }
 
-// PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
+// PauseClock records that the refill clock may have stood still for up to d. Lockouts and takes in sliding windows then last that much longer.
 func (m *Model) PauseClock(d time.Duration) {
 	m.shiftLogs(0, d)
 	for id, lock := range m.locks {
@@ -124,9 +125,10 @@ func (m *Model) PauseClock(d time.Duration) {
 	}
 }
 
-// locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups is closed, not exhausted.
+// locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups denies everything, and starts no lockout.
 func (v Verdict) locks() bool {
-	return v.Limit.Lockout > 0 && !v.Limit.Shadow && !v.Exempt && v.Capacity != Unlimited && v.Effective() > 0
+	enforced := !v.Limit.Shadow && !v.Exempt
+	return v.Limit.Lockout > 0 && enforced && v.Capacity != Unlimited && v.Effective() > 0
 }
 
 // LockAfter returns the lock of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
@@ -134,16 +136,21 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
 	switch {
 	case !v.locks() || v.Locked || v.Report || v.Bucket.Overflow:
-		return lock // later denials do not extend it
+		return lock // in particular, denials during a lockout do not extend it
 	case d.Outcome == Allowed:
 		return Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
-	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && (v.Limit.MaxBuckets == 0 || !m.Tolerates(LockRoom)): // near it, an ended lock is evicted
+	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure:
+		return lock
+	case m.Now.Before(lock.RetryFrom) && (v.Limit.MaxBuckets == 0 || !m.Tolerates(LockRoom)): // near max_buckets, an ended lock may be evicted
 		return lock
 	}
 	least, most := lock.Steps.At(m.Now)
 	end, retries := m.Now.Add(v.Limit.lockoutAfter(most)), m.Now.Before(lock.RetryBy)
-	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                                                               // or it may end with the window
-	sure := d.deniedBy(v) && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom)) && m.Now.After(lock.AtMost) && !mayBeSpared // max_buckets also bounds the locks
+	// No lockout starts before an announced retry time if the client is still waiting. A lockout may also end with the limit's window.
+	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))
+	// max_buckets also bounds the number of locks.
+	canLock := d.deniedBy(v) && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom))
+	sure := canLock && m.Now.After(lock.AtMost) && !mayBeSpared
 	var slack time.Duration
 	if m.Tolerates(WholeSeconds) {
 		slack = lockTolerance
@@ -171,7 +178,7 @@ func (m *Model) noteRetry(d Decision, wait Wait) {
 	}
 }
 
-// deniedBy reports whether a denial is certainly due to a verdict: it is sure, or nothing else explains the denial.
+// deniedBy reports whether a denial is certainly due to v, because v surely denies or no other verdict can deny.
 func (d *Decision) deniedBy(v Verdict) bool {
 	suspects := 0
 	for _, other := range d.Verdicts {

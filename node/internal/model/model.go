@@ -14,11 +14,12 @@ const Token = 60_000
 type Model struct {
 	Config       Config
 	Now          time.Time
-	Reservations []Reservation // those that can still be settled, oldest first
+	Reservations []Reservation // the reservations that can still be settled, oldest first
 	Tally        Tally
 	Without      []Limitation // tolerances that are turned off
 
-	// Holds reports whether the only node has a bucket in memory. It is nil for several nodes, of which each evicts on its own.
+	// Holds reports whether the node of a single-node cluster has a bucket in memory. It is nil for larger clusters, where each node evicts on its
+	// own.
 	Holds func(*Bucket) bool
 
 	buckets  map[BucketID]*Bucket
@@ -26,12 +27,12 @@ type Model struct {
 	grants   map[GrantID]Grant
 	counts   map[counter]Counts
 	locks    map[BucketID]Lock // by BucketID.anyRate
-	takes    []Reservation     // with an idempotency key, until their refund
+	takes    []Reservation     // takes with an idempotency key that have not been refunded
 	erased   []Customer
-	behind   time.Duration   // what restarts may have withheld from the refill clock
+	behind   time.Duration   // how much time the refill clock may have lost in restarts
 	crowded  map[string]bool // limits that have reached max_buckets
 
-	unsettledUntil time.Time // an override has just ended, and nodes may still adapt its buckets
+	unsettledUntil time.Time // until this time, nodes may still be adapting buckets to an override that has ended
 
 	aside      map[asideID]aside
 	asideLocks map[asideLockID]asideLock
@@ -42,7 +43,7 @@ type Model struct {
 type BucketID struct {
 	Limit, Key string
 	Rate       Rate // the caller's rate if the limit is sized by callers, otherwise 0
-	Overflow   bool // the bucket that serves the key while it has none of its own
+	Overflow   bool // this is the overflow bucket that serves the key while the key has no bucket of its own
 }
 
 func (a BucketID) compare(b BucketID) int {
@@ -52,24 +53,24 @@ func (a BucketID) compare(b BucketID) int {
 // Bucket is what one key has used of one limit.
 type Bucket struct {
 	BucketID
-	Keys     Keys  // of a request that leads to it
+	Keys     Keys  // the keys of some request that uses this bucket
 	Used     int64 // in units of Token
 	Previous int64 // Used at the end of the previous window, with later settlements
 	Margin   int64 // possible error of Used
 	Unknown  bool  // Used and Previous cannot be predicted: see Forget and Resume
 
-	requested bool  // a node may have created it
-	evicted   bool  // with usage
-	charged   int64 // all that was ever taken or charged, which bounds an Unknown usage
+	requested bool  // a request has reached the bucket, so a node may have created it
+	evicted   bool  // a node may have evicted the bucket while it had usage
+	charged   int64 // the total ever taken or charged, which is an upper bound for an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
 	mayReturn int64 // usage that was cleared during the current short window: see MayMissErasure
 
-	log    []loggedTake // of a sliding window, oldest first; never modified, so that copies can share it
+	log    []loggedTake // the takes of a sliding window, oldest first; never modified, so that copies can share it
 	mayOwe bool         // Used may exceed the sum of the log: see sliding.go
 
 	chargedAt time.Time
-	resetAt   time.Time // a reset in a window without a charge leaves no record
+	resetAt   time.Time // the last reset; nodes record a reset only if its window had a take or a charge
 }
 
 // New returns a cluster in which nothing has been used.
@@ -106,7 +107,7 @@ func (m *Model) Bucket(id BucketID) *Bucket { return m.buckets[id] }
 // Lookup returns the bucket of a limit that is not sized by callers.
 func (m *Model) Lookup(l Limit, keys Keys) *Bucket { return m.getOrCreate(l, keys, nil) }
 
-// getOrCreate returns the bucket of a request. size is the caller's, or nil.
+// getOrCreate returns the bucket that a request uses. size is the size that the caller has sent, or nil.
 func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
 	id := BucketID{Limit: l.Name, Key: l.bucketKey(keys)}
 	if l.Sized {
@@ -143,7 +144,7 @@ func (m *Model) advance(now time.Time) {
 			m.Forget(b, ShadowDebt)
 		}
 		if l.Strict && l.Rate > 0 && b.Used > 0 && m.Tolerates(RefillTicks) {
-			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) // its clock also moves between ticks
+			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) // the clock of strict limits also advances between ticks
 		}
 		m.refill(b, now.Sub(m.Now))
 	}
@@ -158,7 +159,7 @@ func (m *Model) advance(now time.Time) {
 	m.expireAside()
 }
 
-// hasShadowDebt reports whether a limit that records no debt has one from simultaneous requests to several nodes.
+// hasShadowDebt reports whether a shadow limit that refills is in debt at the given usage. Only simultaneous requests to several nodes can cause that.
 func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 	l := m.Config.Limit(b.Limit)
 	return l.Shadow && l.UsesRefillClock() && used > m.SizeOf(b).Capacity*Token
@@ -216,8 +217,8 @@ func (m *Model) Crash() {
 	}
 }
 
-// RefillOnOtherSides records that the sides of a partition have counted each other as stopped for a while. With on_partition: open, each of
-// the two other nodes may then have refilled for that long, too.
+// RefillOnOtherSides records that the sides of a partition have considered each other stopped for the duration d. With on_partition: open, each of the
+// two other nodes may have refilled the buckets for that long as well.
 func (m *Model) RefillOnOtherSides(d time.Duration) {
 	for _, b := range m.buckets {
 		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" && m.Tolerates(OpenPartition) {

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	expiryDelay  = 2 * time.Second // an estimate comes back within this time after its ttl
-	settleWithin = 5 * time.Minute // after the ttl
+	expiryDelay  = 2 * time.Second // an estimate is refunded within this time after its ttl
+	settleWithin = 5 * time.Minute // a reservation can still be settled for this long after its ttl
 )
 
 // Reservation is an estimate that has not been settled.
@@ -15,7 +15,7 @@ type Reservation struct {
 	ID    string
 	Parts []Part
 
-	// It expires at some moment between these two. The model makes no prediction in between.
+	// The reservation expires at some moment between these two times. The model makes no prediction in between.
 	ExpiresFrom, ExpiredBy time.Time
 	Expired                bool
 }
@@ -31,17 +31,17 @@ type Part struct {
 	Bucket   BucketID
 	Estimate int64
 	Made     time.Time
-	Erased   bool // with its customer: a settlement does not count it
-	cleared  bool // by a reset: only usage above the estimate counts
+	Erased   bool // its customer was erased, so a settlement does not count it
+	cleared  bool // a reset has cleared the estimate, so only usage above the estimate counts
 	late     bool // it is settled after its estimate was refunded
 	unnamed  bool // a restored cluster has no name for its amount, so the estimate stands
-	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
+	taken    bool // the estimate was taken from the bucket; false for an exempt address, a concurrency limit, or an empty shadow token bucket
 
-	unsure  Limitation // why taken is a guess, or ""
+	unsure  Limitation // the limitation that makes the value of taken a guess, or ""
 	keys    Keys
 	counted place // where the estimate was taken
 
-	followers int // so many of the next parts are the later quotas of its chain
+	followers int // how many of the following parts are later quotas of the same chain
 }
 
 // usage returns the part's entry in the amounts of a settlement.
@@ -52,7 +52,7 @@ func (p Part) usage(used map[string]int64) int64 {
 	return used[p.Limit.Counts]
 }
 
-// Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
+// Reserve records the reservation of an allowed decision. In a group, limits that count requests get no part, because their tokens are never refunded.
 func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
 	for _, l := range m.Config.Resolve(r.Target) {
@@ -94,7 +94,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 		switch p := res.Parts[j]; {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
-		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
+		case m.WindowEnded(p): // usage up to the estimate counts in the part's own window, and the excess in the current one
 			within := min(n, p.Estimate)
 			if !res.Expired {
 				within -= p.Estimate
@@ -128,10 +128,11 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			if !p.cleared {
 				m.adjustPrevious(p, p.Estimate)
 			}
-		case aside, l == nil && !old.Expired, l != nil && l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p):
-			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which is set aside or has no room for it twice
+		case aside, l == nil && !old.Expired, !old.Expired && m.isHeldInShadow(p):
+			old.Parts[j].Estimate -= p.Estimate // the rest stays in its bucket, which is set aside or cannot hold it twice
 		case l == nil:
-			if late := p; !p.cleared {
+			if !p.cleared {
+				late := p
 				late.late = true
 				m.adjustPart(late, p.Estimate)
 			}
@@ -145,6 +146,15 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	}
 	m.Settle(i, used)
 	m.Reservations = append(m.Reservations, next)
+}
+
+// isHeldInShadow reports whether a part's estimate still counts in a shadow limit that refills. Such a limit records no debt.
+func (m *Model) isHeldInShadow(p Part) bool {
+	l := m.Config.Limit(p.Limit.Name)
+	if l == nil || !l.Shadow || !l.UsesRefillClock() {
+		return false
+	}
+	return !p.cleared && !m.WindowEnded(p)
 }
 
 // staysAside reports whether an edit of its limit, and not the end of a window, has taken a part out of the current bucket.
@@ -166,7 +176,8 @@ func (m *Model) Reserved(b *Bucket) (tokens int64) {
 
 func (m *Model) heldBy(res Reservation, b *Bucket) (tokens int64) {
 	for _, p := range res.Parts {
-		if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && !p.cleared && (p.taken || p.Limit.InFlight) {
+		isOpen, isCounted := !res.Expired && !p.Erased && !p.cleared, p.taken || p.Limit.InFlight
+		if p.Bucket == b.BucketID && isOpen && isCounted && !m.WindowEnded(p) {
 			tokens += p.Estimate
 		}
 	}
@@ -194,7 +205,7 @@ func (m *Model) clearParts(id BucketID) {
 
 func (m *Model) adjustPart(p Part, tokens int64) {
 	if p.unsure != "" && tokens != 0 && !p.Erased && !m.Unplaced(p) {
-		m.Forget(m.bucketOf(p), p.unsure) // also a bucket that an edit has begun since
+		m.Forget(m.bucketOf(p), p.unsure) // this includes a bucket that an edit has created since the reservation
 	}
 	if !p.taken {
 		return
@@ -257,20 +268,26 @@ func (m *Model) expire() {
 		}
 		m.Reservations[i].Expired = true
 		for _, p := range res.Parts {
-			if p.cleared {
-				continue
-			}
-			if m.WindowEnded(p) {
-				m.adjustPrevious(p, -p.Estimate)
-				if b := m.buckets[p.Bucket]; b != nil && p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) && m.Tolerates(RefundDelay) {
-					b.Margin += min(p.Estimate*Token, b.Used) // if it expired before the end of its window, less was carried over
-				}
-			} else {
-				m.adjustPart(p, -p.Estimate)
-			}
+			m.expirePart(p, res.ExpiresFrom)
 		}
 	}
 	m.Reservations = slices.DeleteFunc(m.Reservations, func(res Reservation) bool {
 		return res.Expired && m.Now.After(res.ExpiresFrom.Add(settleWithin))
 	})
+}
+
+// expirePart refunds the estimate of a part whose reservation has expired at the given time or shortly after.
+func (m *Model) expirePart(p Part, expiresFrom time.Time) {
+	switch {
+	case p.cleared:
+	case m.WindowEnded(p):
+		m.adjustPrevious(p, -p.Estimate)
+		// If the refund came before the end of a short window, less usage was carried over to the next one.
+		mayBeInTime := p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, expiresFrom)
+		if b := m.buckets[p.Bucket]; b != nil && mayBeInTime && m.Tolerates(RefundDelay) {
+			b.Margin += min(p.Estimate*Token, b.Used)
+		}
+	default:
+		m.adjustPart(p, -p.Estimate)
+	}
 }

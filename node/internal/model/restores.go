@@ -56,7 +56,8 @@ func (m *Model) RestoreIntoEmpty() {
 	}
 }
 
-// withPresentAmounts returns a copy of a reservation's parts for a cluster that does not know what their limits counted before an edit.
+// withPresentAmounts returns a copy of a reservation's parts, each of which counts the amount that its limit counts now. A restored cluster does not
+// know which amount a limit counted before an edit.
 func (m *Model) withPresentAmounts(res Reservation) []Part {
 	parts, ofGroup := slices.Clone(res.Parts), strings.Contains(res.ID, ".")
 	for i, p := range parts {

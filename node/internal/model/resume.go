@@ -2,7 +2,8 @@ package model
 
 import "slices"
 
-// Vague returns the buckets whose usage a tolerance has left open, and that one reading would settle. They include overflow buckets.
+// Vague returns the buckets whose usage a tolerance has made uncertain, and that one reading from the nodes would make certain. They include overflow
+// buckets.
 func (m *Model) Vague() []*Bucket {
 	return slices.DeleteFunc(m.allBuckets(), func(b *Bucket) bool {
 		isNarrow := b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.Config.Limit(b.Limit).Sliding > 0 // a reading does not show the times of takes

@@ -11,7 +11,7 @@ const Never time.Duration = 1<<63 - 1
 // Wait bounds a Retry-After.
 type Wait struct {
 	Least, Most time.Duration
-	Spread      time.Duration // what a response may add at random
+	Spread      time.Duration // the largest random delay that a response may add
 }
 
 // RetryAfter returns the wait that a rate_limited denial announces: the longest among the limits that deny it.
@@ -33,7 +33,8 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 			continue
 		}
 		least, most := m.waitForTokens(v)
-		if lock := lockOf(v); v.locks() {
+		lock := lockOf(v)
+		if v.locks() {
 			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))
 		}
 		shortest, all.Most = min(shortest, least), max(all.Most, most)
@@ -93,7 +94,7 @@ func (m *Model) untilFits(v Verdict, used int64) time.Duration {
 	}
 	later := m.Clone()
 	later.Tally, later.Holds, later.Reservations = NewTally(), nil, nil
-	later.Without = []Limitation{OverrideDebt} // a wait must suffice if the debt stays
+	later.Without = []Limitation{OverrideDebt} // the wait must be long enough even if the debt is not canceled
 	b := later.buckets[v.Bucket.BucketID]
 	b.Used = used
 	later.Advance(m.nextOverrideEnd())

@@ -32,7 +32,7 @@ func (s Steps) join(o Steps, now time.Time) Steps {
 // mayBeLost returns the steps without their lower bound.
 func (s Steps) mayBeLost() Steps { return Steps{Most: s.Most, By: s.By} }
 
-// lockoutAfter returns the duration of a lockout that follows so many others.
+// lockoutAfter returns the duration of a lockout that follows the given number of earlier lockouts.
 func (l Limit) lockoutAfter(steps int) time.Duration {
 	all := append([]time.Duration{l.Lockout}, l.LockoutMore...)
 	return all[min(steps, len(all)-1)]
@@ -40,7 +40,8 @@ func (l Limit) lockoutAfter(steps int) time.Duration {
 
 func (l Limit) longestLockout() time.Duration { return l.lockoutAfter(len(l.LockoutMore)) }
 
-// stepsAfter returns the steps after a denial that may have started a lockout, and certainly has if sure. Only a list of durations counts them.
+// stepsAfter returns the steps after a denial that may have started a lockout. If sure is true, it certainly has. Steps are only counted if the limit
+// has a list of lockout durations.
 func (m *Model) stepsAfter(v Verdict, sure bool) Steps {
 	s := v.Lock.Steps
 	if len(v.Limit.LockoutMore) == 0 {

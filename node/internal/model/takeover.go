@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Windows are distinct by the second in which they start. But a window takes over the usage of another one that started in the same minute if it
-// had begun when that one was set aside, or if the key has a top-up, because top-ups go by the minute.
+// Windows are identified by the second in which they start. After an edit, a window still takes over the usage of another window that started in the
+// same minute, in two cases: it had already begun when that usage was set aside, or the key has a top-up. Top-ups identify their window only by the
+// minute.
 
 // byMinute returns the place without the second in which its window starts.
 func (p place) byMinute() place {
@@ -44,7 +45,7 @@ func (m *Model) takesOver(l Limit, id asideID, a aside) bool {
 	return m.granted(id.BucketID, to) > 0 || m.Now.Before(a.ends) && !a.editedAt.Before(time.Unix(to.window, 0))
 }
 
-// moveParts records that the estimates in some usage are now in another place.
+// moveParts records that the estimates within some set-aside usage have moved to another place.
 func (m *Model) moveParts(from asideID, to place) {
 	move := func(p *Part) {
 		if (asideID{p.Bucket, p.counted}) == from {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Length returns the length of the limit's window. It is 0 for calendar windows of a day or longer, and if nothing resets.
+// Length returns the length of the limit's fixed window. It is 0 for calendar windows of a day or longer, and for limits without a fixed window.
 func (l Limit) Length() time.Duration {
 	if days, err := strconv.Atoi(strings.TrimSuffix(l.Window, "d")); err == nil {
 		return time.Duration(days) * 24 * time.Hour
@@ -103,12 +103,13 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 	}
 }
 
-// perWindow returns how much usage the end of a short window clears. A capacity of 0 pays off one token of its debt.
+// perWindow returns how much usage the end of a short window clears. With a capacity of 0, that is one token.
 func (m *Model) perWindow(b *Bucket) int64 {
 	return min(max(1, m.SizeOf(b).Capacity), 1_000_000) * Token
 }
 
-// MayMissErasure records that a node is away from its running peers. It may keep the usage of a short window that they have erased.
+// MayMissErasure records that a node is disconnected from its running peers. If they erase a customer meanwhile, the node may bring back that
+// customer's usage of a short window.
 func (m *Model) MayMissErasure() {
 	for _, b := range m.buckets {
 		if m.Config.Limit(b.Limit).Carries() && b.mayReturn > 0 && m.WasErased(b) && m.Tolerates(MissedErasure) {

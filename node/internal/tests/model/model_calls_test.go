@@ -13,7 +13,7 @@ import (
 type call struct {
 	model.Request
 	limits []model.Limit
-	key    string // the one positional key; "": keys are given by name
+	key    string // the positional key; empty if keys are given by name
 
 	forwarded bool // a proxy sends X-Forwarded-Method and X-Forwarded-Uri instead of X-Original-*
 }
@@ -29,10 +29,10 @@ var keyValues = map[string][]string{
 	model.AddressKey: {"10.1.2.3", "203.0.113.7", "203.0.113.7:50001", "::ffff:203.0.113.7", "2001:db8::1", "2001:db8::2", "2001:db8:1::1"},
 }
 
-// callerRates are those that callers bring for a limit that they size.
+// callerRates are the rates that callers send for a limit with sized_by: caller.
 var callerRates = []model.Rate{perMinute(2), perMinute(30), perMinute(30), fivePer15m, threePer7m}
 
-// newCallers returns the few callers of a history. With more, requests would rarely meet in one bucket.
+// newCallers returns the few callers of a history. With more, requests would rarely share a bucket.
 func (g *generator) newCallers() (callers []model.Keys) {
 	for range 4 {
 		keys := model.Keys{}
@@ -182,7 +182,7 @@ func (c call) numbers() []string {
 	return words
 }
 
-// params returns all that the call gives by name.
+// params returns the call's named keys, amounts and size as NAME=VALUE.
 func (c call) params() []string { return append(pairs(c.namedKeys()), c.numbers()...) }
 
 // words returns the call as the arguments of a Redis command.

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// TestChainsMatchModel plays histories whose config has a spending chain. Most settings are invalid in one, so these have their own generator.
+// TestChainsMatchModel plays histories whose config has a spending chain. Most settings are invalid in a chain, so these histories have their own generator.
 func TestChainsMatchModel(t *testing.T) {
 	seeds.SkipSlow(t)
 	const onOneNode, onThreeNodes = 30, 4

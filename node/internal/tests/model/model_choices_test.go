@@ -18,7 +18,8 @@ func (w *world) followChoices() {
 		if ok && !b.Unknown && max(used-b.Used, b.Used-used) > b.Margin {
 			w.failf("%s/%s has used %.3f\nmodel: %.3f ± %.3f%s", b.Limit, b.Key, inTokens(used), inTokens(b.Used), inTokens(b.Margin), when(b.Overflow, ", overflow"))
 		}
-		if unknown := b.Unknown; ok && w.model.Resume(b, used, previous) {
+		unknown := b.Unknown
+		if ok && w.model.Resume(b, used, previous) {
 			w.precision.amounts.add(unknown)
 		}
 	}
@@ -72,7 +73,8 @@ func (w *world) holds(b *model.Bucket) bool {
 	return slices.Contains(keys, key) || !w.isReachable(b)
 }
 
-// watchEvictions is called before a request with several takes, and its result after the response.
+// watchEvictions tells the model if a request with several takes evicts buckets. Call it before sending the request, and call the returned function
+// after the response.
 func (w *world) watchEvictions(requests []model.Request) (served func()) {
 	count := func() (n uint64) {
 		for _, l := range w.node().Stats().Limits {

@@ -51,7 +51,7 @@ func (c *cluster) parse(yaml string) (err error) {
 	return err
 }
 
-// configure is parse, and reloads the config on all running nodes.
+// configure parses a config and reloads it on all running nodes.
 func (c *cluster) configure(yaml string) (err error) {
 	if err = c.parse(yaml); err != nil {
 		return err

@@ -18,12 +18,12 @@ import (
 type response struct {
 	outcome  model.Outcome
 	levels   []level           // the first is the limit that the response is about
-	warnings map[string]int64  // percent by limit; nil: the front end has no warnings
+	warnings map[string]int64  // percent by limit; nil if the front end has no warnings
 	policies map[string]int64  // the capacities in RateLimit-Policy, by limit
-	spent    *map[string]int64 // by quota of a chain; nil: the front end does not say
+	spent    *map[string]int64 // by quota of a chain; nil if the front end does not report it
 	id       string            // of a reservation
 
-	retryAfter time.Duration // 0: the front end has none
+	retryAfter time.Duration // 0 if the front end does not report it
 }
 
 // level is what a response says about one limit. Fields that a front end lacks are zero.
@@ -49,7 +49,7 @@ func (w *world) outcomeOf(allowed bool, reason string) model.Outcome {
 	return 0
 }
 
-// decide compares a response with the model's decision, and applies that.
+// decide compares a response with the model's decision, and applies the decision to the model.
 func (w *world) decide(got response, requests ...model.Request) model.Decision {
 	want := w.model.Judge(requests...)
 	w.compare(got, &want)
@@ -119,16 +119,20 @@ func (l level) matches(v model.Verdict, left int64, mayBeLocked bool) bool {
 	if l.toppedUp != nil && *l.toppedUp != v.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
 		return b.Unknown
 	}
-	if l.locked != nil && (*l.locked && !mayBeLocked || !*l.locked && v.Locked) {
-		return false
+	if l.locked != nil {
+		wronglyLocked, wronglyUnlocked := *l.locked && !mayBeLocked, !*l.locked && v.Locked
+		if wronglyLocked || wronglyUnlocked {
+			return false
+		}
 	}
 	if v.Locked {
 		return l.remaining == 0
 	}
-	return v.AfterUnsure || b.Unknown || mayBeLocked && l.remaining == 0 || isRemaining(l.remaining, left, b.Margin)
+	isUnpredictable := v.AfterUnsure || b.Unknown
+	return isUnpredictable || mayBeLocked && l.remaining == 0 || isRemaining(l.remaining, left, b.Margin)
 }
 
-// isRemaining reports whether a number of whole tokens fits a level.
+// isRemaining reports whether a reported number of whole tokens matches a level within its margin.
 func isRemaining(tokens, level, margin int64) bool {
 	return max(0, level-margin)/model.Token <= tokens && tokens <= max(0, level+margin)/model.Token
 }

@@ -129,7 +129,8 @@ func (g *generator) attributes() *model.Attributes {
 // or repeat a key.
 func forProxy(g *generator, c *call) {
 	c.ProbeMissing, c.Attributes, c.forwarded = true, g.attributes(), g.percent(50)
-	switch a := c.Attributes; g.IntN(12) {
+	a := c.Attributes
+	switch g.IntN(12) {
 	case 0:
 		a.Method = ""
 	case 1:
@@ -178,7 +179,7 @@ func (c call) proxyHeaders() http.Header {
 			uri += strings.Repeat("&login="+url.QueryEscape(value), times)
 		case cookieKey:
 			cookies += "; sid=" + value + when(c.Second != nil, "; sid="+c.Second[name])
-		case model.HostKey: // an attribute
+		case model.HostKey: // sent below as X-Forwarded-Host
 		default:
 			set(keyHeaders[name], value)
 		}

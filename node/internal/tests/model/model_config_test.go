@@ -15,7 +15,7 @@ import (
 // generator makes the random choices of one seed.
 type generator struct {
 	*rand.Rand
-	config  model.Config // the initial one
+	config  model.Config // the config with which the history starts
 	callers []model.Keys
 	nodes   int
 	sliding bool // most limits are sliding windows
@@ -27,7 +27,7 @@ func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
 func (g *generator) capacity() int64 { return pick[int64](g, 2, 3, 5, 8, 12, 20) }
 
-// anyCapacity is capacity for limits, plans and overrides, which may also be 0 or unlimited.
+// anyCapacity returns a capacity for a limit, a plan or an override. Unlike capacity, it may return 0 or unlimited.
 func (g *generator) anyCapacity() int64 {
 	capacity, special := g.capacity(), pick[int64](g, 0, model.Unlimited)
 	if g.percent(16) {
@@ -56,11 +56,11 @@ var (
 // setting is an optional setting of a limit. To add one, extend model.Limit and add an entry to settings.
 type setting struct {
 	name    string
-	percent int                                // of the limits to which it applies
-	applies func(l model.Limit) bool           // nil: to all
+	percent int                                // the share of eligible limits that get the setting
+	applies func(l model.Limit) bool           // reports whether a limit is eligible; nil means that all are
 	set     func(g *generator, l *model.Limit) // chooses a value
 	clear   func(l *model.Limit)
-	yaml    func(l model.Limit) string // "": not set
+	yaml    func(l model.Limit) string // returns "" if the setting is not set
 }
 
 func hasBuckets(l model.Limit) bool { return !l.InFlight }

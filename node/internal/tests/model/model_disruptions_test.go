@@ -28,7 +28,7 @@ func (w *world) startAgain() {
 	w.sleep(0)
 }
 
-// restartCluster stops all nodes cleanly. Time is cheap while no node runs, so this is also how histories reach the end of long windows.
+// restartCluster stops all nodes cleanly. Virtual time passes quickly while no node runs, so this is also how histories reach the end of long windows.
 func restartCluster(w *world, g *generator) {
 	const day = 24 * time.Hour
 	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(day)-10*time.Second, untilNext(day)+5*day)
@@ -39,7 +39,7 @@ func restartCluster(w *world, g *generator) {
 }
 
 func (w *world) stopAll() {
-	for len(w.cluster.members) > 1 && w.expiresWithin(3*time.Second) { // its owner may have stopped, and no other node takes over in time
+	for len(w.cluster.members) > 1 && w.expiresWithin(3*time.Second) { // a reservation's owner may stop first, and no other node would expire it in time
 		w.sleep(time.Second)
 		w.settleDown()
 	}
@@ -61,7 +61,7 @@ func (w *world) startAllAfter(down time.Duration) {
 	w.sleep(0)
 }
 
-// awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.
+// awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes there is no need to wait, because the peers have the state.
 func (w *world) awaitSnapshot() {
 	if len(w.cluster.members) == 1 {
 		w.logf("wait for a snapshot")
@@ -152,7 +152,7 @@ func race(w *world, g *generator) {
 	w.model.MayStillWait()
 }
 
-// burst repeats a call on the current node, which knows only view.
+// burst repeats a call n times on the current node. view is a copy of the model with only the takes that this node knows of.
 func (w *world) burst(view *model.Model, c call, n int) {
 	for range n {
 		want := view.Judge(c.Request)
@@ -163,7 +163,7 @@ func (w *world) burst(view *model.Model, c call, n int) {
 }
 
 // raceCredits sends one credit to every node within one gossip round. Together they may give back more than was used, but later
-// takes and charges must not profit from that.
+// takes and charges must still count in full.
 func raceCredits(w *world, g *generator) {
 	c, ok := w.callFor(g, someBuckets)
 	if !ok || len(w.cluster.members) == 1 {

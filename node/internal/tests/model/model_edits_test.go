@@ -26,7 +26,7 @@ func (g *generator) editLimit(c *model.Config, l *model.Limit) {
 		l.Sliding = g.slidingWindow()
 	case n < 8:
 		g.setKind(l)
-	case n == 12: // the shortest way to lift a limit
+	case n == 12: // lift the limit with the shortest definition, which has only capacity: unlimited
 		l.Size, l.Window, l.Sliding, l.InFlight = model.Size{Capacity: model.Unlimited}, "lifetime", 0, false
 	case n < 10:
 		l.Key = g.key()
@@ -117,7 +117,7 @@ func edit(w *world, g *generator) {
 	}
 }
 
-// revert undoes the latest edit that is still in force.
+// revert undoes the latest edit that has not been reverted.
 func revert(w *world, g *generator) {
 	if last := len(w.earlier) - 1; last >= 0 {
 		cfg := w.earlier[last]
@@ -161,7 +161,8 @@ func (w *world) use(g *generator, limit string) {
 		return
 	}
 	c := g.newCall(limit, limits)
-	if id := (model.GrantID{Bucket: w.model.Lookup(limits[0], c.Keys).BucketID}); isQuota(limit, limits) && g.percent(40) {
+	id := model.GrantID{Bucket: w.model.Lookup(limits[0], c.Keys).BucketID}
+	if isQuota(limit, limits) && g.percent(40) {
 		var got api.ToppedUp
 		w.decodeOK(w.sendTopUp(w.callOf(w.model.Bucket(id.Bucket)), "", 5), &got)
 		id.ID = got.ID
@@ -194,7 +195,7 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 		was := w.model.Config.Limit(l.Name)
 		return was != nil && was.InFlight != l.InFlight
 	})
-	if changesKind { // a stored reservation has only the second in which it was made to tell its limit's kind
+	if changesKind { // nodes infer the kind of a stored reservation's limit from the second in which it was made
 		w.sleep(time.Second)
 		w.settleDown()
 	}
@@ -223,7 +224,7 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 	if cfg.HasStrict() && w.node().Cluster().StrictUnavailable != "" { // in its first 2 s, a new node waits for others to find it
 		w.sleep(time.Second)
 	}
-	w.sleep(100 * time.Millisecond) // reservations that have ended without their limit are applied
+	w.sleep(100 * time.Millisecond) // let nodes apply the reservations that ended while their limit was missing
 }
 
 // restartOneWith starts the current node with an edited file. Its peers learn the limits from it, at a moment that the model does not know.
@@ -241,7 +242,7 @@ func (w *world) restartOneWith(change, file string, cfg model.Config) {
 	w.check(w.cluster.configure(file))
 }
 
-// awayFromEnds makes sure that no quota's window and no reservation ends during the next seconds.
+// awayFromEnds waits until no quota's window and no reservation ends during the next seconds.
 func (w *world) awayFromEnds(configs ...model.Config) {
 	const restart = 5 * time.Second
 	resets := func(l model.Limit) bool { return !l.Carries() && l.ResetsBetween(time.Now(), time.Now().Add(restart)) }
@@ -256,7 +257,7 @@ func (w *world) expiresWithin(d time.Duration) bool {
 	return slices.ContainsFunc(w.model.Reservations, func(r model.Reservation) bool { return !r.Expired && time.Until(r.ExpiresFrom) < d })
 }
 
-// describeEdit returns the lines that are new, or those that are gone.
+// describeEdit returns the config lines that an edit has added, or else those that it has removed.
 func describeEdit(before, after model.Config) string {
 	lines := func(c model.Config) []string {
 		return strings.Split(strings.ReplaceAll(configYAML(c), "  - ", ""), "\n")

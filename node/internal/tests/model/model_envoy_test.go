@@ -33,12 +33,12 @@ var envoyAttributes = []string{"method", "host", "path", "x-tier"}
 
 func isConditional(l model.Limit) bool { return l.When != nil || l.Unless != nil }
 
-// envoyCall is one descriptor, and what it means.
+// envoyCall is one descriptor, and the requests to the model that correspond to it.
 type envoyCall struct {
 	descriptor *commonv3.RateLimitDescriptor
 	text       string
 	take       model.Request
-	charge     *model.Request // counted after the decision, whatever that is
+	charge     *model.Request // applied after the decision, whatever its outcome
 }
 
 func (g *generator) newEnvoyCall(c call) envoyCall {
@@ -47,7 +47,8 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 		kind = envoyCharge
 	}
 	var attributes *model.Attributes
-	if a := g.attributes(); g.percent(70) && kind == envoyTake && slices.ContainsFunc(c.limits, isConditional) {
+	a := g.attributes()
+	if g.percent(70) && kind == envoyTake && slices.ContainsFunc(c.limits, isConditional) {
 		kind, attributes = envoyDescribe, a
 		delete(a.Headers, "X-Region")
 		a.Cookies = nil
@@ -64,7 +65,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 		}
 	}
 	var size *model.Size
-	if g.percent(40) { // a limit that is not sized by callers ignores it
+	if g.percent(40) { // add a rate limit override, which only limits that are sized by callers use
 		requests, minutes := pick[int64](g, 0, 2, 4, 12, 30, 120), pick[int64](g, 1, 1, 2, 7, 15)
 		d.Limit = &commonv3.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: uint32(requests), Unit: typev3.RateLimitUnit_MINUTE}
 		if minutes > 1 {
@@ -93,7 +94,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 	return e
 }
 
-// envoy sends descriptors, which are one decision.
+// envoy sends descriptors in one request, so they pass or fail together.
 func (w *world) envoy(calls []envoyCall) {
 	request := &ratelimitv3.RateLimitRequest{Domain: envoyDomain}
 	var takes []model.Request

@@ -86,7 +86,7 @@ func (w *world) clientMiddleware(c call) response {
 	})
 }
 
-// RoundTrip takes the requests of node/client to the current node.
+// RoundTrip implements http.RoundTripper. It sends the requests of node/client to the current node.
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.RemoteAddr = "127.0.0.1:50000"
@@ -102,7 +102,7 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, nil
 }
 
-// throughMiddleware sends one request through a middleware that fails open. Only its log tells that from an allowed request.
+// throughMiddleware sends one request through a middleware that fails open. Only the log distinguishes a failure from an allowed request.
 func (w *world) throughMiddleware(c call, build func(middleware.Config) func(http.Handler) http.Handler) response {
 	var log bytes.Buffer
 	cfg := middleware.Config{Limit: c.Target, Cost: c.Amounts[model.Cost], OnFailure: middleware.FailOpen, Logger: slog.New(slog.NewTextHandler(&log, nil))}

@@ -10,14 +10,14 @@ import (
 	"github.com/openclaw/edge/node/internal/model"
 )
 
-// grantIDs are few, so that one id often comes again, also for other limits and keys.
+// grantIDs are few, so that ids are often repeated, also for other limits and keys.
 var grantIDs = []string{"inv-1", "inv-2", "inv-3"}
 
 func isQuota(target string, limits []model.Limit) bool {
 	return limits[0].Name == target && limits[0].Window != "" && !limits[0].Carries()
 }
 
-// pickGrant returns a call that names a bucket of a quota, and an id. Often a grant has these already.
+// pickGrant returns a call that names a bucket of a quota, and an id. With a probability of percentKnown, it tries to reuse those of an existing grant.
 func (w *world) pickGrant(g *generator, percentKnown int) (c call, id model.GrantID, ok bool) {
 	if c, ok = w.callFor(g, isQuota); !ok {
 		return c, id, false
@@ -25,7 +25,7 @@ func (w *world) pickGrant(g *generator, percentKnown int) (c call, id model.Gran
 	id = model.GrantID{Bucket: w.model.Lookup(c.limits[0], c.Keys).BucketID, ID: pick(g, grantIDs...)}
 	if known := w.model.Grants(); g.percent(percentKnown) && len(known) > 0 {
 		other := pick(g, known...)
-		if b := w.model.Bucket(other.Bucket); b != nil && isQuota(b.Limit, w.model.Config.Resolve(b.Limit)) { // unless it was edited
+		if b := w.model.Bucket(other.Bucket); b != nil && isQuota(b.Limit, w.model.Config.Resolve(b.Limit)) { // an edit may have changed the limit's kind
 			c, id = w.callOf(b), other
 		}
 	}
@@ -92,8 +92,9 @@ func (w *world) compareGrant(got api.ToppedUp, id model.GrantID, again bool) {
 	want, _ := w.model.Grant(id)
 	b := w.model.Bucket(id.Bucket)
 	capacity, toppedUp := w.model.SizeOf(b).Capacity, w.model.ToppedUp(b)
-	if got.ID != id.ID || got.Key != b.Key || got.Again != again || got.Tokens != want.Tokens || got.Revoked != want.Revoked ||
-		got.Capacity != float64(capacity) || got.ToppedUp != float64(toppedUp) {
+	sameGrant := got.ID == id.ID && got.Key == b.Key && got.Tokens == want.Tokens && got.Revoked == want.Revoked
+	sameSize := got.Capacity == float64(capacity) && got.ToppedUp == float64(toppedUp)
+	if !sameGrant || !sameSize || got.Again != again {
 		w.failf("the response is %+v\nmodel: %+v is %+v, again: %t, topped up by %d on a capacity of %d", got, id, want, again, toppedUp, capacity)
 	}
 	w.afterWrite(got.Nodes)

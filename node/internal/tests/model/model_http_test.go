@@ -151,7 +151,7 @@ func (w *world) fromHeaders(allowed bool, h http.Header) response {
 	return got
 }
 
-// retryAfter returns the value of Retry-After. A denial without one says that waiting does not help.
+// retryAfter returns the value of Retry-After. It returns model.Never if the header is missing, which means that waiting does not help.
 func retryAfter(h http.Header) time.Duration {
 	d, _ := time.ParseDuration(header(h, "Retry-After") + "s")
 	return cmp.Or(d, model.Never)

@@ -40,7 +40,7 @@ func (w *world) takeWithKey(c call) *keyedTake {
 	return nil
 }
 
-// pickTake returns a take whose record still lasts, or nil.
+// pickTake returns a random take whose idempotency key has not expired, or nil.
 func (w *world) pickTake(g *generator) *keyedTake {
 	if len(w.keyed) > 0 {
 		if k := pick(g, w.keyed...); time.Since(k.at) < time.Hour {
@@ -111,7 +111,7 @@ func refundWithoutKey(w *world, g *generator) {
 	}
 }
 
-// resetWithKey sometimes repeats its reset on any node after new usage, which must stay.
+// resetWithKey sends a reset with an idempotency key. Sometimes it repeats the reset on a random node after a new take, which must not be cleared.
 func resetWithKey(w *world, g *generator) {
 	c, ok := w.resetCall(g)
 	if !ok {

@@ -1,7 +1,7 @@
 package model_test
 
 // Two laws hold in every history. They are checked on what the product reports, and use nothing of the model but the config and the table of
-// tolerances. So they also catch a wrong rule that the model shares with the product, and they apply to new operations as these are.
+// tolerances. So they also catch a wrong rule that the model shares with the product, and they cover new operations without changes.
 
 import (
 	"fmt"
@@ -34,19 +34,18 @@ func brokenLaw(report string) string {
 // balanceID identifies the balance of one key in one window, as the product names it.
 type balanceID struct {
 	limit, key, window string
-	rate               float64 // of a limit that callers size
-	resetsAt           int64   // of a quota, in Unix seconds
+	rate               float64 // set only for a limit that callers size
+	resetsAt           int64   // the end of a quota's window, in Unix seconds
 }
 
 // balance is what the product has reported for a bucket.
 type balance struct {
 	api.Bucket
 	limit  model.Limit
-	groups []string // that contained the limit
+	groups []string // the groups that contained the limit
 	at     time.Time
 	hidden bool // a later reading has not shown it
-	line   int  // the length of the history at that time
-
+	line   int  // the length of the history at the time of the reading
 }
 
 // left returns what the key may still take. It is negative for a debt.
@@ -107,7 +106,8 @@ func (w *world) expectNoChange(restart func()) {
 	}
 }
 
-// isExplainedByTime allows for refill, for the ends of short windows, and for reservations and overrides that have expired.
+// isExplainedByTime reports whether the time between two readings explains their difference. It allows for refill, for the ends of short windows, for
+// takes that leave a sliding window, and for reservations and overrides that have expired.
 func (w *world) isExplainedByTime(was, now balance) bool {
 	clock := w.model.Slack(model.Downtime, 1500*time.Millisecond)
 	if was.OverrideUntil != nil && !was.OverrideUntil.After(now.at) {
@@ -133,12 +133,12 @@ func (w *world) isExplainedByTime(was, now balance) bool {
 		least -= was.Used - was.Capacity
 	}
 	lock := max(0, time.Duration(was.LockedForMS)*time.Millisecond-passed) - time.Duration(now.LockedForMS)*time.Millisecond
-	return now.Capacity == was.Capacity && now.ToppedUp == was.ToppedUp && now.RefillRate == was.RefillRate &&
-		least <= now.Used && now.Used <= most && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
+	sameSize := now.Capacity == was.Capacity && now.ToppedUp == was.ToppedUp && now.RefillRate == was.RefillRate
+	return sameSize && least <= now.Used && now.Used <= most && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
 }
 
-// expectNoGift checks the second law. A window that was not seen before is new, or a fresh start after an edit. One that a revert brings back
-// is compared with how it was last seen.
+// expectNoGift checks the second law: a quota's balance never rises without a reason. A window that was not seen before is not checked, because it is
+// new or has started afresh after an edit. A window that a revert brings back is compared with its last reading.
 func (w *world) expectNoGift() {
 	shown := w.readBalances(func(l model.Limit) bool { return l.Window != "" && !l.Carries() })
 	for id, was := range w.balances {
@@ -162,7 +162,7 @@ func (w *world) spends(target, quota string) bool {
 	})
 }
 
-// explainedRise returns by how much a balance may have risen between two readings. It finds the requests in between in the history.
+// explainedRise returns by how much a balance may have risen between two readings. It searches the history for the requests between them.
 func (w *world) explainedRise(was, now balance) float64 {
 	const keptAsideFor = 30 * 24 * time.Hour
 	if was.hidden && was.ToppedUp == 0 && now.at.Sub(was.at) > keptAsideFor {

@@ -82,7 +82,7 @@ func withSwitches(t *testing.T) (sources map[string]string, switched map[mutatio
 		noError(t, err)
 		source := string(text)
 		textOf := func(n ast.Node) string { return string(text[n.Pos()-file.FileStart : n.End()-file.FileStart]) }
-		for _, decl := range slices.Backward(file.Decls) { // so that insertions move nothing that is still to be found
+		for _, decl := range slices.Backward(file.Decls) { // backwards, so that insertions do not shift the offsets of the remaining functions
 			f, ok := decl.(*ast.FuncDecl)
 			for _, o := range mutations {
 				if !ok || o.file != m.file || !strings.Contains(textOf(f.Body), o.from) {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/model"
 )
 
-// operation sends something to the current node, tells the model, and compares. It does nothing if the config has no use for it.
+// operation sends something to the current node, applies it to the model, and compares the results. It does nothing if the config has no suitable
+// limit.
 type operation func(w *world, g *generator)
 
 type weightedOperation struct {
@@ -28,7 +29,7 @@ func byWeight(ops []weightedOperation) (all []operation) {
 	return all
 }
 
-// operations lists all that a history can contain, with relative frequencies.
+// operations lists the operations that a history can contain, with their relative frequencies.
 var operations = []weightedOperation{
 	{8, takeThrough((*world).httpTake, nil)},
 	{9, takeThrough((*world).httpCheck, forProxy)},
@@ -81,7 +82,7 @@ var operations = []weightedOperation{
 	{1, restoreOtherCluster},
 }
 
-// takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.
+// takeThrough returns a take through one front end. adapt, if not nil, adjusts the call to that front end.
 func takeThrough(send func(*world, call) response, adapt func(*generator, *call)) operation {
 	return func(w *world, g *generator) {
 		c, ok := w.callFor(g, takable)
@@ -100,7 +101,7 @@ func forMiddleware(g *generator, c *call) {
 	c.Attributes = g.attributes()
 	c.ProbeMissing, c.Amounts[model.Cost] = true, cmp.Or(c.Amounts[model.Cost], 1)
 	if len(c.Keys) > 1 {
-		c.key = "" // Config.Key returns one value, in which | has no meaning
+		c.key = "" // send named keys, because Config.Key returns one value and does not split it at |
 	}
 }
 
@@ -186,7 +187,8 @@ func reserve(w *world, g *generator) {
 func (w *world) reserve(g *generator, c call) {
 	var got response
 	ttl := g.ttl()
-	if param := "ttl=" + ttl.String(); g.percent(50) {
+	param := "ttl=" + ttl.String()
+	if g.percent(50) {
 		got = w.decodeTake(w.send("POST", c.url("reserve", param), ""))
 	} else {
 		got = w.fromNumbers(w.redis("RESERVE", append(c.words(), param)...), c.Request)
@@ -197,7 +199,7 @@ func (w *world) reserve(g *generator, c call) {
 	}
 }
 
-// pickReservation returns the index of a reservation, its usage for the model, and the same as parameters.
+// pickReservation returns the index of a random reservation and a random usage, both as a map for the model and as request parameters.
 func (w *world) pickReservation(g *generator) (i int, used map[string]int64, params []string) {
 	used = map[string]int64{"": g.amount()}
 	for _, name := range amountNames {
@@ -308,7 +310,7 @@ func wait(w *world, g *generator) {
 	w.sleep(d)
 }
 
-// crossMinute waits for the next minute. Histories start shortly before the end of longer windows, too.
+// crossMinute waits for the next minute. Histories start shortly before the end of a month, so this can end longer windows too.
 func crossMinute(w *world, _ *generator) {
 	w.logf("wait for the next minute")
 	w.sleep(untilNext(time.Minute))

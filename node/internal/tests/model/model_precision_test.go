@@ -30,7 +30,7 @@ var leastReached = map[model.Feature]int{
 	model.ShortWindowStopped: 15,
 }
 
-// share counts comparisons, and those among them in which the model had no definite answer.
+// share counts comparisons, and those comparisons in which the model had no definite answer.
 type share struct{ vague, all int }
 
 func (s *share) add(vague bool) {

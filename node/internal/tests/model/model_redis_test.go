@@ -157,7 +157,7 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 	want := w.model.Predict(c.Request)
 	switch l := w.model.Config.Limit("throttle"); {
 	case size.Capacity > l.Capacity || size.Rate > l.Rate:
-		want.Outcome = model.Invalid // only in a take does a block or shadow mode precede the validation
+		want.Outcome = model.Invalid // a read validates the size first, whereas a take first checks blocks and shadow mode
 	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
 	}

@@ -72,7 +72,7 @@ func endLockout(w *world, g *generator) {
 	w.model.EndLockout(c.Request)
 }
 
-// reset sends a reset through any front end, and does not tell the model.
+// reset sends a reset through a random front end. It does not update the model.
 func (w *world) reset(g *generator, c call) {
 	pick(g, (*world).httpReset, (*world).redisReset, (*world).nodeReset, (*world).clientReset)(w, c)
 }

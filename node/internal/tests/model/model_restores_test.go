@@ -22,7 +22,7 @@ func (w *world) backUp() backup {
 	return backup{rec.Body.String(), w.model.Clone()}
 }
 
-// restore sends a backup to any node, and does not tell the model.
+// restore sends a backup to a random node. It does not update the model.
 func (w *world) restore(g *generator, b backup) {
 	w.at = g.IntN(3) % len(w.cluster.members)
 	w.logf("POST /-/restore with the backup of %s", b.state.Now.UTC().Format("15:04:05.0"))
@@ -127,7 +127,7 @@ func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 	return backups
 }
 
-// useQuota charges, credits or resets the bucket of a call. A large credit begins a new generation.
+// useQuota charges, credits or resets the bucket of a call. A large credit makes the node start a new generation of the bucket's counters.
 func (w *world) useQuota(g *generator, c call) {
 	c.Amounts = g.newCall(c.Target, c.limits).Amounts
 	switch g.IntN(5) {

@@ -16,10 +16,10 @@ var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBu
 type scenario struct {
 	*world
 	g    *generator
-	name string // of both
+	name string // the name of both the limit and the customer
 }
 
-// newScenario adds a limit whose capacity is 5 by default. It has one of the windows, of which "" stands for a refill rate.
+// newScenario adds a limit whose capacity is 5 by default. Its window is picked from windows, where "" means a refill rate, or a sliding window if l has one.
 func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
 	s, cfg := scenario{w, g, fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)}, w.model.Config.Clone()
 	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, cmp.Or(l.Capacity, 5)
@@ -74,7 +74,7 @@ func (s scenario) buy(tokens int64) {
 	s.settleDown()
 }
 
-// pause reads nothing, because a read may bring a bucket up to date and so hide a fault.
+// pause waits without reading any bucket, because a read may bring a bucket up to date and so hide a fault.
 func (s scenario) pause(d time.Duration) {
 	s.logf("wait %v", d)
 	s.sleep(d)

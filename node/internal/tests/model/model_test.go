@@ -17,8 +17,9 @@ package model_test
 //	model_chains_test.go       histories with a spending chain
 //	model_sliding_test.go      histories with sliding windows
 //	model_keyed_test.go        takes, refunds and resets with idempotency keys
-//	model_compare_test.go      what must be equal in decisions and metrics
-//	model_usage_test.go        what must be equal in buckets and usage
+//	model_compare_test.go      comparison of decisions and metrics
+//	model_usage_test.go        comparison of buckets and usage
+//	model_views_test.go        comparison of predictions, exports and statistics
 //	model_scenarios_test.go    sequences that random steps rarely produce
 //	model_choices_test.go      what the model learns from the nodes where several results are permitted
 //	model_precision_test.go    bounds on how often the model is unsure, and its citations of the manual
@@ -99,7 +100,7 @@ type history struct {
 	nodes     int
 	start     time.Time
 	generator generator
-	config    model.Config // generator.config, or what shrinking has left of it
+	config    model.Config // generator.config, possibly reduced by shrinking
 	steps     []step
 }
 
@@ -127,7 +128,7 @@ func newHistory(seed uint64, nodes int) history {
 	return h
 }
 
-// play reports "" if product and model agree. Otherwise it reports the config, the operations and the first difference.
+// play returns an empty report if product and model agree. Otherwise the report has the config, the operations and the first difference.
 func (h history) play(t *testing.T) (w *world, report string) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		time.Sleep(time.Until(h.start))
@@ -176,7 +177,8 @@ func (h history) shrink(t *testing.T, report string) string {
 		}
 		return same
 	}
-	if single := h; h.nodes > 1 {
+	if h.nodes > 1 {
+		single := h
 		single.nodes = 1
 		accept(single)
 	}
@@ -208,8 +210,8 @@ type world struct {
 	callers []model.Keys
 	keyed   []*keyedTake
 
-	earlier  []model.Config        // what each revert brings back, the last one first
-	balances map[balanceID]balance // the latest of each quota
+	earlier  []model.Config        // a stack of the configs that reverts bring back
+	balances map[balanceID]balance // the latest reading of each quota
 
 	precision        precision
 	history          []string

@@ -60,8 +60,9 @@ func (w *world) compareUsage(got api.Used, b *model.Bucket) {
 	used, capacity, toppedUp := w.model.Used(b), w.model.SizeOf(b).Capacity, w.model.ToppedUp(b)
 	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+toppedUp)*model.Token-used
 	w.precision.amounts.add(b.Unknown)
-	if got.Key != b.Key || got.Capacity != float64(capacity) || got.ToppedUp != float64(toppedUp) ||
-		!b.Unknown && (!isNear(got.Used, used, margin) || !isNear(got.Reserved, reserved, margin) || !isRemaining(got.Remaining, left, margin)) {
+	sameSize := got.Capacity == float64(capacity) && got.ToppedUp == float64(toppedUp)
+	sameUsage := isNear(got.Used, used, margin) && isNear(got.Reserved, reserved, margin) && isRemaining(got.Remaining, left, margin)
+	if got.Key != b.Key || !sameSize || !b.Unknown && !sameUsage {
 		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.3f ± %.3f, reserved %.2f, remaining %.2f of %d+%d",
 			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, got.ToppedUp,
 			b.Limit, b.Key, inTokens(used), inTokens(margin), inTokens(reserved), inTokens(left), capacity, toppedUp)
@@ -74,7 +75,7 @@ func (w *world) showsLock(b *model.Bucket) bool {
 	return l.Lockout > 0 && !l.Shadow && w.model.SizeOf(b).Capacity != model.Unlimited
 }
 
-// compareLock checks what is left of a lockout.
+// compareLock checks the remaining time of a lockout.
 func (w *world) compareLock(got time.Duration, b *model.Bucket) {
 	want, end := w.model.LockOf(b), time.Now().Add(got)
 	if !w.showsLock(b) {
@@ -150,7 +151,7 @@ func (w *world) comparePrevious(keys model.Keys) {
 // isInUsage reports whether /v1/usage lists a limit.
 func isInUsage(l model.Limit) bool { return len(l.Key) > 0 && !l.Shadow && !l.Sized }
 
-// findUsed returns a limit's entry, and checks that there is one only if it is to be listed.
+// findUsed returns a limit's entry in a usage response. It fails unless the entry is present exactly when listed is true.
 func (w *world) findUsed(usage api.Usage, l model.Limit, listed bool) (got api.Used, ok bool) {
 	i := slices.IndexFunc(usage.Limits, func(u api.Used) bool { return u.Limit == l.Name })
 	if listed != (i >= 0) {

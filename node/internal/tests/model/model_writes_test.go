@@ -22,7 +22,7 @@ func writeOnSeveralNodes(w *world, g *generator) {
 	}
 }
 
-// awayFromWindowEnd makes sure that no block, no override and no window of a minute or longer ends during the next few writes.
+// awayFromWindowEnd waits until no block, no override and no window of a minute or longer ends during the next few writes.
 func (w *world) awayFromWindowEnd() {
 	const writes = 8 * time.Second
 	ends := func(l model.Limit) bool { return !l.Carries() && l.ResetsBetween(time.Now(), time.Now().Add(writes)) }
@@ -39,7 +39,7 @@ func crashAfterWrite(w *world, g *generator) {
 	w.crashAndRestart()
 }
 
-// writeWhileDown makes a write that one node misses. That node must learn of it, and must bring nothing back.
+// writeWhileDown makes a write that one node misses. That node must learn of it, and must not bring back what the write removed.
 func writeWhileDown(w *world, g *generator) {
 	down := w.at
 	if len(w.cluster.members) == 1 {
@@ -58,7 +58,7 @@ func writeWhileDown(w *world, g *generator) {
 }
 
 // writeInPartition isolates the current node, and writes to one customer and one grant on both sides. After the partition, the
-// later write of each register holds, and the grant counts once, with the larger amount.
+// later write of each account field wins, and the grant counts once, with the larger amount.
 func writeInPartition(w *world, g *generator) {
 	customer, ok := w.pickCustomer(g)
 	if !ok || len(w.cluster.members) == 1 {
@@ -99,7 +99,8 @@ func (w *world) topUpOnBothSides(g *generator, sides []int) {
 
 // changeInPartition changes or erases an account.
 func (w *world) changeInPartition(g *generator, c model.Customer) {
-	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.
+	// Usage that one side records during the partition survives an erasure on the other side. The expiry of a reservation records usage, so no
+	// customer is erased while one is about to expire.
 	if g.percent(15) && !w.expiresWithin(time.Minute) && !w.model.HasRekeyedPart(c) {
 		w.erase(c)
 		w.model.MayMissErasure()
