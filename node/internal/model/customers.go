@@ -118,6 +118,10 @@ func (m *Model) resize(change func()) {
 		l, size := m.Config.Limit(b.Limit), m.SizeOf(b)
 		m.adaptLog(b, config.Limit(b.Limit).Sliding)
 		b.mayOwe = b.mayOwe || size != was
+		if l.Sliding > 0 && config.Limit(b.Limit).Sliding > 0 && size != was {
+			m.keepOnlyDebt(b, was.Capacity, size.Rate != was.Rate && len(b.log) > 0)
+			continue
+		}
 		if l.UsesRefillClock() && (size.Capacity < was.Capacity || l.Shadow && !config.Limit(b.Limit).Shadow) {
 			debt := max(0, b.Used-was.Capacity*Token)
 			b.Used = min(b.Used, size.Capacity*Token+debt, m.maxUsed(b))

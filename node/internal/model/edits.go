@@ -147,7 +147,6 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 // catchUp records that the refill clock now follows the clock of strict limits. That clock loses no time in restarts, so the refill clock may jump
 // ahead by up to m.behind.
 func (m *Model) catchUp() {
-	m.shiftLogs(m.behind, 0)
 	for _, b := range m.buckets {
 		if l := m.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 {
 			b.Margin += m.SizeOf(b).Rate.Over(m.behind)
@@ -235,7 +234,7 @@ func (m *Model) bringBack(l Limit) {
 		}
 		b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn
 		if l.UsesRefillClock() {
-			b.log, b.mayOwe = a.log, true
+			b.log, b.left, b.mayOwe = a.log, a.left, true
 			m.adaptLog(b, a.limit.Sliding)
 			m.refillReturned(b, a)
 		}
@@ -268,6 +267,9 @@ func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 // model only knows that its usage has not grown.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
+	if l.Sliding > 0 && len(b.log) > 0 {
+		m.keepOnlyDebt(b, a.size.Capacity, false)
+	}
 	if size.Rate < a.size.Rate {
 		b.Used = min(b.Used, m.maxUsed(b))
 	}

@@ -12,7 +12,7 @@ type Limitation string
 const (
 	RefillTicks        Limitation = "RefillTicks"        // a partly refilled bucket has a margin
 	WholeSeconds       Limitation = "WholeSeconds"       // the end of a lockout has a margin
-	Downtime           Limitation = "Downtime"           // each restart of all nodes widens the margins of buckets, lockouts and sliding windows
+	Downtime           Limitation = "Downtime"           // each restart of all nodes widens the margins of buckets and lockouts
 	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
 	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window

@@ -108,9 +108,8 @@ func (m *Model) MayStillWait() {
 	}
 }
 
-// PauseClock records that the refill clock may have stood still for up to d. Lockouts and takes in sliding windows then last that much longer.
+// PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
 func (m *Model) PauseClock(d time.Duration) {
-	m.shiftLogs(0, d)
 	for id, lock := range m.locks {
 		if m.Now.Before(lock.AtMost) {
 			lock.AtMost = lock.AtMost.Add(d)

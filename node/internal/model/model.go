@@ -67,6 +67,7 @@ type Bucket struct {
 	mayReturn int64 // usage that was cleared during the current short window: see MayMissErasure
 
 	log    []loggedTake // the takes of a sliding window, oldest first; never modified, so that copies can share it
+	left   []loggedTake // the takes that have left the window; never modified, like log
 	mayOwe bool         // Used may exceed the sum of the log: see sliding.go
 
 	chargedAt time.Time
@@ -190,6 +191,7 @@ func (m *Model) StopAll() {
 	m.PauseClock(time.Second * 5 / 4)
 	m.behind += time.Second * 5 / 4
 	for _, b := range m.buckets {
+		b.mayOwe = true // the token bucket of a sliding window loses refill, while its takes leave on time
 		m.reach(SlidingStopped, len(b.log) > 0)
 		m.reach(ShortWindowStopped, b.Used > 0 && m.Config.Limit(b.Limit).Carries())
 		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {

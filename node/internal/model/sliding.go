@@ -19,14 +19,13 @@ type loggedTake struct {
 	at          time.Time
 	least, most int64         // bounds on the tokens that have not been given back, in units of Token
 	cell        time.Duration // the width of the cell that the take shares with its neighbors
-	early, late time.Duration // how far the refill clock may have jumped ahead or fallen behind since the take
 }
 
 // countsUntil returns the time before which the take certainly counts in a window of the given length.
-func (t loggedTake) countsUntil(window time.Duration) time.Time { return t.at.Add(window - t.early) }
+func (t loggedTake) countsUntil(window time.Duration) time.Time { return t.at.Add(window) }
 
 // goneBy returns the time after which the take certainly does not count.
-func (t loggedTake) goneBy(window time.Duration) time.Time { return t.at.Add(window + t.cell + t.late) }
+func (t loggedTake) goneBy(window time.Duration) time.Time { return t.at.Add(window + t.cell) }
 
 // editLog applies edit to every take. It replaces the slice, because copies of the bucket share it.
 func (b *Bucket) editLog(edit func(*loggedTake)) {
@@ -68,7 +67,7 @@ func (m *Model) Visible(b *Bucket) Bucket {
 	if b.mayOwe {
 		least, most = max(least, b.Used-b.Margin), max(most, b.Used+b.Margin)
 	}
-	visible.Used, visible.Margin = (least+most)/2, (most-least+1)/2
+	visible.setBounds(least, most)
 	return visible
 }
 
@@ -84,13 +83,15 @@ func (m *Model) logTake(b *Bucket, least, most int64) {
 	b.mayOwe = b.mayOwe || logged > m.SizeOf(b).Capacity*Token
 }
 
-// slide drops the takes that have left the window at m.Now. passed is the time since the last call.
+// slide moves the takes that have left the window at m.Now to b.left. passed is the time since the last call.
 func (m *Model) slide(b *Bucket, passed time.Duration) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == 0 {
 		return
 	}
-	b.log = slices.DeleteFunc(slices.Clone(b.log), func(t loggedTake) bool { return m.Now.After(t.goneBy(window)) })
+	for len(b.log) > 0 && m.Now.After(b.log[0].goneBy(window)) {
+		b.left, b.log = append(slices.Clip(b.left), b.log[0]), b.log[1:]
+	}
 	if m.SizeOf(b).Capacity == Unlimited && passed > 0 {
 		b.Used, b.Margin = 0, 0
 	}
@@ -133,9 +134,8 @@ func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
 	m.reach(SlidingRefundedOlder, own.least > 0 && b.log[len(b.log)-1].at.Sub(made) > own.cell)
 	m.reach(SlidingRefundedLate, m.Now.Sub(made) > window+window/32)
 
-	// A node finds the take by its age, which is inexact once the refill clock has lost or gained time.
 	certain := min(amount, own.least)
-	if !m.Now.Before(own.countsUntil(window)) || own.early+own.late > 0 && m.Tolerates(Downtime) {
+	if !m.Now.Before(own.countsUntil(window)) {
 		certain = 0
 	}
 	// What the take no longer has can come from the other takes of its cell.
@@ -145,12 +145,11 @@ func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
 		case t.at.Equal(made):
 			t.most, fromMost = max(0, t.most-fromMost), max(0, fromMost-t.most)
 			t.least, fromLeast = max(0, t.least-fromLeast), max(0, fromLeast-t.least)
-		case t.at.Sub(made).Abs() <= t.cell+own.early+own.late:
+		case t.at.Sub(made).Abs() <= t.cell:
 			t.least = max(0, t.least-rest)
 		}
 	})
-	least, most := max(0, b.Used-b.Margin-amount), max(0, b.Used+b.Margin-certain)
-	b.Used, b.Margin = (least+most)/2, (most-least+1)/2
+	b.setBounds(max(0, b.Used-b.Margin-amount), max(0, b.Used+b.Margin-certain))
 	b.written, b.credited = true, true
 }
 
@@ -161,7 +160,8 @@ func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 		return
 	}
 	m.reach(SlidingEdited, b.Used > 0 || was > 0 && len(b.log) > 0)
-	b.mayOwe = true
+	// A take that had left the old window may count in a longer one, because a snapshot can still have it.
+	b.log, b.left, b.mayOwe = slices.Concat(b.left, b.log), nil, true
 	b.editLog(func(t *loggedTake) {
 		t.cell = max(t.cell, window/32)
 		if window == 0 || !m.Now.Before(t.countsUntil(was)) {
@@ -170,22 +170,23 @@ func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	})
 }
 
-// shiftLogs records that the refill clock may have jumped ahead by early, or fallen behind by late.
-func (m *Model) shiftLogs(early, late time.Duration) {
-	shift := func(t *loggedTake) { t.early, t.late = t.early+early, t.late+late }
-	for _, b := range m.buckets {
-		b.editLog(shift)
+// keepOnlyDebt applies another capacity or length to the token bucket of a sliding window. The log has the takes, so the bucket keeps only the
+// usage above the former capacity. Unless that is certain, it may also keep all its usage.
+func (m *Model) keepOnlyDebt(b *Bucket, former int64, certain bool) {
+	least, most := max(0, b.Used-b.Margin-former*Token), b.Used+b.Margin
+	if certain {
+		most = max(0, most-former*Token)
 	}
-	for id, a := range m.aside {
-		a.editLog(shift)
-		m.aside[id] = a
-	}
+	b.setBounds(min(least, m.maxUsed(b)), min(most, m.maxUsed(b)))
 }
+
+// setBounds sets Used and Margin to cover the range from least to most.
+func (b *Bucket) setBounds(least, most int64) { b.Used, b.Margin = (least+most)/2, (most-least+1)/2 }
 
 // LoseTake records that a crash has lost the last take of a sliding window. without is the bucket in a copy of the model that never had the take.
 func (b *Bucket) LoseTake(without *Bucket) {
 	b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
-	b.log = without.log
+	b.log, b.left = without.log, without.left
 }
 
 // resumeSliding continues an Unknown sliding window from its usage. The times of the takes are not known, so they may leave at any moment.
