@@ -267,7 +267,7 @@ func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 // model only knows that its usage has not grown.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
-	if l.Sliding > 0 && len(b.log) > 0 {
+	if l.Sliding > 0 && len(b.log) > 0 && m.Tolerates(EditedBucket) {
 		m.keepOnlyDebt(b, a.size.Capacity, false)
 	}
 	if size.Rate < a.size.Rate {
