@@ -198,7 +198,8 @@ func (m *Model) resumeSliding(b *Bucket, used int64) {
 	}
 }
 
-// waitForSliding is waitForTokens for a sliding window.
+// waitForSliding is waitForTokens for a sliding window. It gives no bounds if the usage is Unknown, if an override ends during the wait, or if the
+// takes of one request exceed the capacity together.
 func (m *Model) waitForSliding(v Verdict) (least, most time.Duration) {
 	b := m.buckets[v.Bucket.BucketID]
 	if v.Bucket.Unknown {

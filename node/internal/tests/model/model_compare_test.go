@@ -99,7 +99,10 @@ func (w *world) compare(got response, want *model.Decision) {
 
 // compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which has a maximum.
 func (w *world) compareWait(source string, got time.Duration, want model.Wait, d *model.Decision) {
-	if slices.ContainsFunc(d.Verdicts, func(v model.Verdict) bool { return v.Limit.Window != "" && (v.Denies() || v.Unsure && !v.Limit.Shadow) }) {
+	denying := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v model.Verdict) bool { return !v.Denies() && (!v.Unsure || v.Limit.Shadow) })
+	hasQuota := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Window != "" })
+	hasSliding := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Sliding > 0 }) // its wait may lack a bound
+	if hasQuota && !hasSliding {
 		w.precision.quotaWaits.add(want.Most == model.Never && want.Least != model.Never)
 	}
 	rounding := time.Millisecond

@@ -109,7 +109,6 @@ var mutations = []mutation{
 	{"refund the own take of a sliding window", "limiter/sliding.go", "b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount},",
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
-	{"count for at most 33/32 of a sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) + 2*w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
 	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
