@@ -79,7 +79,7 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	}
 	switch {
 	case kindOf(old) != kindOf(next):
-		compare("type", typeName, "usage and top-ups do not carry over; a revert within 30 days brings them back")
+		compare("type", displayedKind, "usage and top-ups do not carry over; a revert within 30 days brings them back")
 		return changes
 	case old.Window != crdt.NoWindow && !old.Interval().Short():
 		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment; a revert within 30 days brings them back")
@@ -115,8 +115,8 @@ func kindOf(d *crdt.Definition) string {
 	return "refilling limit"
 }
 
-// typeName is kindOf for messages. A sliding window keeps its usage in an edit to a token bucket, so only its name differs.
-func typeName(d *crdt.Definition) string {
+// displayedKind is kindOf for messages. A sliding window keeps its usage in an edit to a token bucket, so only its name differs.
+func displayedKind(d *crdt.Definition) string {
 	if d.Sliding > 0 {
 		return "sliding window"
 	}

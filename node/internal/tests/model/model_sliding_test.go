@@ -34,7 +34,7 @@ var leastReachedSliding = map[model.Feature]int{
 // TestSlidingWindowsMatchModel plays histories in which most limits are sliding windows.
 func TestSlidingWindowsMatchModel(t *testing.T) {
 	seeds.SkipSlow(t)
-	const onOneNode, onThreeNodes = 30, 3 // the fourth seed on three nodes finds the fault of TestEditByRestartKeepsSlidingDebt
+	const onOneNode, onThreeNodes = 30, 4
 	all := &summary{Tally: model.NewTally()}
 	t.Run("nodes=1", func(t *testing.T) { checkModel(t, newSlidingHistory, 1, onOneNode, all) })
 	t.Run("nodes=3", func(t *testing.T) { checkModel(t, newSlidingHistory, 3, onThreeNodes, all) })
@@ -177,7 +177,6 @@ func TestRareSlidingSequencesMatchModel(t *testing.T) {
 }
 
 func TestEditByRestartKeepsSlidingDebt(t *testing.T) {
-	t.Skip("known fault: store.revive forgives one capacity of a sliding window's token bucket, even if its size has not changed")
 	h := newSlidingHistory(1, 1)
 	h.config = model.Config{
 		Limits: []model.Limit{{Name: "a", Key: []string{"org"}, Size: model.Size{Capacity: 8}, Sliding: time.Minute}},
