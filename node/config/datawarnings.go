@@ -71,7 +71,11 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 			changes = append(changes, fmt.Sprintf("%s changes from %s to %s: %s", setting, from, to, effect))
 		}
 	}
-	if !sameKeyValues(old, next) {
+	switch {
+	case sameKeyValues(old, next):
+	case slices.EqualFunc(keyParts(old), keyParts(next), sameButForPrefix):
+		compare("key", keyOf, "usage, top-ups, plans and overrides stay with the old values, so a customer whose value changes starts without them; blocks keep their addresses")
+	default:
 		compare("key", keyOf, "usage, top-ups, plans, blocks and overrides stay with the old values, so a customer whose value changes starts without them")
 	}
 	if old.Unknown() != "" || next.Unknown() != "" { // a limit with an unknown setting is not enforced, so its other settings cannot be compared
@@ -94,6 +98,9 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 func sameKeyValues(old, next *crdt.Definition) bool {
 	return slices.Equal(keyParts(old), keyParts(next))
 }
+
+// sameButForPrefix reports whether two parts of a key are equal apart from ipv4_prefix and ipv6_prefix.
+func sameButForPrefix(a, b key.Part) bool { return a == b || a.Source == key.IP && b.Source == key.IP }
 
 // keyParts parses a limit's key setting.
 func keyParts(d *crdt.Definition) []key.Part {

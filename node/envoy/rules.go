@@ -181,12 +181,14 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 		return key.OfBucket(l.KeySpec, bucket)
 	}
 	parts := make([]string, len(l.Keys)) // those that the entries name, so that a customer is recognized without the others
+	given := make([]string, len(l.Keys))
 	for at, e := range entries {
 		if i := slices.IndexFunc(l.Keys, func(name string) bool { return strings.EqualFold(e.GetKey(), name) }); i >= 0 {
-			parts[i], _ = key.Value(l.KeySpec, i, r.value(at, e), nil)
+			given[i] = r.value(at, e)
+			parts[i], _ = key.Value(l.KeySpec, i, given[i], nil)
 		}
 	}
-	return key.New(bucket, parts, true)
+	return key.WithGiven(l.KeySpec, key.New(bucket, parts, true), given)
 }
 
 var units = map[typev3.RateLimitUnit]time.Duration{

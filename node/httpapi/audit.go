@@ -48,7 +48,7 @@ func (s *API) recordGrant(r *http.Request, e audit.Event, out *account.Granted, 
 
 // recordChange records a change that has been applied, with a line for each value that it sets.
 func (s *API) recordChange(r *http.Request, c *account.Change, err error) {
-	now, _ := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.accountOf(c.Key, c.Value) }) // fails only if a reload has just removed the key
+	now, _ := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.entryOf(c) }) // fails only if a reload has just removed the key
 	from := s.callerOf(r)
 	record := func(e audit.Event) {
 		e.Customer, e.Err = now.Customer, err

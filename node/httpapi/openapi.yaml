@@ -421,7 +421,7 @@ components:
         changed: *time
         ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
         overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: "A value of 0 is inherited from the plan, unless zero_capacity is set."}
-        orphaned: {type: boolean, description: "The config no longer has the customer's key, plan or overridden limit."}
+        orphaned: {type: boolean, description: "The config no longer has the customer's key, plan or overridden limit, or its plan or override is for a network that is no longer one client."}
         nodes: *nodes
     CustomerChange:
       description: Omitted fields are unchanged.

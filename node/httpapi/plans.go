@@ -56,7 +56,7 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 	if err != nil {
 		return 0, err
 	}
-	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.accountOf(key, value) })
+	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.entryOf(&account.Change{Key: key, Value: value}) })
 	if err != nil {
 		return 0, err
 	}
@@ -160,11 +160,11 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.accountOf(c.Key, c.Value) })
+	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.entryOf(&c) })
 	if err != nil {
 		return 0, err
 	}
-	body.Nodes, body.ReadAs, body.AlsoWritten = receipt.Nodes, readAs(assumed), s.otherEntries(c.Key, c.Value)
+	body.Nodes, body.ReadAs, body.AlsoWritten = receipt.Nodes, readAs(assumed), s.otherEntries(&c)
 	for _, m := range s.Cluster().Members {
 		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)
@@ -174,13 +174,13 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 }
 
 // otherEntries returns the names under which limits count a customer, apart from the one that responses show.
-func (s *API) otherEntries(key, value string) (names []string) {
-	values, _, err := s.accounts.Values(key, value)
+func (s *API) otherEntries(c *account.Change) (names []string) {
+	values, _, err := account.Entries(s.accounts, c)
 	if err != nil {
 		return nil
 	}
 	for _, other := range values[1:] {
-		names = append(names, account.ShownName(s.accounts, s.Customers.Account(strings.ToLower(key), other).Name))
+		names = append(names, account.ShownName(s.accounts, s.Customers.Account(strings.ToLower(c.Key), other).Name))
 	}
 	return names
 }
@@ -222,11 +222,25 @@ func (s *API) accountOf(key, value string) (api.Customer, error) {
 	if err != nil {
 		return api.Customer{}, err
 	}
-	a := s.Customers.Account(strings.ToLower(key), values[0])
+	return s.entryBody(key, value, values[0]), nil
+}
+
+// entryOf is like accountOf, but shows the entry that a change refers to. See account.Entries.
+func (s *API) entryOf(c *account.Change) (api.Customer, error) {
+	values, _, err := account.Entries(s.accounts, c)
+	if err != nil {
+		return api.Customer{}, err
+	}
+	return s.entryBody(c.Key, c.Value, values[0]), nil
+}
+
+// entryBody returns the response about the customer key=value, whose entry has the value stored.
+func (s *API) entryBody(key, value, stored string) api.Customer {
+	a := s.Customers.Account(strings.ToLower(key), stored)
 	body := s.customerBody(&a)
-	body.BlockedBy = s.accounts.BlockedNetwork(key, values[0])
+	body.BlockedBy = account.BlockedBy(s.accounts, key, value, stored)
 	body.ReadAs = readAs(account.AssumesSecret(s.accounts, key, value))
-	return body, nil
+	return body
 }
 
 func (s *API) customerBody(a *ledger.Account) api.Customer {

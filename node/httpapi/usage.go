@@ -19,7 +19,7 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	s.setRateLimit(w.Header(), &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
 	for i, a := range c.res.Asks() {
-		body := s.bucketBody(&c.res, i)
+		body := s.bucketBody(c, i)
 		if a.Limit.Name == c.req.Name {
 			return reply(w, body)
 		}
@@ -35,7 +35,7 @@ func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	// Limits must not be nil, as clients reject null.
 	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)}
 	for i, a := range c.res.Asks() {
-		all.Limits = append(all.Limits, s.bucketBody(&c.res, i))
+		all.Limits = append(all.Limits, s.bucketBody(c, i))
 		if all.Again != nil {
 			all.Limits[i].Cleared = new(a.Cost)
 		}
@@ -44,8 +44,12 @@ func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, all)
 }
 
-func (s *API) bucketBody(res *decision.Result, i int) api.Bucket {
+func (s *API) bucketBody(c *call, i int) api.Bucket {
+	res := &c.res
 	k := view.Of(&s.decisions, res.Asks()[i].Key, &res.Buckets[i])
+	if decision.HasAddressBlock(&c.req, k.Numbers) {
+		k.Block()
+	}
 	body := k.Body()
 	body.ReadAs = readAs(decision.AssumedSecret(res))
 	return body
@@ -100,6 +104,9 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 			list = &body.Limits
 		}
 		k := s.stateOf(l, key, previous)
+		if decision.HasAddressBlock(&decision.Request{Name: l.Name, Keys: p}, l) {
+			k.Block()
+		}
 		keys, *list = append(keys, k), append(*list, k.Used())
 	}
 	if !previous {

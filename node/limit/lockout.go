@@ -42,7 +42,7 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 	l.Locks.beside = true
 	l.Locks.keepsSteps = keepsSteps
 	if g.Customers != nil { // needed to look up erasures of customers
-		l.Locks.plans = &byPlan{customers: g.Customers, limits: []*Limit{l.Locks}}
+		l.Locks.plans = &byPlan{customers: g.Customers, limits: []*Limit{l.Locks}, clients: l.plans.clients}
 	}
 	return nil
 }

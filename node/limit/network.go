@@ -2,6 +2,7 @@ package limit
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -15,19 +16,8 @@ func ParseNetwork(text string) (network netip.Prefix, ok bool) {
 	if !strings.Contains(text, "/") {
 		return network, false
 	}
-	network, err := netip.ParsePrefix(text)
-	if err != nil {
-		return network, false
-	}
-	const embeddedAt = 128 - 32
-	network = network.Masked()
-	if network.Bits() >= embeddedAt {
-		// fails for true IPv6, to which AppendNet adds a prefix length
-		if a, err := netip.ParseAddr(string(api.AppendNet(nil, network.Addr().Unmap(), 128))); err == nil {
-			return netip.PrefixFrom(a, network.Bits()-embeddedAt), true
-		}
-	}
-	return network, true
+	network = key.ParseNetwork(text)
+	return network, network.IsValid()
 }
 
 // ClientBits returns the length of the prefix that counts as one client in a part of the limit's key, for addresses of the same family as a.
@@ -76,14 +66,81 @@ func (l *Limit) CountedValue(part int, value string) (string, error) {
 	return l.countedNetwork(part, network)
 }
 
+// A block keeps its addresses when the prefix length of its key is edited, so it can be larger or smaller than a client of the limit. A
+// larger block covers whole buckets, which cache it: see networkBlock. A smaller one covers only some of a bucket's requests, so each request
+// is checked against it: see AddressBlock. Neither takes a lock unless such a block exists.
+
+// clientSize is a prefix length that some limit counts as one client of a key.
+type clientSize struct {
+	key    string
+	isIPv6 bool
+	bits   int
+}
+
+// clientSizeOf returns the size of a client in a part of a key, which must be an address.
+func clientSizeOf(name string, p *key.Part, isIPv6 bool) clientSize {
+	if isIPv6 {
+		return clientSize{name, true, p.Width}
+	}
+	return clientSize{name, false, p.Width4}
+}
+
+// clientSizes returns the distinct client sizes of all limits in a set.
+func clientSizes(set *crdt.Set) (sizes []clientSize) {
+	for i := range set.Limits {
+		names, places := set.Limits[i].KeyNames()
+		for at, p := range key.Parts(key.Parse(places)) {
+			for _, isIPv6 := range []bool{false, true} {
+				if size := clientSizeOf(names[at], &p, isIPv6); p.Source == key.IP && !slices.Contains(sizes, size) {
+					sizes = append(sizes, size)
+				}
+			}
+		}
+	}
+	return sizes
+}
+
+// clientSize returns the size of a client in a part of the limit's key, for the address family of a normalized value.
+func (l *Limit) clientSize(part int, value string) clientSize {
+	return clientSizeOf(l.Keys[part], &key.Parts(l.spec())[part], strings.Contains(value, ":"))
+}
+
 // networkBlock returns the blocked network that contains the client address in the parts of a normalized key, or the zero value if there is none.
 func (l *Limit) networkBlock(parts []string) (c crdt.Customer) {
-	if !l.plans.customers.HasBlockedNetworks() {
-		return c
-	}
 	for i, value := range parts {
 		if c.Blocked == "" && l.isAddress(i) {
-			c = l.plans.customers.NetworkBlock(l.Keys[i], value)
+			c = l.largerBlock(l.clientSize(i, value), value)
+		}
+	}
+	return c
+}
+
+// largerBlock returns the smallest block that contains a client of the given size, if the key has any block that is larger than such a client.
+func (l *Limit) largerBlock(own clientSize, value string) crdt.Customer {
+	shortest, _ := l.plans.customers.BlockedLengths(own.key, own.isIPv6)
+	if shortest == 0 || shortest >= own.bits {
+		return crdt.Customer{}
+	}
+	return l.plans.customers.SmallestBlock(own.key, key.ParseNetwork(value), func(bits int, isNetwork bool) bool {
+		// Blocking an address writes one entry for each size of client. Those of other limits must not widen the block in this one.
+		isOfAnotherLimit := func(s clientSize) bool {
+			return s.bits == bits && s.isIPv6 == own.isIPv6 && strings.EqualFold(s.key, own.key)
+		}
+		return isNetwork || !slices.ContainsFunc(l.plans.clients, isOfAnotherLimit)
+	})
+}
+
+// AddressBlock returns the block that covers a request's address but not its whole bucket, or the zero value if there is none. It is for use
+// within this module.
+func AddressBlock(l *Limit, k *key.Key) (c crdt.Customer) {
+	for i, value := range k.Parts() {
+		given := key.Given(k, i)
+		if given == "" || c.Blocked != "" || l.PlanChanges() == 0 {
+			continue
+		}
+		own := l.clientSize(i, value)
+		if _, longest := l.plans.customers.BlockedLengths(own.key, own.isIPv6); longest > own.bits {
+			c = l.plans.customers.SmallestBlock(own.key, key.ParseNetwork(given), func(bits int, _ bool) bool { return bits > own.bits })
 		}
 	}
 	return c

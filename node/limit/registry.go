@@ -89,7 +89,7 @@ func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool) (_ *InForce, err error) {
 	var limits []*Limit
 	g.now = g.Time.Now()
-	tick := tickOf(set)
+	tick, clients := tickOf(set), clientSizes(set)
 	for _, d := range set.Limits {
 		if _, _, ofPlan := d.OfPlan(); ofPlan {
 			continue
@@ -101,7 +101,7 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 			}
 			g.setSeries(l, nil)
 			if g.Customers != nil {
-				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, withheld: g.withheldFrom}
+				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, withheld: g.withheldFrom, clients: clients}
 			}
 			if err := g.addLocks(l); err != nil {
 				return nil, err

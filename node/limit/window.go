@@ -54,7 +54,7 @@ func (g *Registry) addWindows(l *Limit) {
 		other.First = crdt.Generation(other.start)
 		g.setSeries(&other, nil)
 		if l.plans != nil { // so that grants are looked up for that window
-			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}}
+			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}, clients: l.plans.clients}
 		}
 		return &other
 	}

@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -51,7 +52,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 	} else if err != nil {
 		return Decision{}, err
 	}
-	if k.Lossy || !n.TryTake(&a.Decision, a.Key) {
+	if k.Lossy || limit.AddressBlock(a.Limit, &k).Blocked != "" || !n.TryTake(&a.Decision, a.Key) {
 		a.Prepare(n, &k)
 		if a.Limit.InFlight && !a.Blocked {
 			if !a.Limit.Shadow {
@@ -139,7 +140,7 @@ func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key
 func (a *Ask) refusal(k *key.Key) error {
 	switch {
 	case a.Blocked:
-		c := a.Limit.CustomerOf(k.Parts())
+		c := cmp.Or(limit.AddressBlock(a.Limit, k), a.Limit.CustomerOf(k.Parts()))
 		return api.Blocked(c.Name, c.Blocked)
 	case a.TooLarge && !a.Limit.Shadow:
 		return api.ExceedsCapacity(a.Limit.Name, a.Cost, max(a.Limit.Effective(), a.Chain.Capacity).Whole())

@@ -24,6 +24,7 @@ type Ask struct {
 // this module.
 func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts())
+	a.Blocked = a.Blocked || limit.AddressBlock(a.Limit, k).Blocked != ""
 	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts())
 	cost := max(1, a.Cost)
 	if a.Blocked || a.Exempt || a.Limit.InFlight || cost <= a.Limit.Capacity.Whole() {

@@ -101,7 +101,7 @@ func TestNetworkBlocksAgreeWithALinearSearch(t *testing.T) {
 	n, ends := newRecordsNode(), map[netip.Prefix]time.Time{}
 	for step := range 5000 {
 		a := random()
-		network := netip.PrefixFrom(a, []int{8, 15, 16, 31, min(63, a.BitLen())}[r.IntN(5)]).Masked()
+		network := netip.PrefixFrom(a, []int{8, 15, 16, 31, min(63, a.BitLen()-2)}[r.IntN(5)]).Masked()
 		d := time.Duration(1+r.IntN(30)) * time.Second
 		switch r.IntN(6) {
 		case 0:

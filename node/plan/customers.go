@@ -6,7 +6,7 @@
 //	list.go        counting and listing accounts
 //	write.go       changing accounts
 //	temporary.go   blocks and overrides with an expiry
-//	networks.go    blocks of whole networks
+//	networks.go    blocks of addresses and networks
 //	grants.go      top-ups
 //	grantlist.go   listing the top-ups of one bucket
 //	expire.go      erasures, and the expiry of tombstones and top-ups
@@ -41,13 +41,15 @@ type Customers struct {
 	nextEnd      atomic.Uint64 // the earliest expiry in temporary, as a crdt.Stamp; 0: none
 	lastEnd      atomic.Uint64 // the latest expiry that has been processed, as a crdt.Stamp; 0: none
 
+	lengths atomic.Pointer[[]keyLengths] // see BlockedLengths
+
 	table     items.Table[customer] // its lock also guards the fields below; its Touch marks changes for Values
 	places    map[ledger.Who]uint32
 	former    map[uint32][]ledger.Who // by place (index in table): the earlier identities of a renamed account, which still find it
 	free      []uint32                // places to reuse
 	live      int                     // the number of accounts with a plan, a block or an override
 	temporary expiries
-	networks  []*networkIndex // one for each key with blocked networks
+	networks  networks
 	grants    keyed[ledger.GrantName, grant]
 	grantsOf  grantLists
 	granted   map[grantedTo]crdt.Milli
@@ -208,9 +210,9 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 func (c *Customers) enter(e *customer) {
 	if e.terms != nil {
 		c.schedule(e)
-		c.addNetwork(e)
 	}
-	c.pruneNetworks()
+	c.networks.add(e)
+	c.publishNetworks()
 	if e.isSet() {
 		c.live++
 	}
@@ -220,8 +222,8 @@ func (c *Customers) enter(e *customer) {
 func (c *Customers) leave(e *customer) {
 	if e.terms != nil {
 		c.unschedule(e)
-		c.removeNetwork(e)
 	}
+	c.networks.remove(e)
 	if e.isSet() {
 		c.live--
 	}
@@ -263,7 +265,7 @@ func (c *Customers) remove(place uint32) {
 	}
 	delete(c.former, place)
 	c.release(e)
-	c.pruneNetworks()
+	c.publishNetworks()
 	*e, c.free = customer{}, append(c.free, place)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -91,9 +92,22 @@ func blockText(c *api.Customer) string {
 	return "blocked: " + name(c.Blocked)
 }
 
+// prefixLength returns the prefix length in a customer such as ip=203.0.113.0/24. A value without one is a single IPv4 address.
+func prefixLength(customer string) int {
+	_, value, _ := strings.Cut(customer, "=")
+	if network, err := netip.ParsePrefix(value); err == nil {
+		return network.Bits()
+	}
+	return 32
+}
+
 // sayBlockedBy names the blocked network that contains a customer, if there is one.
 func (s *session) sayBlockedBy(c *api.Customer) {
-	if c.BlockedBy != "" {
+	switch {
+	case c.BlockedBy == "":
+	case prefixLength(c.BlockedBy) > prefixLength(c.Customer):
+		s.say("the address is in %s, a blocked part of %s", name(c.BlockedBy), name(c.Customer))
+	default:
 		s.say("%s is in the blocked network %s", name(c.Customer), name(c.BlockedBy))
 	}
 }
@@ -204,7 +218,7 @@ func (*planShowCmd) Examples() string {
 func (c *planShowCmd) Run(s *session) error { return c.put(s, "GET", nil) }
 
 type planListCmd struct {
-	Orphaned bool `help:"List only entries whose key, plan or limit is no longer in the config. Remove them with \"openclaw-edge plan clear\"."`
+	Orphaned bool `help:"List only entries whose key, plan, limit or prefix length is no longer in the config. Remove them with \"openclaw-edge plan clear\"."`
 }
 
 func (*planListCmd) Examples() string {

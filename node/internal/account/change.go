@@ -110,7 +110,7 @@ func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	first := make(map[ledger.Who]int32, len(changes))
 	for i := 0; i < len(changes) && len(pairs) < most; i++ {
 		c := &changes[i]
-		values, _, err := s.Values(c.Key, c.Value)
+		values, _, err := Entries(s, c)
 		if err != nil {
 			continue
 		}
@@ -166,7 +166,7 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 
 // updatesOf validates a change and converts it to ledger updates, one for each value under which the customer is stored.
 func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
-	values, orphaned, err := s.Values(c.Key, c.Value)
+	values, orphaned, err := Entries(s, c)
 	if err != nil {
 		return nil, err
 	}
@@ -200,6 +200,7 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", api.Redact(c.Key))
 	}
 	upgraded, unknown := v.upgraded()
+	blocks := u.Block != nil && *u.Block != ""
 	updates := make([]ledger.Update, len(values))
 	for i, value := range values {
 		if err := plan.CheckName(c.Key, value); err != nil {
@@ -207,9 +208,9 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		}
 		u.Value, u.Literal = value, s.isLiteral(c, value)
 		updates[i] = u
-		updates[i].Terms.Network = upgraded && network.isWide() && value == network.String()
+		updates[i].Terms.Network = upgraded && blocks && s.coversAll(c, value, values)
 	}
-	blocksNetwork := u.Block != nil && *u.Block != "" && network.isWide()
+	blocksNetwork := blocks && network.isWide()
 	if blocksNetwork && (!network.counted || unknown != nil) {
 		if err := v.require("blocks of networks"); err != nil {
 			return nil, err
@@ -301,10 +302,15 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 }
 
 // IsOrphaned reports whether part of an account has no effect under the current config. That applies to a key that no limit uses, a plan
-// that does not exist, a blocked network that no limit can match, and an override whose limit is gone or has another key.
+// that does not exist, a blocked network whose key is no longer an address, an override whose limit is gone or has another key, and a plan
+// or an override of a network that is no longer one client.
 func (s *Service) IsOrphaned(a *ledger.Account) bool {
 	key, value, _ := strings.Cut(a.Name, "=")
-	if a.Block.Network && !s.networkOf(key, value).reached {
+	if a.Block.Network && !s.networkOf(key, value).IsValid() {
+		return true
+	}
+	assigned := a.Plan.Value != "" || slices.ContainsFunc(a.Overrides, func(o ledger.Override) bool { return o.IsSet() })
+	if assigned && s.isUncounted(key, value) {
 		return true
 	}
 	countsBy := func(l *limiter.Limit) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -15,7 +16,6 @@ type network struct {
 	netip.Prefix
 	finer   []string // names of the limits that see several clients in this network
 	counted bool     // some limit treats the network as one client, or as part of one client
-	reached bool     // some limit treats the network as one client, or as several clients
 }
 
 // networkOf parses a customer's value as a network, and compares its size with the prefix length that each limit treats as one client.
@@ -31,7 +31,7 @@ func (s *Service) networkOf(key, value string) (n network) {
 			if !isAddress || !strings.EqualFold(name, key) {
 				continue
 			}
-			n.Prefix, n.counted, n.reached = prefix, n.counted || bits <= prefix.Bits(), n.reached || bits >= prefix.Bits()
+			n.Prefix, n.counted = prefix, n.counted || bits <= prefix.Bits()
 			if bits > prefix.Bits() {
 				n.finer = append(n.finer, l.Name)
 			}
@@ -67,19 +67,99 @@ func (s *Service) CheckClient(key, value string) error {
 	return nil
 }
 
+// clientBits returns the prefix lengths that limits count as one client of a key, in the address family of a. It is empty if the key is not
+// the client's address.
+func (s *Service) clientBits(name string, a netip.Addr) (lengths []int) {
+	for _, l := range s.Limiter.InForce().All {
+		for i := range l.Keys {
+			if bits, isAddress := l.ClientBits(i, a); isAddress && strings.EqualFold(l.Keys[i], name) {
+				lengths = append(lengths, bits)
+			}
+		}
+	}
+	return lengths
+}
+
 // BlockedNetwork returns the name of a larger blocked network that contains the customer, or "" if there is none. value must be a result of Values.
-func (s *Service) BlockedNetwork(key, value string) string {
-	if !s.Customers.HasBlockedNetworks() {
+func (s *Service) BlockedNetwork(key, value string) string { return BlockedBy(s, key, value, value) }
+
+// BlockedBy returns the name of the smallest block that covers value, an address or a network, or "" if there is none. It leaves out the
+// customer's own entry, whose value is shown. It is not a method, because that would make it part of the public API.
+func BlockedBy(s *Service, name, value, shown string) string {
+	client, own := key.ParseNetwork(value), key.ParseNetwork(shown).Bits()
+	lengths := s.clientBits(name, client.Addr())
+	if lengths == nil {
 		return ""
 	}
-	if prefix, ok := limit.ParseNetwork(value); ok { // shorten the prefix, so that the network does not match itself
-		value = netip.PrefixFrom(prefix.Addr(), prefix.Bits()-1).String()
+	return s.Customers.SmallestBlock(name, client, func(bits int, isNetwork bool) bool {
+		isOfAnotherLimit := slices.Contains(lengths, bits) && bits < slices.Max(lengths) && !isNetwork
+		isWrittenWithOwn := slices.Contains(lengths, bits) && bits > own
+		return bits != own && !isOfAnotherLimit && !isWrittenWithOwn
+	}).Name
+}
+
+// isUncounted reports whether a stored value is an address or a network that no limit counts as one client.
+func (s *Service) isUncounted(name, value string) bool {
+	network := key.ParseNetwork(value)
+	if !network.IsValid() {
+		return false
 	}
-	return s.Customers.NetworkBlock(key, value).Name
+	lengths := s.clientBits(name, network.Addr())
+	return lengths != nil && !slices.Contains(lengths, network.Bits())
+}
+
+// Entries returns the values of the entries that a change writes, or that a read shows if c changes nothing. These are the results of Values,
+// unless c refers to an entry from before an edit of the key's prefix length. The result is the same before and after the change. Entries is
+// not a method, because that would make it part of the public API.
+func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) {
+	values, orphaned, err = s.Values(c.Key, c.Value)
+	if err != nil || !s.isUncounted(c.Key, c.Value) {
+		return values, orphaned, err
+	}
+	exact := key.NetworkValue(key.ParseNetwork(c.Value))
+	if !slices.Contains(values, exact) && s.meansPart(c, exact, values[0]) {
+		return []string{exact}, false, nil
+	}
+	return values, orphaned, nil
+}
+
+// meansPart reports whether a change refers to the entry of part, an address or a network inside a client, and not to that of the client.
+func (s *Service) meansPart(c *Change, part, client string) bool {
+	assigns := c.Plan != nil && *c.Plan != ""
+	for _, o := range c.Overrides {
+		assigns = assigns || o != nil
+	}
+	old := s.Customers.Account(c.Key, part)
+	switch {
+	case assigns && c.Blocked == nil: // a plan or an override works only for the whole client
+		return false
+	case old.IsSet():
+		return true
+	case assigns || old.Changed() == 0:
+		return false
+	case c.Blocked != nil && *c.Blocked != "":
+		return false
+	}
+	// The entry has expired or was removed, and a repeated removal must not reach the client. An address without a prefix length is also the
+	// usual name for its client, so it has that meaning again after the client's next change.
+	isRemoval := c.Blocked != nil || c.Plan != nil || c.Overrides != nil
+	current := s.Customers.Account(c.Key, client)
+	changedSince := current.Changed().Time().After(old.Changed().Time())
+	return isRemoval && (strings.Contains(c.Value, "/") || !changedSince)
+}
+
+// coversAll reports whether the block that a change writes under value is meant for every address in it, in every limit. That holds for
+// the smallest of the change's entries. The other entries are only for the limits that count by them.
+func (s *Service) coversAll(c *Change, value string, values []string) bool {
+	own, isNetwork := limit.ParseNetwork(value)
+	if !isNetwork || s.clientBits(c.Key, own.Addr()) == nil {
+		return false
+	}
+	return !slices.ContainsFunc(values, func(other string) bool { return key.ParseNetwork(other).Bits() > own.Bits() })
 }
 
 // leftovers returns updates that also lift the block, or clear the account, of entries that store the network under a spelling that no limit
-// uses. Such entries were written with a different ipv6_prefix, or by a release that did not normalize networks.
+// uses. Such entries were written by a release that did not normalize networks.
 func (s *Service) leftovers(c *Change, n network, values []string) (updates []ledger.Update) {
 	if !n.IsValid() || c.Blocked == nil || *c.Blocked != "" {
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -28,13 +29,13 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 }
 
 // bucketFor is like keyFor, but returns only the bucket key, which is all that the fast path needs. If lossy is true, the decision also needs the
-// key's parts or its other values, so the fast path cannot be used.
+// key's parts, its other values or the request's address, so the fast path cannot be used.
 func (req *Request) bucketFor(l *limiter.Limit) (bucket string, lossy bool, err error) {
 	if req.Source == nil && key.IsBucket(&l.KeySpec, req.Key) {
 		return req.Key, false, nil
 	}
 	k, err := req.keyFor(l)
-	return k.Bucket, k.Lossy || key.Others(&k) != nil, err
+	return k.Bucket, k.Lossy || key.Others(&k) != nil || limit.AddressBlock(l, &k).Blocked != "", err
 }
 
 func (req *Request) namedKey(l *limiter.Limit) (key.Key, error) {
@@ -124,4 +125,14 @@ func (req *Request) example(keys []string) string {
 		return "each key in Keys, or join them with | for a single limit"
 	}
 	return req.Example(req.Op, req.Name, slices.Clone(keys)) // a copy, so that the caller's list can stay on its stack
+}
+
+// HasAddressBlock reports whether a block covers the address in a request, although it does not cover the whole bucket of a limit. It is not a
+// method, because that would make it part of the public API.
+func HasAddressBlock(req *Request, l *limiter.Limit) bool {
+	k, err := req.keyFor(l)
+	if err != nil && req.Keys != nil { // reads also accept a network in place of an address
+		_, k, _ = key.FromExplicit(l.KeySpec, valuesOf(l, req.Keys))
+	}
+	return limit.AddressBlock(l, &k).Blocked != ""
 }

@@ -176,7 +176,7 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 	err := s.price(req, res, a)
 	a.Prepare(s.Limiter, k)
 	if a.Blocked {
-		res.noteBlock(a.Limit.CustomerOf(k.Parts()))
+		res.noteBlock(cmp.Or(limit.AddressBlock(a.Limit, k), a.Limit.CustomerOf(k.Parts())))
 	}
 	a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
 	if !req.Op.takes() {

@@ -71,7 +71,7 @@ func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 			}
 		}
 	}
-	return join(normal, nil), fromText(s, string(Append(nil, bare...)), (*Part).fromPath), err
+	return WithGiven(s, join(normal, nil), values), fromText(s, string(Append(nil, bare...)), (*Part).fromPath), err
 }
 
 // WithoutPrefixes removes HashPrefix from the hashed parts of text, so that the result can be passed to FromPath.

@@ -38,18 +38,34 @@ type Key struct {
 	// cached, and must look up the parts.
 	Lossy bool
 
-	n    int
-	few  [MaxParts]string // an array, so that a Key can stay on the stack
-	many []string         // used instead of few if a Go program defines a limit with more than MaxParts parts
+	n     uint8
+	few   [MaxParts]string // an array, so that a Key can stay on the stack
+	given [MaxParts]string // see Given
+	rare  *rare            // nil for most keys, which keeps a Key cheap to copy
+}
 
-	others []Key // see Others
+// rare holds what few keys have.
+type rare struct {
+	many   []string // used instead of few if a Go program defines a limit with more than MaxParts parts
+	others []Key    // see Others
 }
 
 // New returns the key of a bucket with its normalized parts, which it copies.
 func New(bucket string, parts []string, lossy bool) Key {
 	k := Key{Bucket: bucket, Lossy: lossy}
-	if k.n = copy(k.few[:], parts); k.n < len(parts) {
-		k.many = append(k.many, parts...)
+	k.n = uint8(copy(k.few[:], parts))
+	if len(parts) > MaxParts {
+		k.rare = &rare{many: append([]string(nil), parts...)}
+	}
+	return k
+}
+
+// WithGiven returns k with the values from which its parts were normalized; see Given.
+func WithGiven(s Spec, k Key, values []string) Key {
+	for i, value := range values {
+		if isReduced(s, i, value, k.Parts()[i]) {
+			k.given[i] = value
+		}
 	}
 	return k
 }
@@ -63,8 +79,8 @@ func OfBucket(s Spec, bucket string) Key {
 // Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions are looked up by these values. There may be
 // fewer values than the Spec has parts; see FromPath.
 func (k *Key) Parts() []string {
-	if k.many != nil {
-		return k.many
+	if k.rare != nil && k.rare.many != nil {
+		return k.rare.many
 	}
 	return k.few[:k.n]
 }
@@ -99,14 +115,20 @@ func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, nil
 	}
-	for i := range values {
+	var given [MaxParts]string
+	for i, value := range values {
 		var invalid error
-		values[i], invalid = Value(s, i, values[i], buf)
+		values[i], invalid = Value(s, i, value, buf)
 		if err == nil {
 			err = invalid
 		}
+		if isReduced(s, i, value, values[i]) {
+			given[i] = value
+		}
 	}
-	return join(values, buf), err
+	k = join(values, buf)
+	k.given = given
+	return k, err
 }
 
 // join returns the key for normalized parts.
@@ -189,6 +211,9 @@ func fromText(s Spec, text string, normalize func(*Part, string) string) Key {
 	for i, part := range parts {
 		parts[i] = normalize(&s.parts[i], part)
 		changed = changed || parts[i] != part
+		if isReduced(s, i, part, parts[i]) {
+			k.given[i] = part
+		}
 	}
 	secret := secretIndex(s)
 	switch {
@@ -199,7 +224,8 @@ func fromText(s Spec, text string, normalize func(*Part, string) string) Key {
 			k.Bucket = normalize(&s.parts[secret], text)
 		}
 	case changed:
-		return join(parts, nil)
+		joined := join(parts, nil)
+		k.Bucket, k.Lossy = joined.Bucket, joined.Lossy
 	}
 	return k
 }

@@ -19,12 +19,20 @@ func FromSeveral(s Spec, values [][]string) (first Key, _ error) {
 			return Key{}, err
 		case i == 0:
 			first = k
-		case k.Bucket != first.Bucket && !slices.ContainsFunc(first.others, func(o Key) bool { return o.Bucket == k.Bucket }):
-			first.others = append(first.others, k)
+			if first.rare == nil {
+				first.rare = new(rare)
+			}
+		case k.Bucket != first.Bucket && !slices.ContainsFunc(first.rare.others, func(o Key) bool { return o.Bucket == k.Bucket }):
+			first.rare.others = append(first.rare.others, k)
 		}
 	}
 	return first, nil
 }
 
 // Others returns the additional keys under which the same request is counted. It is not a method, because that would make it part of the public API.
-func Others(k *Key) []Key { return k.others }
+func Others(k *Key) []Key {
+	if k.rare == nil {
+		return nil
+	}
+	return k.rare.others
+}

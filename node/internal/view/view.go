@@ -37,6 +37,14 @@ func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
 	return k
 }
 
+// Block makes the next decision a denial because of a block, which the bucket's key alone does not reveal.
+func (k *Key) Block() {
+	was := &k.Next
+	k.Next = limiter.Ask{Key: was.Key, Decision: limiter.Decision{
+		Limit: was.Limit, Cost: was.Cost, Level: was.Level, Blocked: true, RetryAfter: api.Never, ResetAfter: api.Never,
+	}}
+}
+
 // Current reads a key's state in the current window.
 func Current(s *decision.Service, l *limiter.Limit, key string) Key {
 	b := s.Bucket(l.For(key), key)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -43,11 +44,21 @@ func blocks(customers []api.Customer) (sentences []string) {
 			sentences = append(sentences, fmt.Sprintf("%s is blocked until %s (%s)", c.Customer, instant(*c.BlockedUntil), c.Blocked))
 		case c.Blocked != "":
 			sentences = append(sentences, fmt.Sprintf("%s is blocked (%s)", c.Customer, c.Blocked))
-		case c.BlockedBy != "":
+		case c.BlockedBy != "" && !isPartlyBlocked(&c):
 			sentences = append(sentences, fmt.Sprintf("%s is in the blocked network %s", c.Customer, c.BlockedBy))
+		}
+		if c.BlockedBy != "" && isPartlyBlocked(&c) {
+			sentences = append(sentences, fmt.Sprintf("The address is in %s, a blocked part of %s", c.BlockedBy, c.Customer))
 		}
 	}
 	return sentences
+}
+
+// isPartlyBlocked reports whether c.BlockedBy is smaller than the customer, as after an edit of the key's prefix length.
+func isPartlyBlocked(c *api.Customer) bool {
+	_, block, _ := strings.Cut(c.BlockedBy, "=")
+	_, client, _ := strings.Cut(c.Customer, "=")
+	return key.ParseNetwork(block).Bits() > key.ParseNetwork(client).Bits()
 }
 
 // denying returns the chains that would deny the next request, the tightest first.

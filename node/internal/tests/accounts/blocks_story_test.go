@@ -135,9 +135,10 @@ func TestBlockedNetworksWithSeveralPrefixLengths(t *testing.T) {
 		a.OK("POST /v1/take/host/2001:db8:3:100::1", `PUT /-/plans/ip=2001:db8:4::%2F48 {"overrides":{"site":5}}`)
 		a.Want(`PUT /-/plans/ip=2001:db8:4::%2F48 {"overrides":{"host":5}}`, "^400 ")
 		a.Reload(2, "limits:\n"+site)
-		a.Want("GET /-/plans?orphaned=true", `"ip=2001:db8:3::/56"`)
-		a.OK("PUT /-/plans/ip=2001:db8:3::%2F56?blocked=")
 		a.Want("GET /-/plans?orphaned=true", `"customers":\[\]`)
+		a.OK("PUT /-/plans/ip=2001:db8:3::%2F48?blocked=", "POST /v1/take/site/2001:db8:3:100::1")
+		a.Want("POST /v1/take/site/2001:db8:3::1", "^403 ")
+		a.OK("PUT /-/plans/ip=2001:db8:3::%2F56?blocked=", "POST /v1/take/site/2001:db8:3::1")
 	})
 }
 

@@ -1,6 +1,7 @@
 package frontends
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -82,5 +83,46 @@ envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
 	}
 	if got := f.used("wide/10.0.0.7"); got != 0 {
 		t.Errorf("the exempt network has used %v", got)
+	}
+}
+
+func TestABlockInsideAClientInEveryFrontEnd(t *testing.T) {
+	const file = `
+version: %d
+keys: {network: {ip: true, %s}}
+limits: [{name: wide, key: network, capacity: 999, window: lifetime}]
+groups: {site: [wide]}
+envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
+`
+	f := startFrontEnds(t, fmt.Sprintf(file, 1, "ipv6_prefix: 64"))
+	f.mustCall("PUT", "/-/plans/network=203.0.113.7?blocked=abuse")
+	f.mustCall("PUT", "/-/plans/network=2001:db8:1:2::1?blocked=abuse")
+	edited := fixture.WithFile(t, fixture.Config(t), fmt.Sprintf(file, 2, "ipv4_prefix: 24, ipv6_prefix: 48"))
+	if err := f.Replace(edited.Limits, 2); err != nil {
+		t.Fatal(err)
+	}
+	ways := map[string]func(address string){
+		"Take":  func(address string) { _, _ = f.Take("wide", address, 1) },
+		"Redis": func(address string) { f.redis.Do(t.Context(), "TAKE", "wide", address) },
+		"Envoy": func(address string) { f.envoy.Ask("edge", fixture.Descriptor("remote_address", address)) },
+	}
+	for way, send := range f.everyWay(t) {
+		ways[way] = func(address string) {
+			r := fixture.SiteRequest("GET a.example /")
+			r.Header.Set("X-Forwarded-For", address)
+			r.RemoteAddr = net.JoinHostPort(address, "1234")
+			send(r)
+		}
+	}
+	for address, want := range map[string]float64{
+		"203.0.113.7": 0, "::ffff:203.0.113.7": 0, "64:ff9b::cb00:7107": 0, "2001:db8:1:2::9": 0, "203.0.113.8": 1, "2001:db8:1:3::1": 1,
+	} {
+		for way, send := range ways {
+			before := f.used("wide/" + address)
+			send(address)
+			if got := f.used("wide/"+address) - before; got != want {
+				t.Errorf("%s, from %s: %v allowed, want %v", way, address, got, want)
+			}
+		}
 	}
 }
