@@ -157,6 +157,9 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 		copy(base[:], marked[:])
 		r.checkID(&base, "")
 	}
+	if len(asks) == 1 {
+		base = r.tagIfOrdinary(base, group, asks[0].Limit.Name)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out, parts, err = r.reserveAs(base, group, asks)

@@ -36,7 +36,7 @@ func (r *Reservations) newID(now, deadline int64) reservations.ID {
 
 // checkID writes the checksum into id, and reports whether id already had it. The checksum distinguishes a mistyped ID, or one from another cluster,
 // from that of a reservation that has not arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also covers the
-// group's name.
+// group's name. For IDs with a tag, see ordinary.go.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	var room [128]byte
 	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))
@@ -104,6 +104,9 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 // isIssued reports whether an ID is from this cluster, or from one whose backup it has restored. Caller holds mu.
 func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	if r.checkID(new(id), group) {
+		return true
+	}
+	if _, isTagged := r.tagIn(id); isTagged && group == "" {
 		return true
 	}
 	// A restored reservation has the checksum of another cluster, so only its records show that it is valid.

@@ -136,6 +136,9 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	op.Key = markSlot(op.Key, op.Group, op.Asks)
 	base := reservations.NewID(op.Key, now.Unix(), now.Add(op.TTL+time.Second-1).Unix())
 	r.checkID(&base, "")
+	if op.Kind == limiter.OpReserve && len(op.Asks) == 1 {
+		base = r.tagIfOrdinary(base, op.Group, op.Asks[0].Limit.Name)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())

@@ -31,7 +31,7 @@ func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.
 		}
 		return Reserved{ID: forward.ID, Expires: forward.Expires}, nil
 	}
-	if tried, confirmed := r.share(rest.changed); tried && !confirmed {
+	if tried, confirmed := r.share(id, rest.changed); tried && !confirmed {
 		return Reserved{}, errRenewalUndecided
 	}
 	return out, nil
@@ -153,6 +153,9 @@ func (r *Reservations) renewalID(old reservations.ID, group string, parts []part
 	}
 	next = reservations.NewID([12]byte(next[:12]), made, next.Deadline())
 	r.checkID(&next, "")
+	if first := parts[0].rec; first != nil {
+		next = r.tagIfOrdinary(next, group, first.Limit)
+	}
 	return next
 }
 
@@ -195,7 +198,6 @@ func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts [
 	if len(tries) == 0 {
 		return next, false
 	}
-	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:])
-	r.checkID(&next, "")
+	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:]) // the checksum is copied too, as it may have a tag; clientID replaces it for a group
 	return next, true
 }

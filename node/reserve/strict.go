@@ -14,13 +14,19 @@ import (
 type Part = reservations.ID
 
 // share sends records to the leader if any of them may belong to a strict limit. It reports whether it has tried to, and whether the leader has
-// confirmed them.
-func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
+// confirmed them. id is the client's ID of their reservation.
+func (r *Reservations) share(id string, parts []Part) (tried, confirmed bool) {
 	if !r.Takes.HasStrict() || r.draft != nil {
 		return false, false
 	}
 	r.mu.Lock()
-	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.peek(id); return rec != nil && r.mayBeStrict(rec) })
+	strict := slices.ContainsFunc(parts, func(part Part) bool {
+		rec := r.peek(part)
+		if rec != nil && !rec.Known() {
+			return !r.namesOrdinaryLimits(id)
+		}
+		return rec != nil && r.mayBeStrict(rec)
+	})
 	r.mu.Unlock()
 	return strict, strict && r.Takes.Share(nil, parts)
 }
@@ -41,7 +47,7 @@ func hasStrict(asks []limiter.Ask) bool {
 // shareSettled sends a settlement to the leader if necessary, and updates out with what the leader has recorded and applied. It returns an error if
 // the leader already has a settlement with a different amount.
 func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) error {
-	tried, confirmed := r.share(parts)
+	tried, confirmed := r.share(id, parts)
 	if !tried {
 		if slices.ContainsFunc(out, r.freesAllowance) {
 			r.Takes.Share(nil, parts)
