@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/history"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limiter"
@@ -66,9 +67,13 @@ func New(cfg config.Config) (*Node, error) {
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
+	n.start = private.StartGate(n.Limiter)
+	if n.decisionsAwaitStart() {
+		n.start.Close(n.log)
+	}
 	n.committer = n.newCommitter()
 	n.newStrictStorage()
-	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations}
+	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations, Start: n.start}
 	n.accounts = &account.Service{
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
 		Members: n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
@@ -128,9 +133,6 @@ func newWriter(cfg *config.Config) crdt.Writer {
 	}
 	return w
 }
-
-// isolated reports whether the node has no gossip port, so that no other node can find it.
-func (n *Node) isolated() bool { return n.cfg.Gossip == "" && n.cfg.Transport == nil }
 
 // newGossip creates the gossip layer. The caller may fill in state and handlers afterwards, because gossip reads them only once it runs.
 func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]gossip.Handler) (err error) {

@@ -5,7 +5,8 @@
 // Read a config with [config.Read] or [config.Parse], and pass the result of [config.Config.Embedded] to [New]. Then use these calls:
 //
 //   - [Node.Run] runs the node until its context is canceled. New starts nothing, and buckets refill only while Run is running.
-//     Quotas, concurrency limits and strict limits are unavailable before that.
+//     Quotas, concurrency limits and strict limits are unavailable before that. On a node without gossip, calls wait until Run has loaded
+//     the saved usage, for up to 5 s, so a program can use the node right after "go n.Run(ctx)".
 //   - [Node.Ready] reports whether the node has caught up with its cluster and is ready for traffic.
 //   - [Node.Middleware] limits the requests to an HTTP handler.
 //   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.

@@ -216,9 +216,6 @@ func Example_concurrency() {
 	stopped := make(chan error, 1)
 	go func() { stopped <- n.Run(ctx) }()
 	defer func() { stop(); <-stopped }()
-	for ready, _ := n.Ready(); !ready; ready, _ = n.Ready() { // there are no slots until the node knows its cluster
-		time.Sleep(10 * time.Millisecond)
-	}
 
 	first, err := n.Reserve("exports", "alice", 1, time.Minute)
 	fmt.Println("first:", first.Take.Allowed, err)

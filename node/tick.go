@@ -111,7 +111,12 @@ func (n *Node) tick(now time.Time) {
 		n.customers.Invalidate()
 	}
 	n.Reservations.Tick()
-	n.Limiter.Tick(n.restoredAll())
+	if loaded || !n.isolated() { // until its first tick, the limiter does not know the time, and so allows no quota that may have been spent already
+		n.Limiter.Tick(n.restoredAll())
+	}
+	if n.voteWait.over.Load() || n.voteWait.blocked.Load() { // the node has caught up, and leads its strict limits if it can
+		n.start.Open()
+	}
 }
 
 // isSynced reports whether a starting node has received the cluster's data, refill clock and time of day.

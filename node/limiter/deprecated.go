@@ -13,6 +13,7 @@ import (
 //
 // Deprecated: Use node.Node.Decide.
 func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
+	n.start.Wait()
 	limits := n.Named(name)
 	if limits == nil {
 		return nil, unknown(name)

@@ -5,12 +5,14 @@ import (
 
 	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/startup"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
 func init() {
 	private.Store = func(n any) *store.Store { return n.(*Limiter).store }
 	private.Denials = func(n any) *denials.Table { return n.(*Limiter).denials }
+	private.StartGate = func(n any) *startup.Gate { return &n.(*Limiter).start }
 	private.LimiterOn = func(n any, s *store.Store, freedBy func(*Limit, string, int64) (time.Time, bool)) any {
 		return &Limiter{shared: n.(*Limiter).shared, store: s, freedBy: freedBy}
 	}

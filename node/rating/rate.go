@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -58,7 +59,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
+	takes, req := decision.Service{Limiter: r.Takes, Start: private.StartGate(r.Takes)}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
 	l := takes.Limit(&req)
 	rater := b.registers(l)
 	r.pages.RLock()

@@ -20,6 +20,7 @@ const MaxRenewal = 30 * time.Minute
 // short ttl: if its client dies, the reported usage stays counted, and the rest is refunded soon. A renewal is never denied for lack of tokens. A
 // retry returns the same new ID on every node that has received the first renewal.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
+	r.awaitStart()
 	var rest renewalRest
 	out, err = r.renewHere(id, ttl, used, &rest)
 	if err != nil {

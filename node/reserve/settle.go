@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -17,7 +18,15 @@ import (
 // limit is nil if the reservation is for a single limit and has not reached this node. Either all parts are settled, or none. Repeating a settlement
 // changes nothing. The error is an *api.Refusal.
 func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
+	r.awaitStart()
 	return r.settle(id, used, true)
+}
+
+// awaitStart waits until an isolated node has loaded the reservations of its previous run.
+func (r *Reservations) awaitStart() {
+	if r.draft == nil { // the leader's working copy is used under a lock that the start needs
+		private.StartGate(r.Takes).Wait()
+	}
 }
 
 // TrySettle settles a known reservation of one limit. name is "used", or the limit's amount. It returns false if it has done nothing.

@@ -39,6 +39,7 @@ import (
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/startup"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -48,11 +49,15 @@ import (
 type Service struct {
 	Limiter      *limiter.Limiter
 	Reservations *reserve.Reservations // may be nil for a front end that only takes, charges and credits
+	Start        *startup.Gate         // requests wait here for the node to start; may be nil
 }
 
 // set returns the set of limits that decides a request. The first call stores the current set in req.Set.
 func (s *Service) set(req *Request) *limit.InForce {
 	if req.Set == nil {
+		if s.Start != nil {
+			s.Start.Wait()
+		}
 		req.Set = s.Limiter.InForce()
 	}
 	return req.Set

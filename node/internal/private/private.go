@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/denials"
+	"github.com/openclaw/edge/node/internal/startup"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
@@ -16,6 +17,8 @@ var (
 	Store func(limiter any) *store.Store
 	// Denials returns the denial log of a *limiter.Limiter.
 	Denials func(limiter any) *denials.Table
+	// StartGate returns the gate at which the calls of a *limiter.Limiter wait for the node's start.
+	StartGate func(limiter any) *startup.Gate
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
 	// reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any

@@ -1,0 +1,100 @@
+// Package startup makes decisions wait for a node that is starting.
+package startup
+
+import (
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// runWithin is how long calls wait for the program to call Run. A node cannot tell a goroutine that has not been scheduled yet from a program that
+	// never runs it.
+	runWithin = time.Second
+
+	// startWithin is how long calls wait for the start after Run has been called. It bounds the delay from a store that hangs.
+	startWithin = 5 * time.Second
+)
+
+// Gate holds calls until a node has started. Each of its two timeouts is shared by all calls, so a node that does not start delays its program only
+// once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
+type Gate struct {
+	holds atomic.Bool // Wait has to look at the fields below
+
+	mu       sync.Mutex
+	log      *slog.Logger // nil unless Close was called
+	running  bool
+	deadline time.Time     // zero until the first call waits or Run is called
+	changed  chan struct{} // closed and replaced when holds or deadline changes
+}
+
+// Close makes the gate hold calls. It must be called before any other method.
+func (g *Gate) Close(log *slog.Logger) {
+	g.log, g.changed = log, make(chan struct{})
+	g.holds.Store(true)
+}
+
+// Starting records that Run has been called. The gate holds calls again if it had given up waiting for that.
+func (g *Gate) Starting() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.log != nil && !g.running {
+		g.running, g.deadline = true, time.Now().Add(startWithin)
+		g.setHolds(true)
+	}
+}
+
+// Open releases all calls.
+func (g *Gate) Open() {
+	if g.holds.Load() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.setHolds(false)
+	}
+}
+
+// Wait returns when the gate is open. On an open gate, it costs one atomic load.
+func (g *Gate) Wait() {
+	if g.holds.Load() {
+		g.wait()
+	}
+}
+
+func (g *Gate) wait() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.deadline.IsZero() {
+		g.deadline = time.Now().Add(runWithin)
+	}
+	for g.holds.Load() {
+		left, changed := time.Until(g.deadline), g.changed
+		if left <= 0 {
+			g.giveUp()
+			return
+		}
+		g.mu.Unlock()
+		select {
+		case <-changed:
+		case <-time.After(left):
+		}
+		g.mu.Lock()
+	}
+}
+
+// giveUp opens the gate after a timeout. Caller holds mu.
+func (g *Gate) giveUp() {
+	if g.running {
+		g.log.Warn("the node is still starting, so calls no longer wait for it; quotas and strict limits deny requests until it is ready", "waited", startWithin)
+	} else {
+		g.log.Warn("Run has not been called; until it is, saved usage is not loaded, nothing refills, and quotas, concurrency limits and strict limits deny requests")
+	}
+	g.setHolds(false)
+}
+
+// setHolds opens or closes the gate, and wakes the waiting calls. Caller holds mu.
+func (g *Gate) setHolds(holds bool) {
+	g.holds.Store(holds)
+	close(g.changed)
+	g.changed = make(chan struct{})
+}
