@@ -17,7 +17,7 @@ func isCounter(s crdt.Slot) bool { return s.Writer>>32 == counterMark && s.P == 
 // Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in the reservations of older nodes.
 func (r *Reservation) Counter() (counter uint32) {
 	for _, s := range r.Account() {
-		if isCounter(s) {
+		if isCounter(s) && !isOverflowMark(s) {
 			counter = max(counter, uint32(s.Writer)) // two nodes may have made the same renewal
 		}
 	}

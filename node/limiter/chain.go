@@ -19,6 +19,7 @@ type Chain struct {
 	Former             *api.Spent           // for a replay or a refund: the shares of quotas that a config edit has removed from the chain
 	Capacity, ToppedUp crdt.Milli           // sums over all quotas; Capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
+	Overflow           [crdt.MaxChain]bool  // the quota's tokens were taken from an overflow bucket
 	Unlimited          bool                 // at least one quota is unlimited
 	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
@@ -221,6 +222,7 @@ func lostRace(parts []Ask, chains []drawnChain) bool {
 func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 	a.Allowed = true
 	a.Chain.Spent = [crdt.MaxChain]int64{}
+	a.Chain.Overflow = [crdt.MaxChain]bool{}
 	for i := range parts {
 		p := &parts[i]
 		a.Allowed = a.Allowed && p.Allowed
@@ -230,6 +232,7 @@ func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 		for k, l := range c.limits[:c.n] {
 			if taken && !p.Exempt && l.Series == p.Limit.Series {
 				a.Chain.Spent[k] = p.Cost
+				a.Chain.Overflow[k] = p.Shared && !p.Untaken
 				c.levels[k] = p.Level
 			}
 		}
@@ -247,7 +250,7 @@ func ReadChain(n *Limiter, a *Ask) {
 func (n *Limiter) conclude(a *Ask, c *balances) {
 	a.Limit = c.limits[0]
 	a.Level = 0
-	a.Chain = Chain{Spent: a.Chain.Spent, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
+	a.Chain = Chain{Spent: a.Chain.Spent, Overflow: a.Chain.Overflow, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
 	var resetsFirst *Limit
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])

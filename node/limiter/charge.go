@@ -92,21 +92,25 @@ func (n *Limiter) creditHere(a *Ask) {
 func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
 
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
-func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
+func (n *Limiter) AdjustAt(l *Limit, key string, more int64) { n.adjustAt(l, key, more) }
+
+// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and if so, how many whole tokens of it fit there.
+func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
-		return
+		return 0, false
 	}
 	if l.Strict && !n.CaughtUp() && n.KnowsTime() { // start the clock first, or the refill for this node's downtime would repay the charge
 		n.refill.StartSteady(n.Now())
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
-	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead, without a debt
+	charged, ok := n.adjust(l, key, more)
+	if !ok && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
 		key = limit.OverflowKey(key)
-		l = l.For(key)
-		n.adjust(l, key, more, l.Capacity-l.Withheld)
+		charged, _ = n.adjust(l.For(key), key, more)
 	}
+	return charged.Whole(), limit.IsOverflow(key)
 }
 
 // AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if at is before the
@@ -116,14 +120,18 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	if l == nil || more == 0 || l.Previous() == nil || at.Before(l.Previous().Start()) {
 		return
 	}
-	if !n.adjust(l.Previous(), key, more, l.Previous().MostUsed()) && more > 0 {
+	if _, ok := n.adjust(l.Previous(), key, more); !ok && more > 0 {
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", name)
 	}
 }
 
-// adjust charges a bucket if more is positive, up to a total usage of most, and credits it if more is negative. It returns false if there is no
-// memory for the bucket.
-func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool {
+// adjust charges a bucket if more is positive, up to the maximum debt, and credits it if more is negative. ok is false if there is no memory for
+// the bucket.
+func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, ok bool) {
+	most := l.MostUsed()
+	if limit.IsOverflow(key) { // a debt would deny the other keys that share the bucket
+		most = l.Capacity - l.Withheld
+	}
 	r := l.Reading()
 	amount := crdt.Milli(more) * crdt.Token
 	mode := store.Create
@@ -133,7 +141,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 	b := n.store.Open(l, key, mode)
 	defer b.Close()
 	if b.Bucket == nil {
-		return false
+		return 0, false
 	}
 	if more < 0 {
 		refund(&b, -amount)
@@ -143,12 +151,13 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 			b.Discard()
 		}
 		used := b.Used()
-		if l.Shadow && l.Sliding > 0 { // it records no debt, and its cells can hold more than its token bucket
+		if l.Sliding > 0 && (l.Shadow || limit.IsOverflow(key)) { // it records no debt, and its cells can hold more than its token bucket
 			used = max(used, b.InWindow())
 		}
-		b.Charge(&l.Definition, r, min(amount, max(0, most-used)), b.OwnSlot())
+		charged = min(amount, max(0, most-used))
+		b.Charge(&l.Definition, r, charged, b.OwnSlot())
 	}
-	return true
+	return charged, true
 }
 
 // CheckTopUp returns an error if l does not accept a top-up of the given number of tokens. l must include the key's earlier top-ups, as the Limit in

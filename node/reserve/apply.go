@@ -160,7 +160,7 @@ func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
 	if rec.AppliedBy(r.Writer) || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
 		return false
 	}
-	_, b := r.Takes.CopyBucket(l, rec.Key)
+	_, b := r.Takes.CopyBucket(l, rec.bucketKey())
 	isMissing := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool {
 		return s.N > s.P && takenBy(&b, s.Writer) < s.N
 	})
@@ -185,26 +185,34 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	if r.isErased(&rec.Reservation) { // PurgeErased has not run yet, and the bucket may be a new one
 		return
 	}
+	key := rec.bucketKey()
+	if key != rec.Key {
+		outside := rec.outsideOverflow(net, more)
+		if l != nil {
+			r.Takes.AdjustAt(l, l.Stored(rec.Key), outside)
+		}
+		more -= outside
+	}
 	if l == nil {
 		r.adjustAside(rec, more)
 		return
 	}
-	if from := rec.source(); more < 0 && l.Window == crdt.NoWindow && from.counter == counterOf(l) && l.Stored(rec.Key) == rec.Key && net-more <= rec.Cost {
+	if from := rec.source(); more < 0 && l.Window == crdt.NoWindow && from.counter == counterOf(l) && l.Stored(key) == key && net-more <= rec.Cost {
 		rec.refunds.TakenAt = from.takenAt // Refund looks for a reset itself, so the usual settlement opens its bucket only once
-		r.Takes.Refund(l, rec.Key, -more, &rec.refunds)
+		r.Takes.Refund(l, key, -more, &rec.refunds)
 		return
 	}
-	ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source())
-	if ended || !r.isCounted(l, rec.Key, rec.source()) {
+	ended := !r.isInWindow(l.For(key), rec.made(), rec.source())
+	if ended || !r.isCounted(l, key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
+		if ended && l.Previous() != nil && r.isCounted(l.Previous(), key, rec.source()) {
 			if rec.made() < l.Previous().Start().Unix() || !r.adjustExactly(l.Previous(), rec, more-excess) {
-				r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+				r.Takes.AdjustPrevious(rec.Limit, l.Stored(key), more-excess, time.Unix(rec.made(), 0))
 			}
 		} else {
 			r.adjustAside(rec, more-excess)
 		}
-		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
+		r.Takes.AdjustAt(l, l.Stored(key), excess)
 		return
 	}
 	if r.adjustExactly(l, rec, more) {
@@ -215,12 +223,12 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	}
 	if l.Sliding > 0 && more < 0 { // usage above the estimate was counted at the settlement, so it is among the newest takes
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
+		r.Takes.AdjustAt(l, l.Stored(key), excess)
 		more -= excess
 	}
 	if more < 0 {
 		rec.refunds.TakenAt = rec.TakenAt() // a reset may come before Refund locks the bucket
-		r.Takes.Refund(l, l.Stored(rec.Key), -more, &rec.refunds)
+		r.Takes.Refund(l, l.Stored(key), -more, &rec.refunds)
 		return
 	}
 	twice := min(more, rec.RefundedTwice())
@@ -228,14 +236,14 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		twice = more
 	}
 	if twice > 0 {
-		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
+		r.Takes.TakeBack(l, l.Stored(key), twice, rec.refunds)
 	}
-	r.Takes.AdjustAt(l, l.Stored(rec.Key), more-twice)
+	r.Takes.AdjustAt(l, l.Stored(key), more-twice)
 }
 
 // adjustExactly tries limiter.Exact. Of two nodes that make the same change, at least one finds another writer's tokens in the account.
 func (r *Reservations) adjustExactly(l *limiter.Limit, rec *reservation, more int64) bool {
-	change := limiter.Exact{Limit: l, Key: rec.Key, Tokens: more, TakenAt: rec.TakenAt()}
+	change := limiter.Exact{Limit: l, Key: rec.bucketKey(), Tokens: more, TakenAt: rec.TakenAt()}
 	isShared := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool { return s.Writer != r.Writer && s.P != s.N })
 	if isShared && !l.Strict && r.isUpgraded() { // an older node would discard the surplus
 		change.Until = rec.rememberedUntil() * 1000
@@ -255,8 +263,9 @@ func (r *Reservations) credit(rec *reservation, a *limiter.Ask) {
 
 // adjustAside is adjust for an estimate in a token bucket or window that is set aside, or in the window that has taken it over.
 func (r *Reservations) adjustAside(rec *reservation, more int64) {
+	e := &crdt.Estimate{Limit: rec.Limit, Key: rec.bucketKey()}
 	if clock, ok := rec.source().refillClock(); ok {
-		limiter.AdjustAsideTokenBucket(r.Takes, &rec.Estimate, clock, rec.TakenAt(), more)
+		limiter.AdjustAsideTokenBucket(r.Takes, e, clock, rec.TakenAt(), more)
 		return
 	}
 	window, takenAt := r.windowOf(rec), time.UnixMilli(rec.TakenAt())
@@ -268,7 +277,7 @@ func (r *Reservations) adjustAside(rec *reservation, more int64) {
 			elsewhere[second] = sibling && !merged
 		}
 	}
-	limiter.AdjustAsideIf(r.Takes, &rec.Estimate, window, rec.TakenAt(), more, func(second int) bool { return !elsewhere[second%len(elsewhere)] })
+	limiter.AdjustAsideIf(r.Takes, e, window, rec.TakenAt(), more, func(second int) bool { return !elsewhere[second%len(elsewhere)] })
 }
 
 // lastChance is the Unix second until which a reservation waits for a missing limit, which this node may be yet to learn of. It leaves time to
@@ -288,7 +297,7 @@ func (r *Reservations) canAdjust(l *limiter.Limit, rec *reservation, now int64) 
 
 // beyond is how much of what was used counts now, if the estimate is gone or was taken from a quota that is over: what exceeds it.
 func beyond(rec *reservation, used int64) int64 {
-	if rec.Request != reservations.Reserve {
+	if rec.Request != reservations.Reserve || rec.inOverflow() { // adjust has already charged what exceeds an overflow bucket's estimate
 		return 0
 	}
 	return max(0, used-rec.Cost)

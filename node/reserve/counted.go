@@ -19,9 +19,19 @@ import (
 type source struct {
 	counter uint32 // see counterOf; 0: unknown
 	takenAt int64  // see reservations.Reservation.TakenAt
+
+	overflow bool // an overflow bucket has paid
 }
 
-func (rec *reservation) source() source { return source{rec.Counter(), rec.TakenAt()} }
+func (rec *reservation) source() source {
+	return source{rec.Counter(), rec.TakenAt(), rec.inOverflow()}
+}
+
+// drawnBy completes the source of an ask's own limit after the take.
+func (s source) drawnBy(a *limiter.Ask) source {
+	s.overflow = a.Chain.Overflow[0]
+	return s
+}
 
 // counterOf returns the stored form of the counter that a limit counts in.
 func counterOf(l *limiter.Limit) uint32 { return counter.Of(&l.Definition, l.Start()).Code() }

@@ -6,6 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/crdt/wire"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // Cut keeps the records and the buckets of a backup or a snapshot consistent while requests go on. All records are saved first. Then each bucket is copied
@@ -35,11 +36,17 @@ func (c *Cut) Lock() { c.r.mu.Lock() }
 func (c *Cut) Unlock() { c.r.mu.Unlock() }
 
 func (c *Cut) note(rec *reservations.Reservation) {
-	of := bucketName{rec.Limit, rec.Key}
+	c.noteIn(bucketName{rec.Limit, rec.Key}, rec.ID)
+	if rec.OverflowTakes() > 0 {
+		c.noteIn(bucketName{rec.Limit, limit.OverflowKey(rec.Key)}, rec.ID)
+	}
+}
+
+func (c *Cut) noteIn(of bucketName, id Part) {
 	if c.changed[of] == nil {
 		c.changed[of] = map[Part]bool{}
 	}
-	c.changed[of][rec.ID] = true
+	c.changed[of][id] = true
 }
 
 // Copied packs the changed records of a bucket that is being copied. The caller holds the lock.

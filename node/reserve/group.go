@@ -198,8 +198,8 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			if !rec.linked {
 				rec.family = family(base[:])
 			}
-			r.begin(rec, now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a)})
-			r.openLinks(rec, split, now)
+			r.begin(rec, now, sources[i].drawnBy(a), crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a)})
+			r.openLinks(rec, a, split, now)
 			if rec.limit == nil || !a.Limit.Sized() { // do not retain a copy of the limit that was sized for one customer
 				rec.limit = a.Limit.Default() // the config may have changed since the take
 			}
@@ -232,12 +232,12 @@ func (r *Reservations) isSkipped(rec *reservation) bool {
 	return l != nil && l.Shadow
 }
 
-// isApart reports whether an allowed ask has taken nothing from its key's own bucket. See crdt.Estimate.Apart.
+// isApart reports whether an allowed ask has taken nothing that can be refunded. See crdt.Estimate.Apart.
 func (r *Reservations) isApart(a *limiter.Ask) bool {
 	if a.Limit.InFlight || a.Backup || a.Exempt {
 		return true
 	}
-	if a.Shared && a.Cost > 0 { // an estimate of 0 is not in the overflow bucket, so its settlement can count as a charge does
+	if a.Shared && a.Cost > 0 && !hasOverflowShare(a) { // an estimate of 0 is not in the overflow bucket, so its settlement can count as a charge does
 		return true
 	}
 	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
@@ -286,9 +286,13 @@ func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Es
 // open records in a new record's account that its bucket has been charged tokens, and queues the record for gossip, storage and review.
 func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
 	isNew := len(rec.Account()) == 0
-	if !rec.Apart && rec.Apply(r.Writer, tokens) && isNew {
+	isApplied := !rec.Apart && rec.Apply(r.Writer, tokens)
+	if isApplied && isNew {
 		rec.SetTakenAt(from.takenAt)
 		rec.SetCounter(from.counter)
+	}
+	if isApplied && from.overflow && tokens > 0 {
+		rec.MarkOverflow(r.Writer)
 	}
 	r.restate(rec, now)
 	r.touch(rec, true)

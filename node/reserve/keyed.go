@@ -297,8 +297,8 @@ func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, mov
 	if split != nil {
 		rec.Cost, moved = a.Chain.Spent[0], a.Chain.Spent[0]
 	}
-	r.open(rec, from, moved, rec.made())
-	r.openLinks(rec, split, rec.made())
+	r.open(rec, from.drawnBy(a), moved, rec.made())
+	r.openLinks(rec, a, split, rec.made())
 	r.voidDuplicates(rec)
 }
 

@@ -22,6 +22,7 @@ func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Lin
 // estimate returns the estimate that the caller has requested. For a head, its Cost includes the shares of all links.
 func (rec *reservation) estimate() crdt.Estimate {
 	e := rec.Estimate
+	e.Apart = e.Apart || rec.inOverflow() // for callers, it means that the key's own bucket has not paid
 	e.Cost = max(e.Cost, rec.Split.Total().Reserved)
 	return e
 }
@@ -150,7 +151,7 @@ func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 }
 
 // openLinks stores split in a new head, and creates the links. Their buckets must have been charged already. It does nothing if split is nil.
-func (r *Reservations) openLinks(head *reservation, split *reservations.Split, now int64) {
+func (r *Reservations) openLinks(head *reservation, a *limiter.Ask, split *reservations.Split, now int64) {
 	if split == nil {
 		return
 	}
@@ -160,7 +161,9 @@ func (r *Reservations) openLinks(head *reservation, split *reservations.Split, n
 			link := r.getOrCreate(linkID(head.ID, s.Limit), head.Request, now)
 			link.Estimate = crdt.Estimate{Limit: s.Limit, Key: head.Key, Node: head.Node, Cost: s.Reserved + s.Used}
 			link.copyShare(head)
-			r.open(link, r.sourceOf(r.Takes.Find(s.Limit), head.Key, now), link.Cost, now)
+			from := r.sourceOf(r.Takes.Find(s.Limit), head.Key, now)
+			from.overflow = r.isOverflowShare(a, s.Limit)
+			r.open(link, from, link.Cost, now)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package reserve
 
 import (
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -19,6 +21,7 @@ type remainder struct {
 	used   int64        // tokens of the old share that were used
 	old    *reservation // the record of the old share, or nil
 	aside  bool         // see staysAside
+	from   source       // of the new estimate; set by chargeRemainder
 }
 
 // remainders returns what is left of each share of a head's estimate after used tokens, which empty the shares in the order of the chain. The head's
@@ -79,13 +82,13 @@ func (r *Reservations) staysAside(rec *reservation) bool {
 		return false
 	}
 	l := r.Takes.Find(rec.Limit)
-	from := rec.source()
+	from, key := rec.source(), rec.bucketKey()
 	switch {
-	case l == nil || l.Stored(rec.Key) != rec.Key:
+	case l == nil || l.Stored(key) != key:
 		return true
 	case l.Window == crdt.NoWindow:
 		return r.isSetAside(l, from)
-	case r.isInWindow(l.For(rec.Key), rec.made(), from):
+	case r.isInWindow(l.For(key), rec.made(), from):
 		return r.isSetAside(l, from)
 	}
 	start, _ := l.Interval().Around(time.UnixMilli(from.takenAt), l.Start().Location())
@@ -97,50 +100,81 @@ func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 	all := r.remainders(p.rec, p.used)
 	e := p.rec.Estimate
 	e.Node = r.Node
-	e.Cost = all[0].tokens
 	head := r.getOrCreate(id, reservations.Reserve, now)
-	from := r.chargeRemainder(all[0], e, now)
-	r.begin(head, now, from, e)
+	for i := range all {
+		r.chargeRemainder(&all[i], p.rec, now)
+	}
+	e.Cost = all[0].tokens
+	r.begin(head, now, all[0].from, e)
 	head.limit, head.fresh = p.reservedOn, true
 	r.places[head.place].charged = !e.Apart
-	if len(all) == 1 {
+	links := slices.DeleteFunc(all[1:], func(rest remainder) bool { return rest.tokens == 0 }) // nothing has fitted into an overflow bucket
+	if len(links) == 0 {
 		return
 	}
 	split := new(reservations.Split)
-	for _, rest := range all {
+	for _, rest := range all[:1+len(links)] {
 		if rest.tokens > 0 {
 			split.Shares = append(split.Shares, reservations.Share{Limit: rest.limit, Reserved: rest.tokens})
 		}
 	}
 	r.setSplit(head, split, now)
-	for _, rest := range all[1:] {
+	for _, rest := range links {
 		link := r.getOrCreate(linkID(id, rest.limit), reservations.Reserve, now)
 		link.Estimate = crdt.Estimate{Limit: rest.limit, Key: e.Key, Node: e.Node, Cost: rest.tokens}
 		link.copyShare(head)
-		from := r.chargeRemainder(rest, link.Estimate, now)
-		r.open(link, from, rest.tokens, now)
+		r.open(link, rest.from, rest.tokens, now)
 	}
 }
 
-// chargeRemainder charges the bucket for a new estimate, and returns its source.
-func (r *Reservations) chargeRemainder(rest remainder, e crdt.Estimate, now int64) source {
+// chargeRemainder charges the bucket for a new estimate, and sets its source. head is the part that is being renewed. If the charge goes to an
+// overflow bucket, which has no debt, it lowers the remainder to what fits.
+func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now int64) {
+	l := r.Takes.Find(rest.limit)
 	if rest.aside {
-		carried := r.carryOver(rest)
+		carried := r.carryOver(*rest)
 		if uncovered := rest.tokens - carried; uncovered > 0 { // the old estimate has expired
-			r.adjust(r.Takes.Find(e.Limit), rest.old, uncovered, uncovered)
+			r.adjust(l, rest.old, uncovered, uncovered)
 		}
-		return rest.old.source()
+		rest.from = rest.old.source()
+		return
 	}
-	l := r.Takes.Find(e.Limit)
-	from := r.sourceOf(l, e.Key, now)
-	if e.Apart {
-		return from
+	rest.from = r.sourceOf(l, head.Key, now)
+	if head.Apart || r.keepInOverflow(l, rest) {
+		return
 	}
+	var carried int64
 	if r.isInShadowBucket(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
-		e.Cost -= r.carryOver(rest)
+		carried = r.carryOver(*rest)
 	}
-	r.Takes.Adjust(e.Limit, e.Key, e.Cost)
-	return from
+	fitted, overflowed := private.Charge(r.Takes, l, head.Key, rest.tokens-carried)
+	if overflowed && r.marksOverflow() {
+		rest.tokens, rest.from.overflow = fitted, true
+	}
+}
+
+// keepInOverflow leaves a remainder in the overflow bucket that holds the old estimate. It returns false if there is no such bucket. l may be nil.
+func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
+	old := rest.old
+	if l == nil || old == nil || !old.inOverflow() {
+		return false
+	}
+	key := old.bucketKey()
+	if !r.isInWindow(l.For(key), old.made(), old.source()) {
+		return false
+	}
+	carried := r.carryOver(*rest)
+	if carried == 0 { // the old estimate has expired
+		return false
+	}
+	if l.Sliding > 0 { // move the tokens to the time of the renewal
+		old.refunds.TakenAt = old.TakenAt()
+		r.Takes.Refund(l, key, carried, &old.refunds)
+		carried = 0
+	}
+	fitted, _ := private.Charge(r.Takes, l, key, rest.tokens-carried)
+	rest.tokens, rest.from.overflow = carried+fitted, true
+	return true
 }
 
 // isInShadowBucket reports whether a token bucket in shadow mode holds an estimate. Both arguments may be nil.

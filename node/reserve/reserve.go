@@ -47,7 +47,8 @@ type Settled struct {
 // The reservation lasts for ttl, rounded up to a whole second. Until some minutes after that, Settle replaces the estimate by what was used, on
 // any node and however often it is called. Without a settlement, the estimate is refunded.
 //
-// Nothing is refunded of what a backup bucket, an overflow bucket or an empty token bucket in shadow mode allowed: the key was not charged.
+// Nothing is refunded of what a backup bucket or an empty token bucket in shadow mode allowed: the key was not charged. What an overflow bucket
+// has paid returns to that bucket.
 func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration) (Reserved, error) {
 	ask, err := r.Takes.AskOne(limit, key, cmp.Or(cost, 1))
 	ask.Cost = min(ask.Cost, cost)

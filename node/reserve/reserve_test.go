@@ -327,7 +327,7 @@ func TestWhatWasServedApartStaysApart(t *testing.T) {
 		}
 		abandoned := mustReserve(t, n, "alice", 20, time.Minute)
 		over := mustReserve(t, n, "bob", 300, time.Minute)
-		if s := mustSettle(t, n, over.ID, 900); !s.Estimate.Apart {
+		if s := mustSettle(t, n, over.ID, 200); !s.Estimate.Apart {
 			t.Errorf("what the overflow bucket served is not told apart: %+v", s)
 		}
 		time.Sleep(time.Until(abandoned.Expires) + 2*time.Second)
@@ -336,10 +336,10 @@ func TestWhatWasServedApartStaysApart(t *testing.T) {
 		n.SetFailover(false)
 		n.clock.State.Store(&refill.Authority{Speeds: [crdt.Policies]float64{1, 1, 1}})
 		b, _ := n.Look("bench", "bob")
-		all, _ := n.Take("bench", "bob", 700)
+		all, _ := n.Take("bench", "bob", 800)
 		more, _ := n.Take("bench", "bob", 1)
 		if b.Level != 1000*crdt.Token || !all.Allowed || more.Allowed {
-			t.Errorf("the overflow bucket was given back to, or charged: %+v, %+v", all, more)
+			t.Errorf("the overflow bucket does not have exactly the usage: %+v, %+v", all, more)
 		}
 	})
 }

@@ -79,7 +79,7 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 			d.known, d.pending = r.owedBefore(rec)
 		}
 		if d != (debt{rec: rec}) { // at least one amount is not 0
-			of := bucketName{rec.Limit, rec.Key}
+			of := bucketName{rec.Limit, rec.bucketKey()}
 			b.owing[of] = append(b.owing[of], d)
 		}
 	}

@@ -122,7 +122,7 @@ func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
 	case open:
-		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), source: rec.source(), tokens: rec.Cost, apart: rec.Apart}
+		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), source: rec.source(), tokens: rec.Cost, apart: rec.Apart || rec.inOverflow()}
 		rec.share.add(rec.open)
 		rec.share.limit.tokens += rec.open.tokens
 	default:

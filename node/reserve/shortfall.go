@@ -44,7 +44,7 @@ func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int6
 
 // recordShortfall records how many of a take's tokens its quota no longer holds.
 func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservation, tokens, now int64) {
-	if !r.isInWindow(l.For(take.Key), take.made(), take.source()) {
+	if !r.isInWindow(l.For(take.bucketKey()), take.made(), take.source()) {
 		l = l.Previous()
 	}
 	if l == nil || r.isSetAside(l, take.source()) {
@@ -53,11 +53,14 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	a := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}
 	var from source
 	var charged int64
-	_, b := r.Takes.CopyBucket(l, take.Key)
+	_, b := r.Takes.CopyBucket(l, take.bucketKey())
 	if l.Sliding > 0 {
 		if b.ResetAt() >= take.TakenAt() || r.Takes.Now().Sub(time.UnixMilli(take.TakenAt())) >= l.Sliding {
 			r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, 0)
 		}
+		return
+	}
+	if take.inOverflow() { // an overflow bucket is never reset or credited
 		return
 	}
 	creditedAt := max(b.EpochAt(), b.CreditedAt())

@@ -147,7 +147,7 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 		switch {
 		case rec == nil:
 			complete = complete && p.Reserved == 0
-		case p.limit != nil && r.isInWindow(p.limit.For(rec.Key), rec.made(), rec.source()) && r.isCounted(p.limit, rec.Key, rec.source()):
+		case p.limit != nil && r.isInWindow(p.limit.For(rec.bucketKey()), rec.made(), rec.source()) && r.isCounted(p.limit, rec.bucketKey(), rec.source()):
 			p.held = max(0, rec.Net())
 		default:
 			p.past = rec.Cost

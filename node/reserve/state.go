@@ -97,7 +97,10 @@ func (r *Reservations) appendBucket(asks []limiter.Ask, rec *reservation) []limi
 		return asks
 	}
 	if l.Previous() != nil && rec.made() < l.Start().Unix() {
-		asks = append(asks, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l.Previous()}})
+		asks = append(asks, limiter.Ask{Key: rec.bucketKey(), Decision: limiter.Decision{Limit: l.Previous()}})
+	}
+	if rec.inOverflow() {
+		asks = append(asks, limiter.Ask{Key: rec.bucketKey(), Decision: limiter.Decision{Limit: l}})
 	}
 	return append(asks, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l}})
 }

@@ -84,7 +84,8 @@ func (r *Reservations) readSurplus(name bucketName) (isKept, unexplained bool) {
 	}
 	used := b.Used() - b.Surplus()
 	for rec := range r.unsettled(name.limit, name.key) {
-		if !rec.isFinal() && rec.TakenAt() > b.ResetAt() && r.isInWindow(l.For(name.key), rec.made(), rec.source()) {
+		isPending := !rec.isFinal() && !rec.inOverflow()
+		if isPending && rec.TakenAt() > b.ResetAt() && r.isInWindow(l.For(name.key), rec.made(), rec.source()) {
 			used += crdt.Milli(rec.Target(math.MaxInt64)-rec.Net()) * crdt.Token
 		}
 	}

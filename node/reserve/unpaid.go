@@ -49,6 +49,7 @@ func (r *Reservations) draw(asks []limiter.Ask) bool {
 	allowed := r.Takes.DrawHere(asks)
 	for i, cost := range costs {
 		asks[i].Cost += cost
+		r.noteOverflow(&asks[i])
 	}
 	return allowed
 }

@@ -26,7 +26,9 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}
-		used -= min(used, crdt.Milli(max(0, rec.Net()-rec.Target(math.MaxInt64)))*crdt.Token)
+		if !rec.inOverflow() {
+			used -= min(used, crdt.Milli(max(0, rec.Net()-rec.Target(math.MaxInt64)))*crdt.Token)
+		}
 		final = false
 	}
 	return used, final

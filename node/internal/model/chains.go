@@ -114,7 +114,7 @@ func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	m.reach(ChainSettledLate, reservedFirst)
 	usage, balances := make([]int64, len(parts)), make([]int64, len(parts))
 	for i, p := range parts {
-		balances[i] = m.balance(m.bucketOf(p))
+		balances[i] = m.balance(m.bucketOf(p.own()))
 		switch {
 		case expired && !isPast(p):
 		case reservedFirst:
@@ -144,7 +144,7 @@ func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 			}
 			fits := unplaced
 			if k < res.Parts[i].followers && fits > 0 && !p.Erased {
-				fits = min(fits, m.balance(m.bucketOf(p)))
+				fits = min(fits, m.balance(m.bucketOf(p.own())))
 			}
 			rest[i+k], unplaced = rest[i+k]+fits, unplaced-fits
 		}

@@ -353,7 +353,7 @@ func (m *Model) eraseAside(c Customer) {
 	for _, res := range m.Reservations {
 		for _, p := range res.Parts {
 			if p.Limit.isKeyOf(p.Bucket.Key, c) {
-				m.eraseParts(p.Bucket)
+				m.eraseParts(p.own().Bucket)
 			}
 		}
 	}

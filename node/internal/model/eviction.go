@@ -59,6 +59,19 @@ func (m *Model) servedBy(b *Bucket) *Bucket {
 	return b
 }
 
+// chargeRest charges the estimate of a renewal, and returns its part. If that goes to the overflow bucket, the part holds only what fits there.
+func (m *Model) chargeRest(p Part) Part {
+	b := m.bucketOf(p)
+	if p.taken && p.Estimate > 0 && b != nil && !m.Config.Limit(b.Limit).exempts(b.Keys) {
+		if b = m.servedBy(b); b.Overflow {
+			p.Bucket = b.BucketID
+			p.Estimate = min(p.Estimate, max(0, m.maxUsed(b)-b.Used)/Token)
+		}
+	}
+	m.adjustPart(p, p.Estimate)
+	return p
+}
+
 // FollowEvictions clears the buckets that the node was permitted to evict, and has evicted.
 func (m *Model) FollowEvictions() {
 	for _, b := range m.buckets {

@@ -52,6 +52,12 @@ func (p Part) usage(used map[string]int64) int64 {
 	return used[p.Limit.Counts]
 }
 
+// own returns the part as if the key's own bucket had paid it.
+func (p Part) own() Part {
+	p.Bucket.Overflow = false
+	return p
+}
+
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests get no part, because their tokens are never refunded.
 func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
@@ -76,7 +82,8 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 func (m *Model) partOf(v Verdict) Part {
 	l := v.Limit
 	p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.placeAt(m.Now)}
-	p.taken, p.Bucket.Overflow = v.counts() && (!v.Bucket.Overflow || v.Cost == 0), false
+	p.taken = v.counts() && (!v.Bucket.Overflow || v.Cost == 0 || v.takes())
+	p.Bucket.Overflow = v.Bucket.Overflow && v.Cost > 0 && p.taken
 	switch {
 	case v.Unsure && l.Shadow && l.UsesRefillClock():
 		p.unsure = ShadowVerdict
@@ -91,7 +98,12 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for j, n := range m.usageByPart(res, used) {
-		switch p := res.Parts[j]; {
+		p := res.Parts[j]
+		if p.Bucket.Overflow { // usage above the estimate counts as a charge does
+			m.adjustPart(p.own(), max(0, n-p.Estimate))
+			n = min(n, p.Estimate)
+		}
+		switch {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // usage up to the estimate counts in the part's own window, and the excess in the current one
@@ -123,12 +135,13 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		}
 		l := m.Config.Limit(p.Limit.Name)
 		aside := m.staysAside(p)
+		hasNoDebt := m.isHeldInShadow(p) || p.Bucket.Overflow && !m.WindowEnded(p)
 		switch {
 		case aside && old.Expired:
 			if !p.cleared {
 				m.adjustPrevious(p, p.Estimate)
 			}
-		case aside, l == nil && !old.Expired, !old.Expired && m.isHeldInShadow(p):
+		case aside, l == nil && !old.Expired, !old.Expired && hasNoDebt:
 			old.Parts[j].Estimate -= p.Estimate // the rest stays in its bucket, which is set aside or cannot hold it twice
 		case l == nil:
 			if !p.cleared {
@@ -137,7 +150,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 				m.adjustPart(late, p.Estimate)
 			}
 		default:
-			m.adjustPart(p, p.Estimate)
+			p = m.chargeRest(p.own())
 		}
 		if l != nil && !aside {
 			p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
@@ -252,7 +265,7 @@ func (m *Model) eraseParts(id BucketID) {
 	for i, res := range m.Reservations {
 		parts := slices.Clone(res.Parts)
 		for j, p := range parts {
-			if p.Bucket == id {
+			if p.own().Bucket == id {
 				parts[j].Erased, parts[j].taken = true, false
 			}
 		}

@@ -19,6 +19,8 @@ var (
 	Denials func(limiter any) *denials.Table
 	// StartGate returns the gate at which the calls of a *limiter.Limiter wait for the node's start.
 	StartGate func(limiter any) *startup.Gate
+	// Charge is AdjustAt of a *limiter.Limiter. It reports whether the charge went to an overflow bucket, and if so, how many tokens fit there.
+	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
 	// reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any

@@ -1,0 +1,34 @@
+package reservations
+
+import "github.com/openclaw/edge/crdt"
+
+// A key for which there is no room is served by an overflow bucket. Its record still has the customer's key, and a mark says that the overflow
+// bucket has paid. Two nodes can make a record with the same ID from different buckets, so each adds a mark of its own.
+//
+// The mark has the form of a counter, above that of any window. A release that knows counters but not this mark therefore looks for the estimate
+// in a window that does not exist, and refunds nothing instead of refunding the key's own bucket:
+//
+//	┌──────────┬──────────┬──────────────────────┐
+//	│ "cntr" 4 │ 0xffff 2 │ hash of the writer 2 │
+//	└──────────┴──────────┴──────────────────────┘
+const overflowMark = counterMark<<16 | 0xffff
+
+func isOverflowMark(s crdt.Slot) bool { return s.Writer>>16 == overflowMark && isCounter(s) }
+
+// MarkOverflow records that a writer has taken the estimate of a new record from the overflow bucket of its key. Call it after Apply.
+func (r *Reservation) MarkOverflow(w crdt.Writer) {
+	mark := overflowMark<<16 | crdt.Writer(uint16(crdt.Mix(uint64(w), 1)))
+	if !r.AppliedBy(mark) {
+		r.account.Raise(crdt.SlotID{Writer: mark}, 1, 1)
+	}
+}
+
+// OverflowTakes returns how many writers have taken the estimate from an overflow bucket.
+func (r *Reservation) OverflowTakes() (takes int64) {
+	for _, s := range r.Account() {
+		if isOverflowMark(s) {
+			takes++
+		}
+	}
+	return takes
+}
