@@ -42,6 +42,9 @@ var reservedSlots = []reservedSlot{
 	{uint32(MarkBought), shared, noClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkClosed), shared, wallClock, notRetained, copied, ifKeyIsNew},
 
+	{ownerSerial, shared, noClock, notRetained, copied, always}, // see isOwner
+	{ownedTakes.Serial, shared, noClock, notRetained, dropped, ifKeyIsNew},
+
 	{asideSince, shared, wallClock, notRetained, dropped, ifKeyIsNew},
 	{asideUntil, shared, wallClock, notRetained, dropped, ifKeyIsNew},
 	{asideCapacity, shared, noClock, notRetained, dropped, ifKeyIsNew},
@@ -103,6 +106,7 @@ const (
 	withTakes   restoreFate = iota // whenever the slots of takes are copied
 	ifKeyIsNew                     // only if the key has no live bucket, whose own value would be overwritten
 	ifUnsettled                    // like ifKeyIsNew, and also if reservations older than the slot may be restored, as they must refund nothing
+	always                         // it describes the usage that is added
 )
 
 const (
@@ -123,6 +127,9 @@ func AsideSlots() [6]SlotID {
 func (id SlotID) rules() reservedSlot {
 	if id.Writer != 0 && id.Serial < toppedUpSerial {
 		return reservedSlot{}
+	}
+	if id.isOwner() {
+		id.Serial = ownerSerial
 	}
 	for _, row := range reservedSlots {
 		if row.serial == min(id.Serial, topUps) && row.perWriter == (id.Writer != 0) {

@@ -90,7 +90,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	}
 	next.joinSlots(backup, func(s Slot) bool {
 		fate := s.rules().restore
-		return fate != withTakes && len(b.slots) == 0 || fate == ifUnsettled && made.Sub(time.UnixMilli(s.P)) < settledWithin
+		isForNewKey := fate != withTakes && len(b.slots) == 0
+		return fate == always || isForNewKey || fate == ifUnsettled && made.Sub(time.UnixMilli(s.P)) < settledWithin
 	})
 	if toppedUp > 0 {
 		next.Raise(SlotID{origin, correctionSerial | topUps}, int64(toppedUp), 0)

@@ -56,6 +56,7 @@ type Customers struct {
 	revoked   map[grantedTo]crdt.Milli
 	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
+	byTag     map[uint64]*erasure   // the erasures, by ledger.Who.Tag
 	dirty     [itemKinds]bitset.Set // for each kind, the places of the changed records to send to peers
 	ids       map[string]uint16     // plan IDs by name; entries are never removed
 	names     []string              // plan names by ID
@@ -160,7 +161,8 @@ func (e *customer) asOf() crdt.Stamp {
 // New returns an empty table.
 func New(cfg Config) *Customers {
 	return &Customers{
-		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
+		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, byTag: map[uint64]*erasure{},
+		granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
 		revoked: map[grantedTo]crdt.Milli{},
 		former:  map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}

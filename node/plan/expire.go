@@ -19,6 +19,12 @@ func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
 // Erase discards the accounts of a customer, who may be known under several values, and returns the tombstones. The tombstones cover
 // everything up to at, or up to the accounts' latest write if that is later. The customer's grants are discarded by the next Purge.
 func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt.Readings) (all []ledger.Erasure) {
+	return Erase(c, key, values, ledger.Erasure{At: at, Clock: clock})
+}
+
+// Erase is Customers.Erase with a template for the tombstones, whose Who and Steady it sets. It is for use within this module.
+func Erase(c *Customers, key string, values []string, template ledger.Erasure) (all []ledger.Erasure) {
+	at := template.At
 	c.table.Lock()
 	defer c.table.Unlock()
 	var whos []ledger.Who
@@ -44,7 +50,7 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt
 		}
 	}
 	for _, who := range whos {
-		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who)), Clock: clock, Steady: c.steady(0)}
+		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who)), Clock: template.Clock, Steady: c.steady(0), Sources: template.Sources}
 		if item, changed := c.mergeErasure(&e); changed {
 			c.touch(item)
 		}
@@ -73,6 +79,7 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	case e == nil:
 		e = &erasure{Erasure: *in}
 		c.erasures.add(in.Who, e)
+		c.byTag[in.Who.Tag()] = e
 	}
 	e.changed = c.Local()
 	c.steady(e.Steady) // advance the strict clock; if it stayed behind the tombstone, new usage would look erased
@@ -134,6 +141,16 @@ func (c *Customers) Erasure(key, value string) ledger.Erasure {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	if e := c.erasures.get(who); e != nil {
+		return e.Erasure
+	}
+	return ledger.Erasure{}
+}
+
+// ErasureByTag is Customers.Erasure for a ledger.Who.Tag. It is for use within this module.
+func ErasureByTag(c *Customers, tag uint64) ledger.Erasure {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	if e := c.byTag[tag]; e != nil {
 		return e.Erasure
 	}
 	return ledger.Erasure{}
@@ -241,6 +258,7 @@ func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, c.erasures.len, true, func(place uint32) bool {
 		if e := c.erasures.at(place); e != nil && e.At <= until {
 			c.erasures.remove(e.Who)
+			delete(c.byTag, e.Who.Tag())
 			c.hasErased.Store(len(c.erasures.places) > 0)
 			c.note(e.segment())
 			freed++

@@ -150,11 +150,17 @@ func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copie
 	return ledger.Copies{*g}, nil
 }
 
-// grantErasedAt returns the latest erasure of a grant's owners, also under the names that its limit's keys have now. Caller holds the lock.
+// grantErasedAt returns the latest erasure of a grant's owners, also under the names that a rename of its limit's key has given them.
+// Caller holds the lock.
 func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	at := c.erasedAt(g.Owners...)
-	if c.keysOf != nil && c.HasErased() {
-		at = max(at, c.erasedAt(Owners(c.keysOf(g.Limit), g.Key)...))
+	if c.keysOf == nil || !c.HasErased() {
+		return at
+	}
+	for _, who := range Owners(c.keysOf(g.Limit), g.Key) {
+		if e := c.erasures.get(who); e != nil && e.Sources.MayHave(g.Source) {
+			at = max(at, e.At)
+		}
 	}
 	return at
 }

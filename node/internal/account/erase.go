@@ -2,10 +2,14 @@ package account
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // eraseMargin is the largest expected disagreement between nodes about when a bucket was last used.
@@ -42,7 +46,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	for _, value := range values {
 		out.Unblocked = out.Unblocked || s.Customers.Of(key, value).Blocked
 	}
-	for _, e := range s.Customers.Erase(key, values, crdt.StampAt(at), s.Limiter.Readings()) {
+	for _, e := range plan.Erase(s.Customers, key, values, ledger.Erasure{At: crdt.StampAt(at), Clock: s.Limiter.Readings(), Sources: s.sourcesOf(key)}) {
 		w.add(&e)
 	}
 	s.mu.Unlock()
@@ -52,6 +56,21 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 		s.purge()
 	}
 	return out, err
+}
+
+// sourcesOf returns the limits that have a key part with this name, and their lockouts.
+func (s *Service) sourcesOf(key string) ledger.Sources {
+	all := ledger.NoSources
+	for _, l := range s.Limiter.InForce().All {
+		if !slices.ContainsFunc(l.Keys, func(name string) bool { return strings.EqualFold(name, key) }) {
+			continue
+		}
+		all.Add(ledger.SourceOf(l.Name, l.Places))
+		if l.Locks != nil {
+			all.Add(ledger.SourceOf(l.Locks.Name, l.Places))
+		}
+	}
+	return all
 }
 
 // FinishErasures discards the data of all erased customers and returns the number of tombstones that have arrived. Snapshots call it because

@@ -212,7 +212,7 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
 	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: counter.Of(&l.Definition, l.Start()).Window, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
-	g.Owners = plan.Owners(l.Keys, name.Key)
+	g.Owners, g.Source = plan.Owners(l.Keys, name.Key), ledger.SourceOf(l.Name, l.Places)
 	return g
 }
 

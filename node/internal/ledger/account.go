@@ -11,6 +11,7 @@ package ledger
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"slices"
 	"strings"
@@ -263,6 +264,9 @@ func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 // Who identifies a customer without revealing its value. It is derived from the key's name and the hash of the value, because limits may
 // store only the hash, as they do for API keys and for values that are too long for a bucket key.
 type Who [16]byte
+
+// Tag returns the short form of w that buckets record; see crdt.Owner.
+func (w Who) Tag() uint64 { return binary.BigEndian.Uint64(w[:]) >> (64 - crdt.OwnerTagBits) }
 
 // WhoIs returns the identity of the customer key=value. A value that looks like a hash is taken to be the hash of the real value.
 func WhoIs(key, value string) Who {

@@ -24,7 +24,8 @@ type GrantName struct {
 // earlier window, where it may have been spent already. Every other field takes the maximum of the two.
 type Grant struct {
 	GrantName
-	Owners  []Who // the customers that make up the key; erasing any of them discards the grant
+	Owners  []Who  // the customers that make up the key; erasing any of them discards the grant
+	Source  Source // of the limit when the grant was made; see Erasure.Sources
 	Amount  crdt.Milli
 	Window  uint32 // the first generation of its window, see crdt.Generation
 	At      crdt.Stamp
@@ -50,6 +51,9 @@ func (g *Grant) Merge(o *Grant) (changed bool) {
 	if slices.CompareFunc(o.Owners, g.Owners, func(a, b Who) int { return bytes.Compare(a[:], b[:]) }) > 0 {
 		g.Owners, changed = o.Owners, true
 	}
+	if o.Source > g.Source {
+		g.Source, changed = o.Source, true
+	}
 	return changed
 }
 
@@ -59,6 +63,10 @@ type Erasure struct {
 	At     crdt.Stamp
 	Clock  crdt.Readings // the refill clock shortly before At; needed because buckets do not store wall-clock times
 	Steady crdt.Instant  // the clock of strict limits at that time; 0: an older release wrote or relayed the tombstone
+
+	// Sources has the limits whose key had the customer's name at that time. It tells a key that was renamed to this name before the erasure, whose
+	// older data is the customer's, from one that had another source or got the name later.
+	Sources Sources
 }
 
 // ErasureFor returns e adjusted for one bucket. If the bucket has recorded the erasure's reading of the quorum clock, it was used after the
@@ -77,5 +85,6 @@ func (e *Erasure) Merge(o *Erasure) (changed bool) {
 	was := *e
 	e.At, e.Steady = max(e.At, o.At), max(e.Steady, o.Steady)
 	e.Clock.Join(o.Clock)
+	e.Sources.join(o.Sources)
 	return *e != was
 }

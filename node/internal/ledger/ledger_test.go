@@ -148,8 +148,8 @@ func examples() []Record {
 	rate, _ := crdt.ParseRate("600/m")
 	return []Record{
 		&Account{Name: "org=acme", Plan: Register{Value: "pro", At: 300, Replaces: 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500, 0, 0}, {Limit: "old", At: 600}}},
-		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
-		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}, 0},
+		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 0, 50_000, 64, 700, 1_800_000_000, true},
+		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}, 0, Sources{}},
 		&Account{Name: "ip=10.0.0.0/8", Block: Register{"abuse", 9, 0, Terms{99, true}}, Overrides: []Override{{Limit: "a", At: 1, Special: Zero}, {Limit: "b", At: 2, Special: Unlimited}}},
 		&Erasure{Who: WhoIs("org", "acme"), At: 800, Steady: 9},
 	}

@@ -19,8 +19,8 @@ import (
 //	register  1: value  2: at  3: replaces  4: until  5: network
 //	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at  5: special capacity (1: zero, 2: unlimited)
 //	          6: until  7, 8, 9: take the place of 2, 3 and 5 if there is an until
-//	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
-//	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits
+//	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked  10: source
+//	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits  7: sources
 //
 // A release that does not know fields 6 to 9 of an override therefore reads an override with an expiry as removed, rather than as permanent.
 const format = 8
@@ -75,7 +75,8 @@ func (g *Grant) appendFields(b []byte) []byte {
 		b = appendBytes(b, 4, g.Owners[i][:])
 	}
 	b = appendNumber(appendNumber(appendNumber(b, 5, g.Amount), 6, g.Window), 7, g.At)
-	return appendNumber(appendNumber(b, 8, g.Until), 9, wire.Bit(g.Revoked))
+	b = appendNumber(appendNumber(b, 8, g.Until), 9, wire.Bit(g.Revoked))
+	return appendNumber(b, 10, g.Source)
 }
 
 func (e *Erasure) appendFields(b []byte) []byte {
@@ -83,7 +84,11 @@ func (e *Erasure) appendFields(b []byte) []byte {
 	for policy, reading := range e.Clock {
 		b = appendNumber(b, protowire.Number(3+policy), reading)
 	}
-	return appendNumber(b, 6, e.Steady)
+	b = appendNumber(b, 6, e.Steady)
+	if e.Sources == (Sources{}) {
+		return b
+	}
+	return appendBytes(b, 7, e.Sources[:])
 }
 
 func appendBytes[T string | []byte](b []byte, tag protowire.Number, value T) []byte {
@@ -302,6 +307,8 @@ func readGrant(b []byte) (*Grant, error) {
 			g.Until, ok = int64(f.number), f.number < 1<<40
 		case 9:
 			g.Revoked = f.number != 0
+		case 10:
+			g.Source, ok = Source(f.number), f.number < 1<<32
 		}
 		return valid(nil, ok, "grant")
 	})
@@ -322,6 +329,9 @@ func readErasure(b []byte) (*Erasure, error) {
 		case 6:
 			e.Steady = crdt.Instant(f.number)
 			return valid(nil, f.number < 1<<63, "erasure")
+		case 7:
+			copy(e.Sources[:], f.bytes)
+			return valid(nil, len(f.bytes) == len(e.Sources), "erasure")
 		case 3, 4, 5:
 			e.Clock[f.tag-3] = crdt.Instant(f.number)
 			return valid(nil, f.number < 1<<63, "erasure")

@@ -84,10 +84,14 @@ func (m *Model) Erase(c Customer) {
 	delete(m.accounts, c.String())
 	m.eraseAside(c)
 	for id, b := range m.buckets {
+		if len(b.owners.former) > 0 {
+			m.eraseRekeyed(c, b)
+			continue
+		}
 		if !m.belongsTo(b, c) {
 			continue
 		}
-		*b = Bucket{BucketID: id, Keys: b.Keys, requested: b.requested, mayReturn: b.mayReturn + b.Used + b.Margin}
+		b.erase()
 		maps.DeleteFunc(m.grants, func(g GrantID, _ Grant) bool { return g.Bucket == id })
 		m.eraseParts(id)
 		delete(m.locks, id.anyRate())

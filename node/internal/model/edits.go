@@ -250,9 +250,7 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	}
 	b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
 	b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
-	if a.Used+a.Margin > 0 && !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
-		m.Forget(b, RekeyedErasure) // the erasure applies under the new key name, unless the bucket was used since
-	}
+	b.owners = a.ownersUnder(l)
 	return b
 }
 
@@ -346,7 +344,13 @@ func (m *Model) expireAside() {
 
 // eraseAside discards a customer's usage, locks, grants and reservations that belong to earlier definitions of limits.
 func (m *Model) eraseAside(c Customer) {
-	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool { return !id.Overflow && a.limit.isKeyOf(id.Key, c) })
+	for id, a := range m.aside {
+		if m.erases(c, &a.Bucket, a.limit) {
+			delete(m.aside, id)
+		} else {
+			m.aside[id] = a
+		}
+	}
 	maps.DeleteFunc(m.asideLocks, func(id asideLockID, a asideLock) bool { return a.limit.isKeyOf(id.Key, c) })
 	maps.DeleteFunc(m.grants, func(id GrantID, g Grant) bool { return g.limit.isKeyOf(id.Bucket.Key, c) })
 	m.deferred = slices.DeleteFunc(slices.Clone(m.deferred), func(d deferred) bool { return d.Limit.isKeyOf(d.Bucket.Key, c) })

@@ -34,7 +34,7 @@ const (
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and its steps may or may not follow usage to another definition
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
-	RekeyedErasure     Limitation = "RekeyedErasure"     // an erasure may cover a bucket that an edit gives to the customer
+	SharedBucket       Limitation = "SharedBucket"       // an erasure may cover all of a bucket that was used under two key settings
 	RekeyedPart        Limitation = "RekeyedPart"        // a customer is not erased while it has a reservation from before an edit of the key
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
 )
@@ -68,7 +68,7 @@ var Citations = map[Limitation]string{
 	MissedErasure:     "D28",
 	EditByRestart:     "D10",
 	EditedBucket:      "D9",
-	RekeyedErasure:    "D23",
+	SharedBucket:      "D23",
 	RekeyedPart:       "D24",
 }
 

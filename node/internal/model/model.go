@@ -70,6 +70,7 @@ type Bucket struct {
 	left   []loggedTake // the takes that have left the window; never modified, like log
 	mayOwe bool         // Used may exceed the sum of the log: see sliding.go
 
+	owners    owners
 	chargedAt time.Time
 	resetAt   time.Time // the last reset; nodes record a reset only if its window had a take or a charge
 }

@@ -35,6 +35,10 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 	if in.Taken != nil || !in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
 		return "it is invalid"
 	}
+	order := of.Compare(s.InForce().Set.Edition)
+	if order < 0 {
+		s.handOverCopy(in, of, nil)
+	}
 	var l *Limit
 	var r record
 	if hasNote(in) {
@@ -53,7 +57,11 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 	case s.CaughtUp() && s.mayBeOtherLockout(l, of): // it is skipped
 	default:
 		l = l.For(string(in.Key))
-		if id, _ := s.merge(l, in, source(c.Spread)); id == 0 && l.Strict && !hasAccountRoom(l) {
+		id, learned := s.merge(l, in, source(c.Spread))
+		if learned && order > 0 {
+			s.noteNewer(id)
+		}
+		if id == 0 && l.Strict && !hasAccountRoom(l) {
 			return "there is no memory for it"
 		}
 	}

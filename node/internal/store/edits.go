@@ -36,7 +36,7 @@ func keepsBuckets(was, l *Limit) bool {
 	if was == nil || l == nil {
 		return false
 	}
-	sameKeys := was.Sized() == l.Sized() && slices.Equal(was.Places, l.Places)
+	sameKeys := was.Sized() == l.Sized() && slices.Equal(was.Places, l.Places) && slices.Equal(was.Keys, l.Keys)
 	return sameKeys && was.Quota() == l.Quota() && was.Strict == l.Strict
 }
 
@@ -87,6 +87,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	}
 
 	s.publish(e.next)
+	s.forgetNewer()
 	s.collectRepeated(e.old.InForce)
 	if len(changed) > 0 {
 		s.walk(false, func(b row) {
@@ -124,6 +125,9 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	switch {
 	case was != nil && !b.aside:
 		s.prepare(b, s.resolve(b, was)) // record any erasure by the old clock, because the limit may become strict and change clocks
+		if l := e.next.bySeries[b.series]; changesOwners(namingOf(was), l, b.key()) {
+			handOver(&b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.place])
+		}
 		r := e.recordOf(was, b.key(), &b.Bucket)
 		if to := s.claimant(e.next, &r); to != nil && to.Series != b.series && !was.Stale(&b.Bucket) {
 			s.describe(&r, was, was.Reading())
@@ -150,6 +154,9 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 		if l != nil && (!in.isQuota() || keptUntil(l) >= in.note.until) {
 			in.note = note{}
 		}
+		if l != nil && in.note.since != 0 {
+			in.note.rename(l)
+		}
 	})
 	if was != nil && l != nil && was.Steps() && was.Reading() > l.Reading() {
 		s.ahead.Store(aheadMark{id, was.Reading()}, true)
@@ -168,7 +175,7 @@ func (s *Store) finishEdit(e *edit, b row) {
 		if b.aside && b.IsQuota() {
 			b.touch(dirtyBucket)
 		}
-	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // under the new key names, the bucket belongs to an erased customer
+	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // for example, a tombstone has arrived before the rename that it follows
 		s.erase(b)
 	default:
 		s.prepare(b, l)

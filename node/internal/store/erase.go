@@ -11,6 +11,7 @@ import (
 // isErased reports whether an erasure covers a bucket. While it is in progress, it covers all of the customer's buckets. Afterwards, it covers
 // those that were last used before it, by the refill clock. Readings of that clock cannot be converted to a time of day, as it stalls and jumps in partitions.
 func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
+	e = s.ownersErasure(e, b)
 	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
 }
 
@@ -18,13 +19,13 @@ func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 func (s *Store) prepare(b row, l *Limit) {
 	s.rewind(l, &b.Bucket)
 	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // outdated flags may hide an erasure
-		b.NoteErasure(b.erasedBefore(l))
+		b.NoteErasure(s.erasedBefore(b, l))
 	}
 }
 
 // erasedBefore returns the reading of l's clock before which an erasure covers the bucket.
-func (e *entry) erasedBefore(l *Limit) crdt.Instant {
-	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key()), &e.Bucket))
+func (s *Store) erasedBefore(b row, l *Limit) crdt.Instant {
+	return l.ErasedBefore(ledger.ErasureFor(s.ownersErasure(l.Erasure(b.key()), &b.Bucket), &b.Bucket))
 }
 
 // IsErased reports whether an erasure covers the bucket, which is then about to be purged.

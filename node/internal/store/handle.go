@@ -2,6 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -75,7 +76,10 @@ func (s *Store) resolve(b row, l *Limit) *Limit {
 func (s *Store) refreshCustomer(b row, l *Limit) {
 	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride // to all overrides that had ended until now
 	l.Of(b.key(), &b.Bucket, &b.customer)
-	if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
+	if s.ownersErasure(ledger.Erasure{}, &b.Bucket).At > 0 {
+		b.customer.Flags |= plan.WasErased
+	}
+	if b.customer.Flags&plan.WasErased != 0 && b.Touched < s.erasedBefore(b, l) && l.Reading() >= s.erasedBefore(b, l) {
 		b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 	}
 	forgave := false

@@ -26,9 +26,13 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	for more := true; more; {
 		entries, err := c.readAhead()
 		c.prefetch(entries)
+		isNewer := c.reader.Edition.Compare(c.store.InForce().Set.Edition) > 0
 		for i := range entries {
 			id, grew, err := c.join(&entries[i], c.reader.Edition)
 			notYet = notYet || errors.Is(err, gossip.ErrNotYet)
+			if grew && isNewer {
+				c.store.noteNewer(id)
+			}
 			if grew {
 				learnt(id)
 			}
@@ -85,6 +89,9 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return s.cfg.Refill.Horizon(p, synced) })
 	if in.Taken != nil {
 		return c.joinTaken(l, in, horizon)
+	}
+	if order < 0 {
+		s.handOverCopy(in, of, c.reader.Set)
 	}
 	if s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
 		id, learnt = s.merge(l, in, fromPeer)
@@ -149,7 +156,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	here := s.lockRow(l, key)
 	defer here.unlock()
 	erased := l.ErasedBefore(l.Erasure(key))
-	if here.entry != nil && here.Touched < erased && here.Touched < here.erasedBefore(l) {
+	if here.entry != nil && here.Touched < erased && here.Touched < s.erasedBefore(here, l) {
 		here = s.erase(here)
 	}
 	if in.Taken.Touched < erased || here.entry != nil && in.Taken.Touched < here.ErasedBefore() {

@@ -12,10 +12,11 @@ import (
 
 // revive merges a copy of an inactive bucket into the series of its claimant. It returns the row if that has changed.
 func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row) {
-	b, own := r.Clone(), to.For(r.key)
+	b, own, was := r.Clone(), to.For(r.key), formerNaming(h, &r, to)
 	switch owner := h.owners[r.name]; {
 	case r.isQuota():
 		if r.until > keptUntil(to) { // the claimant is a shorter window with the same start, and a revert needs the usage after its end
+			r.rename(to)
 			s.noteSeries(seriesKeyOf(to, nil), r.note)
 		}
 	case owner != nil: // a lockout
@@ -34,6 +35,9 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 		limit.CarryDebt(own, &b, formerCapacity)
 		b.Mark = min(b.Mark, to.Reading()) // the clock of a former short window is ahead
 		b.Touched = min(b.Touched, to.Reading())
+	}
+	if changesOwners(was, to, r.key) {
+		handOver(&b, r.key, was, to, false)
 	}
 	if merged, learned := s.mergeLocked(sh, own, r.key, &b, fromStore); learned {
 		return merged

@@ -56,6 +56,13 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	}
 }
 
+// rename records that the buckets of a note are in use by l, whose key may have other names.
+func (n *note) rename(l *Limit) {
+	if names := hashOfKeyNames(l.Keys...); n.keyNames != names {
+		n.keyNames, n.was = names, l
+	}
+}
+
 // isLocks reports whether a limit holds the lockouts of another one.
 func isLocks(l *Limit) bool { return l.Window == crdt.NoWindow && !l.IsPresent() }
 

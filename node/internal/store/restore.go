@@ -20,6 +20,7 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
 			l = nil // the limit is of another kind now, so the bucket is set aside, and must not be refilled
 		}
+		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
 		if !r.skips(l, in) && r.convert(l, in) {
 			r.merge(l, in)
 		}
@@ -41,11 +42,11 @@ func (r *restoring) skips(l *Limit, in *crdt.Entry) bool {
 	case in.Taken != nil: // no backup has single slots
 		return true
 	case l == nil:
-		return erasedSince(r.store.Erasure(in.Limit, string(in.Key)))
+		return erasedSince(r.store.ownersErasure(r.store.Erasure(in.Limit, string(in.Key)), &in.Bucket))
 	case l.Steps(): // the backup does not say which step the short window's clock showed, and the window has usually ended
 		return true
 	}
-	e := l.Erasure(string(in.Key))
+	e := r.store.ownersErasure(l.Erasure(string(in.Key)), &in.Bucket)
 	return erasedSince(e) || l.Strict && missedErasure(&in.Bucket, r.made, e)
 }
 
@@ -116,10 +117,10 @@ const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
-	e := s.Erasure(in.Limit, string(in.Key))
+	e := s.ownersErasure(s.Erasure(in.Limit, string(in.Key)), b)
 	erased := e.Clock[in.Policy]
 	if l != nil {
-		e = l.Erasure(string(in.Key))
+		e = s.ownersErasure(l.Erasure(string(in.Key)), b)
 		erased = e.Clock[l.Policy]
 	}
 	if erased == 0 && noted > 0 {

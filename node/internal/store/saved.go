@@ -134,7 +134,11 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	if c.family == withCells {
 		c.store.hasCells.Store(true)
 	}
-	return eachEntry(&c.loader, batch, func(in *crdt.Entry) { c.load(in, made, clock) })
+	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
+		c.store.noteEarlier(c.loader.Set)
+		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
+		c.load(in, made, clock)
+	})
 }
 
 func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) error {

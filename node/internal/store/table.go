@@ -46,7 +46,8 @@ type shard struct {
 	free   []uint32        // places to reuse
 	echoes map[uint32]bool // places whose buckets a peer lacks something of; see Store.echo
 	notes  map[uint32]note // the notes of the buckets that are set aside, by place
-	_      [16]byte
+	newer  map[uint32]bool // see Store.noteNewer
+	_      [8]byte
 
 	refused refusal.Last
 	_       [24]byte

@@ -87,15 +87,15 @@ func TestErasureAfterAConfigChange(t *testing.T) {
 		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(20 * time.Second)
 		a.OK("POST /v1/topup/quota/ann?tokens=500", "POST /v1/take/quota/ann?cost=300")
-		a.Reload(2, strings.Replace(fixture.DailyPlans, "key: org", "key: user", 1))
+		a.Reload(2, strings.Replace(fixture.DailyPlans, "key: org", "key: {header: X-Org}", 1))
 		time.Sleep(5 * time.Second)
-		a.Want("POST /-/erase/user=ann?dry_run=true", "^400.*dry_run")
-		a.Want("DELETE /-/plans/user=ann?overrides=quota", "^400")
-		a.WantUsage("user=ann", 300, 500)
-		a.OK("POST /-/erase/user=ann")
+		a.Want("POST /-/erase/X-Org=ann?dry_run=true", "^400.*dry_run")
+		a.Want("DELETE /-/plans/X-Org=ann?overrides=quota", "^400")
+		a.WantUsage("X-Org=ann", 300, 500)
+		a.OK("POST /-/erase/X-Org=ann")
 		time.Sleep(20 * time.Second)
 		for _, o := range nodes {
-			o.WantUsage("user=ann", 0, 0)
+			o.WantUsage("X-Org=ann", 0, 0)
 		}
 	})
 }

@@ -1,0 +1,58 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// owners records whose usage a bucket has after edits of its limit's key. The model has no two key names with the same source.
+type owners struct {
+	former  []Limit // the definitions with other keys under which the bucket was used
+	charged int64   // Bucket.charged at the last such edit
+}
+
+// usersOf returns the definitions under which a bucket of l was used.
+func usersOf(b *Bucket, l Limit) []Limit {
+	if len(b.owners.former) > 0 && b.charged == b.owners.charged {
+		return b.owners.former
+	}
+	return append(slices.Clip(b.owners.former), l)
+}
+
+// ownersUnder returns the owners of usage that returns to l.
+func (a *aside) ownersUnder(l Limit) owners {
+	if slices.Equal(l.Key, a.limit.Key) || a.charged == 0 {
+		return a.owners
+	}
+	return owners{usersOf(&a.Bucket, a.limit), a.charged}
+}
+
+// erases reports whether the erasure of c discards all usage of a bucket of l. If only a part is c's, the usage becomes unknown.
+func (m *Model) erases(c Customer, b *Bucket, l Limit) bool {
+	users := usersOf(b, l)
+	isOwn := func(user Limit) bool { return !b.Overflow && user.isKeyOf(b.Key, c) }
+	if !slices.ContainsFunc(users, func(user Limit) bool { return !isOwn(user) }) {
+		return true
+	}
+	if slices.ContainsFunc(users, isOwn) {
+		m.Forget(b, SharedBucket)
+	}
+	return false
+}
+
+// eraseRekeyed is Erase for a bucket that was used under another key. Its lockout may have started under any of them.
+func (m *Model) eraseRekeyed(c Customer, b *Bucket) {
+	l := *m.Config.Limit(b.Limit)
+	isInvolved := m.belongsTo(b, c) || slices.ContainsFunc(b.owners.former, func(was Limit) bool { return was.isKeyOf(b.Key, c) })
+	if lock, isLocked := m.locks[b.anyRate()]; isLocked && isInvolved && m.Tolerates(SharedBucket) {
+		lock.AtLeast, lock.RetryFrom, lock.Steps = time.Time{}, time.Time{}, lock.Steps.mayBeLost()
+		m.locks[b.anyRate()] = lock
+	}
+	if m.erases(c, b, l) {
+		b.erase()
+	}
+}
+
+func (b *Bucket) erase() {
+	*b = Bucket{BucketID: b.BucketID, Keys: b.Keys, requested: b.requested, mayReturn: b.mayReturn + b.Used + b.Margin}
+}
