@@ -38,7 +38,7 @@ func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
 		}
 		name := crdt.HashKey(c.store.catalog.get(b.series).name, b.key())
 		state := crdt.Mix(crdt.Mix(sumOf(&b.Bucket, name)+b.CellsHash(), uint64(b.Filled)), uint64(b.Touched))
-		if !b.IsQuota() { // the mark of a quota has no effect, and differs between nodes
+		if !b.IsQuota() { // a quota does not refill, so its Mark does not affect its level, and may differ between nodes
 			state = crdt.Mix(state, uint64(b.Mark))
 		}
 		each(b.id(), name, state)

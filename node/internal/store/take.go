@@ -12,7 +12,7 @@ const rememberEvery = 32
 // TryTake takes from one bucket under its shard's lock, and counts the outcome. It returns the limit with the capacity and rate of the key's
 // customer, and the level that is left.
 //
-// The outcome NoRoom means that nothing has happened, and the caller has to use OpenAll instead. That is the case if there is no memory for the
+// The outcome NoRoom means that nothing was taken or counted, and the caller has to use OpenAll instead. That is the case if there is no memory for the
 // bucket, if the amount exceeds the capacity of the customer's plan or override, and always in a draft.
 func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left crdt.Milli, o Outcome) {
 	if s.draft != nil { // the cached denial describes the table, not the draft

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/testnet/memnet"
 )
 
 const unreplicatedLimits = `
@@ -29,10 +29,11 @@ func withUnreplicated(t *testing.T, play func(t *testing.T, u unreplicated)) {
 	fixture.SkipIfShort(t)
 	for limit, usage := range map[string]string{"a-tokens": "used=30", "chat": "tokens=30"} {
 		t.Run(limit, func(t *testing.T) {
-			harness.Story(t, 3, unreplicatedLimits, func(net *memnet.Network, nodes []*harness.Operator) {
-				u := unreplicated{first: nodes[0], second: nodes[1], owner: nodes[2]}
-				t := u.first.T
-				harness.Partition(net, true, u.owner.Machine, u.first.Machine, u.second.Machine)
+			// A periodic snapshot would save the reservation in some runs.
+			withLimits := func(c *config.Config) { *c = fixture.WithFile(t, *c, harness.AccountsFile(1, unreplicatedLimits)) }
+			harness.WithoutSnapshots(t, 3, withLimits, func(t *testing.T, ms []*harness.Machine) {
+				u := unreplicated{first: harness.NewOperator(ms[0]), second: harness.NewOperator(ms[1]), owner: harness.NewOperator(ms[2])}
+				harness.Partition(u.owner.Net, true, u.owner.Machine, u.first.Machine, u.second.Machine)
 				var reserved struct{ ID string }
 				body := u.owner.Do("POST /v1/reserve/"+limit+"?org=acme&tokens=100&ttl=10s", "")
 				if err := json.Unmarshal([]byte(body), &reserved); err != nil {
