@@ -75,7 +75,8 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 	}
 }
 
-// series returns promtool's input. It has no staleness markers, which Prometheus writes late for a removed target.
+// series returns the time series for promtool to test the rules on. They have no staleness markers (the samples that end a series), because Prometheus
+// writes those late for a removed target.
 func (r rollout) series() (all []map[string]string) {
 	for i, p := range r.pods() {
 		values := map[string]string{}

@@ -52,7 +52,7 @@ func (s *Set) validateChains() error {
 	return nil
 }
 
-// addChain records in reached the quotas in the chain of one group member. It returns the reason why the group is now invalid, or "".
+// addChain adds the quotas in the chain of one group member to the map reached. It returns the reason why the group is now invalid, or "".
 func addChain(reached map[string]string, chain []string) string {
 	for _, name := range chain {
 		if other, twice := reached[name]; twice {

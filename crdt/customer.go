@@ -73,7 +73,7 @@ func (p *CustomerPacker) Take(dst []byte) []byte {
 	return p.batch.Take(dst, func(e *msgpack.Encoder) { e.EncodeUint(customersFormat) })
 }
 
-// EachCustomer calls each for every customer in a batch. It stops at the first invalid entry and returns an error.
+// EachCustomer calls the callback for every customer in a batch. It stops at the first invalid entry and returns an error.
 func EachCustomer(batch []byte, each func(Customer)) error {
 	var r wire.Unpacker[string, Writer]
 	r.Open(batch, customersFormat)

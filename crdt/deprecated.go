@@ -60,7 +60,7 @@ func (p *Packer) Append(dst []byte) []byte {
 // Deprecated: Use the length of the result of [Packer.Take]. Len encodes the batch.
 func (p *Packer) Len() int { return len(p.Append(nil)) }
 
-// Entries returns the number of entries in the batch, including the set.
+// Entries returns the number of entries in the batch, including the set of limits.
 //
 // Deprecated: Count the calls of [Packer.Add] that return true. [Packer.Take] appends nothing for an empty batch.
 func (p *Packer) Entries() int { return p.batch.Entries() }
@@ -70,7 +70,8 @@ func (p *Packer) Entries() int { return p.batch.Entries() }
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) ForgetErasure() { b.removeNotes(erasureClock, retryClock) }
 
-// RebaseSteps converts the expiry of the lockout count to another refill clock. from and to are simultaneous readings of the old and the new clock.
+// RebaseSteps converts the expiry of the lockout count to another refill clock. The parameters from and to are simultaneous readings of the old and
+// the new clock.
 //
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) RebaseSteps(from, to Instant) { b.shiftNotes(to-from, stepClock) }

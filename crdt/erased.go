@@ -7,13 +7,13 @@ import "time"
 // an erased copy of the bucket with a newer copy.
 var Erased = SlotID{Serial: 1}
 
-// ErasedBefore returns the reading before which copies of the bucket are erased, or 0.
+// ErasedBefore returns the refill-clock reading before which copies of the bucket are erased, or 0.
 func (b *Bucket) ErasedBefore() Instant {
 	s, _ := b.Slot(Erased)
 	return Instant(s.P) * Instant(time.Millisecond)
 }
 
-// NoteErasure records that copies which were last used before reading r are erased.
+// NoteErasure records that copies which were last used before the refill-clock reading r are erased.
 func (b *Bucket) NoteErasure(r Instant) {
 	if more := int64(r-b.ErasedBefore()) / int64(time.Millisecond); more > 0 {
 		b.Raise(Erased, more, more)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A quota's bucket is compacted by folding, which keeps what other nodes change at the same time.
+// A quota's bucket is compacted by folding: old slots are added to a total and removed, without losing concurrent changes on other nodes.
 // Its slots belong to numbered rounds, and compactions alternate between two steps:
 //
 //  1. Start a round. Each writer that learns of the round stops using its slot, and opens a new one whose serial is tagged with the round.
@@ -18,7 +18,7 @@ import (
 // what they send. The slots that they open after the first fold have no tag, and are never folded.
 var (
 	foldSteps    = SlotID{Serial: 16} // a note (see reserved.go) with the number of compaction steps so far
-	foldWitness  = SlotID{Serial: 17} // a note with the hash of the oldest slot of round 0, whose slots have no tag to recognize them by
+	foldWitness  = SlotID{Serial: 17} // a note with the hash of round 0's oldest slot, to detect that folded slots have returned; see hasWitness
 	foldedTakes  = SlotID{Serial: 18}
 	foldedTopUps = SlotID{Serial: topUps}
 )
@@ -102,7 +102,7 @@ func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
 }
 
 // mayOpen reports whether a slot that a peer has sent without the rest of its bucket may be added to b. That requires that b can determine the slot's
-// round, and that the round has certainly not been folded.
+// round, and that the round has certainly not been folded, because a folded slot would count twice.
 func (b *Bucket) mayOpen(id SlotID) bool {
 	round := id.roundOf(b.foldedRounds(), true)
 	return !b.Folds() || round > 0 || round == 0 && id.Serial&tagMask != tagged

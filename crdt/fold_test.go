@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// lastGeneration returns the bucket of a lifetime quota in its last generation. One token was used in earlier generations, and one more by each of
-// runs node processes.
+// lastGeneration returns the bucket of a lifetime quota in its last generation. One token was used in earlier generations, and one more by each node
+// process. The parameter runs is the number of those processes.
 func lastGeneration(runs int) *quotaCopy {
 	h := &quotaCopy{quota: Definition{Capacity: MaxCapacity, Window: Lifetime, Present: Present{First: Generations, Count: Generations}}, writer: 1}
 	h.charge(Token)

@@ -16,7 +16,7 @@ const (
 	maxLength = 3650 * day
 )
 
-// Custom is a window of any other length. The length is in the limit's [Interval]. Released nodes do not know these windows.
+// Custom is a window of any other length. The length is in the limit's [Interval]. Older nodes do not support these windows.
 const Custom Window = 255
 
 // lengthsBegan is the start of the first window of every fixed length. Later windows follow it without gaps.
@@ -69,7 +69,7 @@ func parseStarts(text string) Window {
 	return NoWindow
 }
 
-// lengthAround returns the start and end of the fixed-length window that contains at.
+// lengthAround returns the start and end of the fixed-length window that contains the given time.
 func lengthAround(at time.Time, length time.Duration) (start, end time.Time) {
 	into := at.Sub(lengthsBegan) % length
 	if into < 0 { // the clock is before 2000

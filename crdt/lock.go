@@ -15,7 +15,7 @@ var LockRate = Rate{1, uint64(time.Millisecond)}
 // lockouts that start on several nodes at once do not add up.
 var lockSlot = SlotID{Serial: 2}
 
-// Lock starts a lockout at reading r. d must have LockRate.
+// Lock starts a lockout at the refill-clock reading r. d must have LockRate.
 func (b *Bucket) Lock(d *Definition, r Instant, length time.Duration) {
 	b.Advance(d, r)
 	s, _ := b.Slot(lockSlot)
@@ -24,7 +24,7 @@ func (b *Bucket) Lock(d *Definition, r Instant, length time.Duration) {
 	b.Touched = b.Mark
 }
 
-// LockedFor returns the remaining duration of the lockout at reading r.
+// LockedFor returns the remaining duration of the lockout at the refill-clock reading r.
 func (b *Bucket) LockedFor(d *Definition, r Instant) time.Duration {
 	return time.Duration(max(0, -b.filledAt(d, r)-Milli(b.sum))) * time.Millisecond
 }

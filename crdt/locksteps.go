@@ -67,7 +67,7 @@ const (
 
 	maxStepUntil = 1<<untilBits - 1
 	maxStepCount = 1<<countBits - 1
-	maxStepEpoch = maxMilli >> (untilBits + countBits) // at this epoch, only the expiry of the bucket can lower the count
+	maxStepEpoch = maxMilli >> (untilBits + countBits) // the epoch in stepSlot cannot grow beyond this, so then only the bucket's expiry lowers the count
 )
 
 // steps is the content of stepSlot.
@@ -115,8 +115,8 @@ func (b *Bucket) AddStep(r Instant, length time.Duration) {
 	b.SetSteps(r, count+1, length+stepMemory)
 }
 
-// SetSteps sets the lockout count, to be forgotten left after reading r, and reports whether the bucket changed. The bucket must have been advanced
-// to r.
+// SetSteps sets the lockout count, and reports whether the bucket changed. The parameter left is how long after the refill-clock reading r the count
+// is forgotten. The bucket must have been advanced to r.
 func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
 	was := b.steps()
 	next := steps{was.epoch, int64(count), r + Instant(left)}

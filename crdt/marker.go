@@ -12,11 +12,11 @@ const (
 	// an epoch number instead.
 	markedReset Marker = 11 + iota
 
-	MarkWarned    // epoch<<markBits | the highest warning threshold, or with WarnBelow the highest capacity that ran low
-	MarkExhausted // epoch<<markBits | the highest capacity that was used up
-	MarkClosed    // the end time of the closed window; not a flag, because a config edit can extend a window that has closed
+	MarkWarned    // epoch<<markBits | the highest threshold that a warning was sent for; with WarnBelow, the capacity at the warning
+	MarkExhausted // epoch<<markBits | the highest capacity for which a quota.exhausted event was sent
+	MarkClosed    // the window end that a quota.closed event reported; not a flag, because a config edit can extend a closed window
 
-	MarkBought Marker = 24 // epoch<<markBits | with WarnBelow, the highest sum of top-ups that ran low. It is set after MarkWarned
+	MarkBought Marker = 24 // epoch<<markBits | with WarnBelow, the sum of top-ups at the last warning, so that a new top-up allows another
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// used returns a bucket from which the writer by has taken n at the reading at.
+// used returns a bucket from which the given writer has taken n at the given refill-clock reading.
 func used(d *Definition, at Instant, n Milli, by Writer) *Bucket {
 	b := NewBucket(at)
 	b.Take(d, at, n, SlotID{by, 1})
@@ -46,7 +46,7 @@ func TestMergeDropsAnExpiredCopy(t *testing.T) {
 	}
 }
 
-// A bucket's mark can be later than the reading passed to Merge. Expiry is then checked at that mark.
+// A bucket may have been refilled to a later clock reading (its field Mark) than the one passed to Merge. Expiry is then checked at that later reading.
 func TestMergeJudgesByTheLaterMark(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	d.Idle = 5 * second

@@ -2,20 +2,21 @@ package crdt
 
 import "iter"
 
-// A bucket's key has only the values of its customers, and the limit supplies their names. If an edit changes those names, the bucket records its
-// customers in owner notes, so that it is still known whose erasure covers it. Buckets of limits whose key was never edited have none.
+// A bucket's key holds only values, such as acme. The limit supplies the names, such as org, that turn them into customers. If a config edit changes
+// those names, the bucket records its customers as owners, so that erasing one of them still erases the bucket. Each owner is stored in a note (a
+// metadata slot, see reserved.go). A bucket has no owners if its limit's key was never edited.
 //
 //	serial  001 | the upper 29 bits of Owner.Tag
 //	P, N    the lower 21 bits of Owner.Tag | Owner.Claim (32 bits)
 const (
-	ownerSerial = 1 << 29 // and all serials below twice that
+	ownerSerial = 1 << 29 // owners use the serials from ownerSerial to 2*ownerSerial-1
 	tagLowBits  = 21
 
 	// OwnerTagBits is the length of Owner.Tag.
 	OwnerTagBits = 29 + tagLowBits
 )
 
-// ownedTakes is the note with the value of sumOfTakes at the last call of MarkOwned.
+// ownedTakes is the metadata slot that stores the value of sumOfTakes at the last call of MarkOwned.
 var ownedTakes = SlotID{Serial: 32}
 
 // Owner is a customer that a bucket has recorded. It is for use within this module.
@@ -37,7 +38,7 @@ func (b *Bucket) Owners() iter.Seq[Owner] {
 	}
 }
 
-// AddOwner records a customer, or raises its claim.
+// AddOwner records a customer, or raises the Claim of one that is already recorded.
 func (b *Bucket) AddOwner(o Owner) {
 	b.raiseTo(SlotID{Serial: ownerSerial | uint32(o.Tag>>tagLowBits)}, int64(o.Tag%(1<<tagLowBits))<<32|int64(o.Claim))
 }
@@ -51,7 +52,8 @@ func (b *Bucket) IsOwned() bool {
 	return isMarked && s.P == b.sumOfTakes()
 }
 
-// sumOfTakes is positive, and grows with each take. Unlike Touched, it means the same on every clock.
+// sumOfTakes returns a positive number that grows with each take. IsOwned compares it instead of the time in Touched, which changes when the bucket
+// moves to another refill clock.
 func (b *Bucket) sumOfTakes() (sum int64) {
 	for _, s := range b.slots {
 		if !s.IsNote() {

@@ -25,7 +25,7 @@ const shared, perWriter = false, true
 
 var reservedSlots = []reservedSlot{
 	{Discarded.Serial, shared, noClock, notRetained, summed, withTakes},
-	{lockSlot.Serial, shared, noClock, notRetained, summed, ifKeyIsNew}, // needs no clock: only the difference from Filled matters
+	{lockSlot.Serial, shared, noClock, notRetained, summed, ifKeyIsNew}, // noClock, as the time left is relative to Bucket.Filled
 	{Erased.Serial, shared, erasureClock, notRetained, copied, ifKeyIsNew},
 	{LastReset.Serial, shared, wallClock, whileReserved, copied, ifUnsettled},
 	{retrySlot.Serial, shared, retryClock, untilItsTime, copied, ifKeyIsNew},
@@ -74,7 +74,7 @@ const (
 	wallClock              // the time of day, which is the same in all clusters
 	retryClock             // the refill clock, as retrySlot encodes it
 	stepClock              // the refill clock, as stepSlot encodes it
-	erasureClock           // the refill clock; the value must equal the reading in the tombstone, so Rebase removes it instead of converting it
+	erasureClock           // the refill clock; the value must equal that in the customer's erasure record, so Rebase removes it instead of converting it
 )
 
 // retention says for how long a slot keeps a full, idle bucket from expiring. It does not matter for a quota, whose bucket lasts as long as its
@@ -84,7 +84,7 @@ type retention uint8
 const (
 	notRetained    retention = iota
 	untilItsTime             // until the time in the slot; see Definition.Expired
-	untilIdleAfter           // until that time plus the limit's idle time, to outlast older copies that have a later time
+	untilIdleAfter           // until that time plus the limit's idle time, so that an outdated copy with a later time cannot take its place
 	whileReserved            // while a reservation made before the time in the slot can still be open; see Bucket.RetainedAt
 )
 
@@ -104,9 +104,9 @@ type restoreFate uint8
 
 const (
 	withTakes   restoreFate = iota // whenever the slots of takes are copied
-	ifKeyIsNew                     // only if the key has no live bucket, whose own value would be overwritten
-	ifUnsettled                    // like ifKeyIsNew, and also if reservations older than the slot may be restored, as they must refund nothing
-	always                         // it describes the usage that is added
+	ifKeyIsNew                     // only if the key has no live bucket, because the copy would overwrite that bucket's own value
+	ifUnsettled                    // like ifKeyIsNew, and also if the backup may hold reservations from before the slot's time, to block their refunds
+	always                         // in every case, because the slot describes the usage that the restore adds
 )
 
 const (
@@ -117,8 +117,9 @@ const (
 // These are the serials of the notes on a stored bucket that a config edit has set aside, that is, kept inactive in case the edit is reverted.
 const asideSince, asideUntil, asideCapacity, asideMeaning, asideKeyNames, asideTaken = 3, 4, 5, 6, 7, 10
 
-// AsideSlots returns the slots of the note on a stored bucket that a config edit has set aside. They hold, in this order: the time of the edit,
-// the time of expiry, the capacity, the meaning of a lockout, a hash of the key names, and a checksum of the takes.
+// AsideSlots returns the metadata slots of a stored bucket that a config edit has set aside for a possible revert. They hold, in this order: the time
+// of the edit, the time of expiry, the capacity, a variant (the start of a quota's window, or the identity of the limit that a lockout belongs to), a
+// hash of the key names, and a checksum of the takes.
 func AsideSlots() [6]SlotID {
 	return [...]SlotID{{0, asideSince}, {0, asideUntil}, {0, asideCapacity}, {0, asideMeaning}, {0, asideKeyNames}, {0, asideTaken}}
 }
@@ -168,8 +169,8 @@ func (c slotClock) shifted(value int64, by Instant) int64 {
 	}
 }
 
-// Rebase converts the bucket's times to another refill clock. from and to are simultaneous readings of the old and the new clock. Rebase removes the
-// record of an erasure, so the caller must call NoteErasure again with the reading from the tombstone.
+// Rebase converts the bucket's times to another refill clock. The parameters from and to are simultaneous readings of the old and the new clock.
+// Rebase removes the record of an erasure, so the caller must call NoteErasure again with the reading from the customer's erasure record.
 func (b *Bucket) Rebase(from, to Instant) {
 	b.Mark, b.Touched = b.Mark.Rebase(from, to), b.Touched.Rebase(from, to)
 	b.shiftNotes(to-from, retryClock, stepClock)
@@ -193,15 +194,15 @@ func (b *Bucket) removeNotes(clocks ...slotClock) {
 	}
 }
 
-// RetainedAt reports whether the bucket has a note that is still needed at the wall-clock time now. Such a bucket must be neither evicted nor
-// expired, even if it is full. Definition.Expired checks the notes whose times are on the refill clock.
+// RetainedAt reports whether the bucket has a note (a metadata slot) that is still needed at the wall-clock time now. Such a bucket must be neither
+// evicted nor expired, even if it is full. Definition.Expired checks the notes whose times are on the refill clock.
 func (b *Bucket) RetainedAt(now time.Time) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		return s.rules().retention == whileReserved && now.UnixMilli()-s.P < reservedAtMost.Milliseconds()
 	})
 }
 
-// retains is like RetainedAt, but checks the notes whose times are on the refill clock, at reading r.
+// retains is like RetainedAt, but checks the metadata slots whose times are on the refill clock, at reading r.
 func (d *Definition) retains(b *Bucket, r Instant) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		switch row := s.rules(); row.retention {

@@ -11,7 +11,7 @@ import (
 
 // These are the serials of the slots that record restores. The slot's writer identifies the origin of a backup, except for ancestorSerial.
 const (
-	correctionSerial = topUps - 1 - iota // tokens (not a note) that correct the usage where Join alone would get it wrong
+	correctionSerial = topUps - 1 - iota // tokens, unlike the metadata below, that correct the usage where Join alone would get it wrong
 	ancestorSerial                       // marks a writer that used the bucket before its first compaction
 	madeSerial                           // the time of the origin's latest restored backup, in Unix milliseconds
 	addedSerial                          // the sum of all increases of the origin's usage
@@ -23,8 +23,8 @@ const (
 // disagree on who was first.
 const maxAncestors = 3
 
-// Restored returns the bucket that the caller must join with b to restore backup, which was taken at the time made. b and backup must belong to the
-// same window of a quota. If the key has no live bucket, b must be an empty bucket in the first generation of that window.
+// Restored returns the bucket that the caller must join with b to restore backup, whose creation time is the parameter made. b and backup must belong
+// to the same window of a quota. If the key has no live bucket, b must be an empty bucket in the first generation of that window.
 //
 // A backup that has the same history as b is returned unchanged. Any other backup adds its usage and top-ups, minus what earlier backups from the
 // same origin have already added.
@@ -81,11 +81,11 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	// becomes reachable again.
 	if b.Gen == backup.Gen && !b.IsCompacted() && !backup.IsCompacted() {
 		theirs := backup.Clone()
-		if len(b.slots) > 0 { // the origin's shared notes, such as its last reset, do not apply to an existing bucket
+		if len(b.slots) > 0 { // the origin's metadata slots, such as its last reset, do not apply to an existing bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
 		next.Join(&theirs)
-		used = min(used, next.taken()-b.taken()+max(0, -owed.Ended)+note(removedSerial)) // an estimate may have become usage
+		used = min(used, next.taken()-b.taken()+max(0, -owed.Ended)+note(removedSerial)) // the bound allows for estimates that have become usage
 		toppedUp = 0                                                                     // the join has copied the top-ups
 	}
 	next.joinSlots(backup, func(s Slot) bool {
@@ -166,13 +166,14 @@ func (b *Bucket) sharesWriter(o *Bucket) bool {
 	})
 }
 
-// untraced reports whether the bucket's history is unknown, because an earlier release started a new generation without recording ancestors.
+// untraced reports whether the bucket's history is unknown, because an earlier release compacted it into a new generation without recording its first
+// writers (see noteAncestors).
 func (b *Bucket) untraced() bool {
 	return b.Gen%Generations > 0 && !slices.ContainsFunc(b.slots, func(s Slot) bool { return s.Serial == ancestorSerial })
 }
 
-// noteAncestors records in b the earliest writers of first, so that the quota's history can still be recognized after its first compaction has
-// removed their slots.
+// noteAncestors records in b the earliest writers of the given bucket, which is the quota's bucket before any compaction, so that the quota's history
+// can still be recognized after its first compaction has removed their slots.
 func (b *Bucket) noteAncestors(first *Bucket) {
 	writers := first.writers()
 	for _, w := range writers[:min(len(writers), maxAncestors)] {

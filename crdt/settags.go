@@ -20,10 +20,10 @@ import (
 type setting struct {
 	field string // the name of the field in Definition
 
-	tag    uint64                        // 0 if the field has a fixed position in both formats; see Definition.encode
+	tag    uint64                        // 0 if the field has a fixed position in the text and tagged formats; see Definition.encode
 	encode func(*Definition) []byte      // returns nil if the setting is not used
 	decode func(d *Definition, v []byte) // may ignore a malformed value: DecodeSet then rejects the set, because it encodes to other bytes
-	since  int                           // the first gossip version that enforces the tag; 0 if all that read tags do. See NeedsVersion
+	since  int                           // the first gossip version that enforces the tag; 0 if every version with tags does. See NeedsVersion
 
 	inText   bool                   // the frozen text format has a word for it, see settext.go
 	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil

@@ -86,7 +86,7 @@ func TestEverySettingReachesAPeer(t *testing.T) {
 			read.Normalize()
 			got, want := reflect.ValueOf(read).FieldByIndex(f.Index).Interface(), reflect.ValueOf(d).FieldByIndex(f.Index).Interface()
 			if f.Name == "WarnMore" && !tagged {
-				continue // its word is read only together with WarnAt
+				continue // the text format carries WarnMore only if WarnAt is set too
 			}
 			if r.Err() != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s, tagged %v: a peer reads %v instead of %v (error: %v)", f.Name, tagged, got, want, r.Err())

@@ -44,13 +44,13 @@ func (d *Definition) LargestCapacity() Milli {
 	return d.Interval().MaxCapacity()
 }
 
-// TimeOfDay is the clock of the cells.
+// TimeOfDay is the clock for a sliding window's cells, the entries in its log of recent takes.
 type TimeOfDay interface {
 	// Precise returns the present time, and whether it can be trusted. While it cannot, no cell expires.
 	Precise() (now time.Time, known bool)
 }
 
-// cellTime returns the time for cells. A definition without a TimeOfDay uses the reading r.
+// cellTime returns the current time on the clock that the log of takes uses. That is d.TimeOfDay or, if it is nil, the refill-clock reading r.
 func (d *Definition) cellTime(r Instant) (now time.Duration, known bool) {
 	if d.TimeOfDay == nil {
 		return time.Duration(r), true
@@ -64,13 +64,13 @@ func (d *Definition) slidingWindow() sliding.Window { return sliding.Window(d.Sl
 // HasCells reports whether a sliding window has used the bucket. That stays true after its cells have expired.
 func (b *Bucket) HasCells() bool { return b.cells != nil }
 
-// InWindow returns the sum of the cells at the last Advance or take.
+// InWindow returns the tokens that were in the sliding window at the last Advance or take.
 func (b *Bucket) InWindow() Milli { return Milli(b.cells.Total()) }
 
-// CellsHash returns a hash of all cells, which is 0 if there are none.
+// CellsHash returns a hash of the sliding window's log of takes, or 0 if the log is empty.
 func (b *Bucket) CellsHash() uint64 { return b.cells.Hash() }
 
-// LastingCellsHash is CellsHash for the cells that still count after a while. It returns 0 unless d is a sliding window.
+// LastingCellsHash is like CellsHash, but leaves out the takes that expire within the given duration. It returns 0 unless d is a sliding window.
 func (b *Bucket) LastingCellsHash(d *Definition, after time.Duration) uint64 {
 	if d.Sliding == 0 || b.cells == nil {
 		return 0
@@ -93,7 +93,7 @@ func (b *Bucket) inWindowAt(d *Definition, r Instant) Milli {
 	return Milli(b.cells.Used(d.slidingWindow(), now))
 }
 
-// capLevel reduces the level of the token bucket to what the cells allow.
+// capLevel reduces the level of the token bucket to at most the capacity minus the tokens in the sliding window.
 func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	if d.Sliding == 0 {
 		return level
@@ -101,8 +101,8 @@ func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	return min(level, d.Capacity-b.inWindowAt(d, r))
 }
 
-// expireCells drops the cells that have left the window, and returns the time for cells. After an edit to a token bucket, cells stay for its idle
-// time, so that a revert finds them.
+// expireCells drops the cells that have left the window, and returns the result of cellTime. If a config edit has turned the limit into a token
+// bucket, the cells stay for the limit's idle time, so that they count again if the edit is reverted.
 func (b *Bucket) expireCells(d *Definition, r Instant) (now time.Duration) {
 	now, known := d.cellTime(r)
 	keptFor := cmp.Or(d.Sliding, time.Duration(d.Idle))
@@ -112,7 +112,7 @@ func (b *Bucket) expireCells(d *Definition, r Instant) (now time.Duration) {
 	return now
 }
 
-// cellWriter returns the writer under which this node changes cells: that of its slot, or id if it has none.
+// cellWriter returns the ID under which this node writes to the log of takes. That is the ID of this node's slot, or id if the node has no slot yet.
 func (b *Bucket) cellWriter(id SlotID) sliding.Writer {
 	if b.own > 0 {
 		id = b.slots[b.own-1].SlotID
@@ -120,7 +120,7 @@ func (b *Bucket) cellWriter(id SlotID) sliding.Writer {
 	return sliding.Writer{Run: uint64(id.Writer), Serial: id.Serial}
 }
 
-// addToCells records a take that this node's slot has just paid for.
+// addToCells adds a take to the sliding window's log. The caller has just counted it in this node's slot.
 func (b *Bucket) addToCells(d *Definition, now time.Duration, n Milli) {
 	if n == 0 {
 		return
@@ -140,7 +140,7 @@ type BeforeTake struct {
 // BeforeTake returns the state for an UndoTake of the next take.
 func (b *Bucket) BeforeTake() BeforeTake { return BeforeTake{b.Touched, b.cells.Last()} }
 
-// UndoTake is Undo for any kind of limit.
+// UndoTake is like Undo, but also removes the take from a sliding window's log.
 func (b *Bucket) UndoTake(d *Definition, n Milli, before BeforeTake) {
 	if d.Sliding > 0 && !b.cells.IsEmpty() {
 		b.cells.Undo(b.cellWriter(SlotID{}), int64(n), before.lastTake)
@@ -167,7 +167,7 @@ func (t PastTake) inCells(now time.Duration) sliding.Take {
 	return sliding.Take{At: min(now, time.Duration(t.At.UnixNano())), Tokens: int64(t.Amount)}
 }
 
-// CreditTake is Credit for one take from a sliding window. It gives back nothing if the take has left the window.
+// CreditTake is like Credit, but refunds one particular take from a sliding window. It gives back nothing if the take has left the window.
 func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Milli {
 	b.Advance(d, r)
 	now := b.expireCells(d, r)
@@ -189,7 +189,7 @@ func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Mil
 	return given
 }
 
-// RechargeTake is the part of TakeBack that concerns the cells of a sliding window: it counts a take again that was refunded twice.
+// RechargeTake reverses a duplicate refund in a sliding window's log of takes, as TakeBack does in the bucket's slots.
 func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	if b.cells != nil && t.Amount > 0 {
 		now := b.expireCells(d, r)
@@ -223,7 +223,8 @@ func (b *Bucket) untilRefilled(d *Definition, r Instant, amount Milli) time.Dura
 	return d.Rate.Time(d.Rate.Fill(0, max(r, b.Mark))+amount) - time.Duration(r)
 }
 
-// joinCells merges the cells of a peer, which may be nil. Unlike slots, cells do not belong to a generation.
+// joinCells merges a peer's log of takes, which may be nil. Unlike the slots, the log is merged even if compaction has put the two copies of the
+// bucket in different generations.
 func (b *Bucket) joinCells(theirs *sliding.Log) (learned, lacks bool) {
 	if theirs.IsEmpty() {
 		return false, !b.cells.IsEmpty()

@@ -63,7 +63,7 @@ func (p *slidingPlayer) take(cost Milli, hasRefunds bool) {
 		return
 	}
 	longest := p.d.Sliding * 33 / 32
-	if hasRefunds { // a refund may have gone to the cell before its own
+	if hasRefunds { // a refund may be booked one cell (1/32 of the window) too early, so its tokens count that much longer
 		longest = p.d.Sliding * 34 / 32
 	}
 	if p.log.since(p.now-longest)+cost <= p.d.Capacity {
@@ -112,7 +112,7 @@ func TestCellsSurviveCompactionAndEncoding(t *testing.T) {
 	old.Take(d, 0, 4*Token, SlotID{1, 1})
 	compacted := old.Clone()
 	compacted.Regenerate(d, half)
-	old.Take(d, half, Token, SlotID{1, 1}) // a new generation drops this slot, but not its cell
+	old.Take(d, half, Token, SlotID{1, 1}) // compaction drops this slot, but the take stays in the log
 
 	for omit, want := range map[bool]Milli{false: 5 * Token, true: 4 * Token} {
 		p := Packer{OmitCells: omit}

@@ -43,7 +43,7 @@ func (b *Bucket) left(d *Definition, sum Milli) Milli {
 	return left + min(more, sum)
 }
 
-// keepTopUps copies the top-ups into a new generation. Nodes that begin the same generation choose the same slot, so that they count once.
+// keepTopUps copies the top-ups into a new generation. Nodes that begin the same generation choose the same slot, so that the top-ups count once.
 func (b *Bucket) keepTopUps(old *Bucket) {
 	var first *Slot
 	for i := range old.slots {

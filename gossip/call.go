@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// Method selects the Handler of a call. This package uses 0.
+// Method selects the Handler of a call. Method 0 is reserved for this package, which uses it to ask for versions.
 type Method uint8
 
 // Handler answers a member's request. It runs on a goroutine of its own, and may get the same request more than once.

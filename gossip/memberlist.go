@@ -140,7 +140,7 @@ func (r *runner) NotifyLeave(n *memberlist.Node) {
 	delete(r.live, n.Name)
 }
 
-// liveNode returns a run of a node, if memberlist considers it alive.
+// liveNode returns the process of a node that has this writer ID, if memberlist considers it alive.
 func (r *runner) liveNode(node string, writer uint64) (liveNode, bool) {
 	r.liveMu.Lock()
 	defer r.liveMu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// NonVoterWriter returns the writer ID for a run of a node that never votes. See [protocol.NonVoterWriter].
+// NonVoterWriter returns the writer ID for a node process that never votes. See [protocol.NonVoterWriter].
 func NonVoterWriter(node string, random uint32) uint64 { return protocol.NonVoterWriter(node, random) }
 
 // tooOld returns the comma-separated names of the running nodes that this node ignores because of their version. Only a non-voter ignores any.

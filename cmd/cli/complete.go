@@ -3,7 +3,7 @@ package cli
 import "strings"
 
 // Complete returns the shell completions for the last of words, as pairs of a candidate and its help text. For a flag or argument with a complete
-// tag, it gets the candidates by calling names with the tag's value. An empty result means that the word is a file name or free text.
+// tag, it gets the candidates by calling the function names with the tag's value. An empty result means that the word is a file name or free text.
 func (c *Command) Complete(words []string, names func(at *Command, what string) []string) (all [][2]string) {
 	if len(words) == 0 {
 		words = []string{""}
@@ -42,7 +42,7 @@ func (l *line) candidates(word string, names func(*Command, string) []string) (a
 	}
 	words := value.Enum
 	if value.Complete != "" {
-		_ = l.at.fill() // names may need flags such as --addr, which can also come from the environment or a default
+		_ = l.at.fill() // the names callback may need flags such as --addr, which can also come from the environment or a default
 		words = names(l.at, value.Complete)
 	}
 	for _, w := range words {

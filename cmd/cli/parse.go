@@ -131,7 +131,7 @@ func (l *line) readWord(word string) error {
 	return fmt.Errorf("unexpected argument %s", api.Redact(word))
 }
 
-// unknown returns the error for an unknown flag or command, and suggests similar names from known.
+// unknown returns the error for an unknown flag or command, and suggests similar names from the list known.
 func unknown(what, word string, known []string) error {
 	var near []string
 	for _, k := range known {

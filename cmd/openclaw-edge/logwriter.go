@@ -23,7 +23,7 @@ type logWriter struct {
 	queue  bytes.Buffer
 	lost   int           // lines dropped since the last call of dropped
 	idle   chan struct{} // closed when the queue has been written; nil: no goroutine is writing
-	behind bool          // a caller has timed out waiting for idle, so Write no longer waits
+	behind bool          // a caller has timed out waiting on the idle channel, so Write no longer waits
 }
 
 // Write queues a line for the output. It never returns an error, because a failure of the log cannot be reported anywhere.

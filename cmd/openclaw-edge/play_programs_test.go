@@ -75,7 +75,8 @@ func (r *reader) link(name, target string) {
 	}
 }
 
-// serve runs a web application until the page ends, and waits until it listens. It sends no request, which would consume a token.
+// serve runs a web application until all commands of the manual page have been run, and waits until it listens. It sends no request, which would
+// consume a token.
 func (r *reader) serve(text, port string) {
 	r.t.Helper()
 	var out program.Output

@@ -44,7 +44,8 @@ func withFreePorts(err error, c *config.Config) error {
 	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
 }
 
-// nextFree returns address with the next higher port that is free and not in ours. It adds that port to ours.
+// nextFree returns address with the next higher port that is free and not in the set ours, which holds this node's ports. It adds the chosen port to
+// that set.
 func nextFree(address string, ours map[string]bool) string {
 	host, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)

@@ -54,5 +54,5 @@ func namesAllBusyPorts(t *testing.T) bool {
 	if withFreePorts(nil, &c) != nil {
 		t.Error("a node that has stopped in order failed")
 	}
-	return withFreePorts(failed, &c) == failed //nolint:errorlint // it has nothing to add
+	return withFreePorts(failed, &c) == failed //nolint:errorlint // with no busy port, the error is returned unwrapped
 }

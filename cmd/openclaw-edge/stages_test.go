@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// The test script rejects an unknown stage and lists its own. A stage that the workflow lacks would never run on a pull request.
+// The CI workflow must list every stage of testnet/test.sh, or that stage would never run on a pull request. The test gets the stages from the usage
+// message that the script prints for an unknown one.
 func TestTheWorkflowRunsEveryStage(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip(err)

@@ -124,7 +124,7 @@ func (r *Rating) JoinSlots(o *Rating) (learnt bool) {
 	return learnt
 }
 
-// Split moves the votes of all raters with rater&mask == to into a rating of their own.
+// Split moves a vote into a new rating if its Rater, masked with mask, equals the parameter to. It returns the new rating.
 func (r *Rating) Split(mask, to uint64) Rating {
 	var out Rating
 	r.votes = slices.DeleteFunc(r.votes, func(v Vote) bool {

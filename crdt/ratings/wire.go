@@ -16,7 +16,7 @@ import (
 //	slot: writer#  serial  up  down
 //	vote: rater  ms−base  count·4 + value + 1        (ascending by rater)
 //
-// base is the milliseconds of the first vote, or 0. A rating with many votes is divided into several entries.
+// base is the time of the batch's first vote in milliseconds, or 0 if there are no votes. A rating with many votes is divided into several entries.
 const format = 2
 
 const (
@@ -92,7 +92,7 @@ type Entry struct {
 	Rating  Rating
 }
 
-// Each calls each for the entries of a batch, and stops at the first invalid entry. The Entry is reused, so each must not retain it.
+// Each calls the callback for every entry of a batch, and stops at the first invalid entry. The Entry is reused, so the callback must not retain it.
 func Each(batch []byte, each func(*Entry)) error {
 	var r reader
 	r.Open(batch, format)

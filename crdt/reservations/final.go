@@ -18,7 +18,7 @@ func (r *Reservation) Finalize() {
 
 func (r *Reservation) isFinalized() bool { return r.AppliedBy(finalMark) }
 
-// joinedUsed returns the field used for the merge of two copies. A finalized settlement wins, and otherwise the larger one does.
+// joinedUsed returns the value of Reservation.used after a merge of two copies. A finalized settlement wins, and otherwise the larger one does.
 func joinedUsed(a, b *Reservation) int64 {
 	switch {
 	case a.isFinalized() == b.isFinalized():

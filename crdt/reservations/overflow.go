@@ -2,11 +2,12 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// A key for which there is no room is served by an overflow bucket. Its record still has the customer's key, and a mark says that the overflow
-// bucket has paid. Two nodes can make a record with the same ID from different buckets, so each adds a mark of its own.
+// If a limit has too many keys, a new key takes from an overflow bucket. The key's reservation still names the customer's key, so it gets a mark, an
+// extra slot in its account, to record that the overflow bucket has paid. Two nodes can make a reservation with the same ID from different buckets, so
+// each adds a mark of its own.
 //
-// The mark has the form of a counter, above that of any window. A release that knows counters but not this mark therefore looks for the estimate
-// in a window that does not exist, and refunds nothing instead of refunding the key's own bucket:
+// The mark is encoded like a counter (see counter.go), with a value that is higher than the counter of any quota window. A release that knows counters
+// but not this mark therefore looks for the estimate in a window that does not exist, and refunds nothing instead of refunding the key's own bucket:
 //
 //	┌──────────┬──────────┬──────────────────────┐
 //	│ "cntr" 4 │ 0xffff 2 │ hash of the writer 2 │

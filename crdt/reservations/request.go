@@ -7,7 +7,7 @@ import (
 )
 
 // Request is the operation that a record stands for. A request with an idempotency key is recorded like a reservation that is settled at once,
-// and the first 12 bytes of its ID are a hash of the request. So its attempts on several nodes find each other.
+// and the first 12 bytes of its ID are a hash of the request. That is how the records of its retries on different nodes are recognized as one request.
 type Request uint8
 
 // The values of Request are stored and replicated, so they must not change.
@@ -35,11 +35,13 @@ func (r *Reservation) KeptUntil() int64 {
 	return r.ID.Deadline() + int64(Kept/time.Second)
 }
 
-// confirmedSlot records how much of the account a majority has stored: P and N are both the result of moved for that copy. Only records of
-// strict limits have it. It is an ordinary slot of a made-up writer, so a release that a node is rolled back to still reads the reservation.
+// confirmedSlot records how much of the account (the reservation's charges and credits) a majority has stored. P and N both hold what the moved method
+// returns for the copy that the majority stored. Only records of strict limits have it. It is an ordinary slot of a made-up writer, so a release that
+// a node is rolled back to still reads the reservation.
 var confirmedSlot = crdt.SlotID{Writer: 0x636f6e6669726d64}
 
-// moved returns a number above 0 that grows with each change of the account. Equal numbers mean equal accounts if one copy includes the other.
+// moved returns a number above 0 that grows with each change of the account. If one copy contains all changes of another, equal numbers therefore mean
+// equal accounts.
 func (r *Reservation) moved() int64 {
 	sum := int64(1)
 	for _, s := range r.Account() {
@@ -57,7 +59,7 @@ func (r *Reservation) Track() {
 	}
 }
 
-// Tracked reports whether Track has been called for any copy that r includes.
+// Tracked reports whether Track has been called on r, or on any copy that was merged into r.
 func (r *Reservation) Tracked() bool { return r.AppliedBy(confirmedSlot.Writer) }
 
 // Unconfirmed reports whether the account has a change that a majority is not known to have.
@@ -71,7 +73,7 @@ func (r *Reservation) UnconfirmedTokens() int64 {
 	return 0
 }
 
-// Confirm records that a majority has stored a copy that r includes, and reports whether r has changed.
+// Confirm records that a majority has stored the given copy, all of whose changes r must contain. It reports whether r has changed.
 func (r *Reservation) Confirm(stored *Reservation) bool {
 	s, tracked := r.account.Slot(confirmedSlot)
 	more := min(stored.moved(), r.moved()) - s.P

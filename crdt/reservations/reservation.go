@@ -22,8 +22,8 @@ import (
 //	│           │ two         │ it was made  │             │          │
 //	└───────────┴─────────────┴──────────────┴─────────────┴──────────┘
 //
-// In the IDs of the first release, the first 16 bytes are random, so only a matching hash shows that the term is valid. The check is a checksum that
-// package reserve fills in and verifies.
+// The term is the number of seconds from creation to deadline, and the hash covers the term and the deadline. In the IDs of the first release, the
+// first 16 bytes are random, so only a matching hash shows that the term is valid. The check is a checksum that package reserve fills in and verifies.
 type ID [24]byte
 
 // NewID returns the ID of a reservation that is made at now and expires at deadline, both in Unix seconds. The check is left 0.
@@ -119,8 +119,8 @@ func (r *Reservation) Target(now int64) int64 {
 // Net returns what the bucket has paid, as far as this node knows.
 func (r *Reservation) Net() int64 { return -r.account.Value() }
 
-// Apply records that a writer has taken more tokens from the bucket, or has given tokens back if more is negative. It returns false if the account
-// has no room for the writer. The caller must not change the bucket in that case.
+// Apply records that a writer has taken additional tokens from the bucket, or has given tokens back if the parameter more is negative. It returns false if
+// the account has no room for the writer. The caller must not change the bucket in that case.
 //
 // The node that makes a reservation applies its estimate, even if that is 0.
 func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
@@ -135,7 +135,7 @@ func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
 	return true
 }
 
-// takenSlot is the slot of the account in which SetTakenAt records a time, as both P and N. No node has its writer.
+// takenSlot is the slot of the account in which SetTakenAt records a time, as both P and N. Its writer ID is 0, which no node has.
 var takenSlot = crdt.SlotID{}
 
 // TakenAt returns a time in Unix milliseconds that orders the estimate among resets and config changes: a reset or change at or after this time
@@ -171,7 +171,7 @@ func (r *Reservation) Account() []crdt.Slot { return r.account.Slots() }
 // AddSlot adds a slot of another copy's Account.
 func (r *Reservation) AddSlot(s crdt.Slot) { r.account.Raise(s.SlotID, s.P, s.N) }
 
-// MoveInto stores the account's slots in room, to save an allocation. See crdt.PNCounter.MoveInto.
+// MoveInto stores the account's slots in the given slice, to save an allocation. See crdt.PNCounter.MoveInto.
 func (r *Reservation) MoveInto(room []crdt.Slot) { r.account.MoveInto(room) }
 
 // Join merges another copy of the reservation into r, and reports whether r has changed.

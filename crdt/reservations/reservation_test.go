@@ -96,8 +96,8 @@ func (m *mesh) review(i int, now int64) {
 	}
 }
 
-// Any nodes may review a reservation, in any order, any number of times, and with stale copies. Once all copies are merged and one node has reviewed
-// it again, the bucket has paid exactly what was used.
+// A node reviews a reservation by charging or crediting what its own copy says is missing. Any nodes may do so, in any order, any number of times, and
+// with stale copies. Once all copies are merged and one node has reviewed it again, the bucket has paid exactly what was used.
 func TestWhoeverBearsItTheBucketEndsAtTheTarget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &mesh{}
@@ -315,7 +315,8 @@ func TestAnIDSaysWhenItWasMade(t *testing.T) {
 	}
 }
 
-// A named key of "Bearer " normalizes to nothing. If its reservation could not be read, the others in its batch would be lost with it.
+// A key can be empty, because an Authorization value of just "Bearer " is normalized to "". If such a reservation could not be decoded, the others in
+// its batch would be lost with it.
 func TestAReservationWithAnEmptyKeyIsReadBack(t *testing.T) {
 	in := []*Reservation{reservation(1, 800, 7), reservation(2, 800, 7)}
 	in[0].Key = ""

@@ -55,7 +55,7 @@ func (s *Split) Total() (sum Share) {
 	return sum
 }
 
-// AwaitsSplit reports whether a head is settled with a usage that its shares do not add up to.
+// AwaitsSplit reports whether r is the record of a chain's first quota, and is settled with a usage that has not been divided among the quotas yet.
 func (r *Reservation) AwaitsSplit() bool {
 	s := r.Split
 	isHead := s != nil && !s.Link

@@ -120,7 +120,7 @@ func (p *Packer) Take(dst []byte) []byte {
 // HasKeys reports whether a batch has Tagged records, such as those of idempotency keys.
 func HasKeys(batch []byte) bool { return len(batch) > 0 && batch[0] == taggedFormat }
 
-// Each decodes a batch, and calls each for every reservation in it. It stops at the first invalid one, and returns an error.
+// Each decodes a batch, and calls the callback for every reservation in it. It stops at the first invalid one, and returns an error.
 func Each(batch []byte, each func(*Reservation)) error {
 	r := reader{tagged: HasKeys(batch)}
 	number := uint64(format)

@@ -12,7 +12,7 @@ const zeroMark crdt.Writer = 0x657374696d617430
 // wireCost returns the cost that is encoded for an estimate, which is never 0.
 func wireCost(e *crdt.Estimate) int64 { return max(1, e.Cost) }
 
-// markZero adds the mark to a new reservation whose estimate is 0.
+// markZero adds the zeroMark slot to a new reservation whose estimate is 0.
 func (r *Reservation) markZero() {
 	if r.Cost == 0 && !r.AppliedBy(zeroMark) && r.moved() == 1 {
 		r.account.Raise(crdt.SlotID{Writer: zeroMark}, 1, 1)

@@ -16,7 +16,7 @@ func TestAnEstimateOfZeroIsWrittenAsOlderNodesRequire(t *testing.T) {
 	if !bytes.Equal(pack(zero), pack(older)) {
 		t.Fatalf("written as %x, want %x", pack(zero), pack(older))
 	}
-	older.Apply(8, 1) // an older owner holds a token
+	older.Apply(8, 1) // an older node that owns the reservation reads the estimate as 1, and takes that token
 	err := Each(pack(older), func(in *Reservation) { zero.Join(in) })
 	if err != nil || zero.Cost != 0 || zero.Target(reservedUntil) != 0 || zero.Net() != 1 {
 		t.Errorf("back from an older node: %+v, %v", zero, err)

@@ -58,7 +58,7 @@ func (d *Dictionary[V]) Number(v V) uint64 {
 	return uint64(n)
 }
 
-// Load decodes a dictionary of up to most values from r. It calls read to decode each value.
+// Load decodes a dictionary from r, calling the function read for each value. The parameter most limits the number of values.
 func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 	for n := r.Array(most); n > 0 && r.err == nil; n-- {
 		if next := uint64(len(d.Values)); d.Number(read()) != next {
@@ -153,7 +153,7 @@ func (u *Unpacker[N, W]) Open(batch []byte, format uint64) {
 	u.Format(format)
 }
 
-// BatchErr returns the first decoding error, wrapped in ErrBatch, or nil. values names the batch's content in the error message.
+// BatchErr returns the first decoding error, wrapped in ErrBatch, or nil. The parameter values names the batch's content in the error message.
 func (u *Unpacker[N, W]) BatchErr(values string) error {
 	if u.err == nil {
 		return nil

@@ -29,7 +29,7 @@ func (r *Reader) Err() error { return r.err }
 // Left returns how many bytes are left.
 func (r *Reader) Left() int { return len(r.src) - r.at }
 
-// Fail records why as the reader's error, unless it already has one.
+// Fail records the given reason as the reader's error, unless it already has one.
 func (r *Reader) Fail(why string) {
 	if r.err == nil {
 		r.err = errors.New(why)
@@ -69,7 +69,7 @@ func (r *Reader) code() byte {
 	return 0
 }
 
-// number reads a big-endian integer of 1, 2, 4 or 8 bytes. It fails if the value is below least, because it then has a shorter encoding.
+// number reads a big-endian integer of 1, 2, 4 or 8 bytes. It fails if the value is below the parameter least, because it then has a shorter encoding.
 func (r *Reader) number(size int, least uint64) (v uint64) {
 	b := r.next(size)
 	if b == nil {
@@ -160,7 +160,7 @@ func (r *Reader) Int(most int64) int64 {
 	return v
 }
 
-// Array reads the length of an array, and fails if it exceeds most. The caller reads the elements next.
+// Array reads the length of an array, and fails if it exceeds the parameter most. The caller reads the elements next.
 func (r *Reader) Array(most int) int {
 	var n uint64
 	switch code := r.code(); {
@@ -211,7 +211,7 @@ func (r *Reader) String(least, most int) []byte {
 	return r.next(int(r.within(n, uint64(most))))
 }
 
-// Bytes reads up to most bytes.
+// Bytes reads a byte string whose length is in the range [0, most].
 func (r *Reader) Bytes(most int) []byte {
 	var n uint64
 	switch r.code() {

@@ -11,7 +11,7 @@ import (
 // An evicted member was removed automatically, not by an operator. If it returns, it joins again with its data and without its vote.
 //
 // Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid region name. Older releases reject a roster
-// with a new state or field, and the entry can outlast a rollback. They pass this one on unchanged, and treat the member as forgotten.
+// with a new state or field, and the entry can outlast a rollback. They pass an entry of this form on unchanged, and treat the member as forgotten.
 const evictedPrefix = "evicted "
 
 // evictionLead is how far the counter of an eviction entry is above all other counters. The evicted member may restart behind a partition, which
@@ -66,7 +66,7 @@ func (n *Node) evictsUs(es []Entry) (evicted bool) {
 // acceptEviction prepares this node to join again after the eviction e, and reports whether it may.
 func (n *Node) acceptEviction(e Entry) bool {
 	since, _ := e.evicted()
-	if e.Writer != n.cfg.Writer && !n.wasListed { // the entry is about another data directory
+	if e.Writer != n.cfg.Writer && !n.wasListed { // the evicted process had this node's name, but another data directory
 		if n.phase == Joining {
 			return true
 		}
@@ -81,8 +81,8 @@ func (n *Node) acceptEviction(e Entry) bool {
 	return true
 }
 
-// syncFromAll fetches the state of each peer that may vote, one at a time. Peers drop their queues for an evicted member, and any single one
-// may have been cut off together with it.
+// syncFromAll fetches the state of each peer that may vote, one at a time. It is called after an eviction, for which the peers have dropped the
+// changes that they had queued for this node. Asking one peer is not enough, because that peer may have been cut off too, and lack the same changes.
 func (n *Node) syncFromAll() {
 	for _, p := range n.peers {
 		p.syncDue = p.mayVote()

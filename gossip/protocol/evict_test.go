@@ -45,7 +45,8 @@ func TestSidesThatEvictedEachOtherMerge(t *testing.T) {
 	}
 }
 
-// b has missed that c joined again. That must not look like two sides that removed each other.
+// Node b learns of its own eviction from a roster that lists c, which b has evicted and has not seen join again. b must accept the eviction, and not
+// mistake this for a partition whose two sides have removed each other.
 func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(3)

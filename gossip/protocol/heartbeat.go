@@ -5,7 +5,7 @@ import "time"
 // A frame without items is a heartbeat. The number of heartbeats grows with the square of the cluster size, so peers in the same region do not always
 // get one in every round. Changes, acknowledgements and retransmissions are never delayed.
 //
-//   - An idle node skips every other round. That is often enough for hearsNow, also in releases that skip none.
+//   - An idle node skips every other round. Its peers still count it as heard (see hearsNow), even those of releases that never skip a round.
 //   - In a large cluster, a peer gets one in every fourth round, and hearsNow waits four times as long, as it does between regions.
 
 const (

@@ -77,7 +77,7 @@ func (n *Node) updatePeers() {
 }
 
 // queueForNewPeer queues for the new peer p the changes that its initial sync from another node may miss: those of the last lease, and those that this
-// node has not yet delivered to the other peers. If p has restarted, others includes its previous run.
+// node has not yet delivered to the other peers. If p has restarted, the parameter others includes the peer from before the restart.
 func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	for _, c := range n.changes[:n.relayed] {
 		n.queueChange(p, c)
@@ -158,7 +158,8 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	if n.phase != Joining && !n.evictsUs(es) {
 		for i, e := range es {
 			if e.Node == n.cfg.Node && e.Writer != n.cfg.Writer && e.State != Joined && e.compare(n.roster[e.Node]) > 0 {
-				// An earlier run of this node has left; make its entry a rival, so that Join reclaims the name.
+				// The entry says that an earlier process of this node was removed or has left. Mark it as Joined, so that it is reported as
+				// Output.Rival and the caller reclaims the name with Join.
 				es[i].State, es[i].Counter = Joined, e.Counter+1
 			}
 		}

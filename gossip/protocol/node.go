@@ -10,7 +10,7 @@ import (
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
-	Writer       uint64 // ID of this run of the node; it changes with each restart, and is never 0
+	Writer       uint64 // ID of this node's process; it changes with each restart, and is never 0
 
 	RoundRegion time.Duration // interval between frames to a peer in the same region, and between calls of Tick
 	RoundWAN    time.Duration // interval between frames to peers in other regions; a longer one saves packets but delays changes
@@ -130,7 +130,7 @@ type Output struct {
 	Messages []Message
 	Log      []slog.Record
 	Roster   []Entry // the roster to save, or nil if it is unchanged
-	Rival    bool    // another run holds this node's name in the roster; stop if that run is alive, and otherwise call Join again
+	Rival    bool    // another process holds this node's name in the roster; stop if that process is alive, and otherwise call Join again
 
 	From    string // the peer whose frame was accepted
 	Dropped []Drop

@@ -33,7 +33,8 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 		}
 	}
 	n.out.From = p.Node
-	// A peer that joined before us needs no time to start hearing the other members.
+	// After a silence, or if it has just joined, p needs time to hear all members, so updateHears ignores its reports for a while from steadySince.
+	// That is not needed for the first frame of a peer that joined before us.
 	if !n.hearsNow(p) && (!p.heardAt.IsZero() || p.Counter > n.roster[n.cfg.Node].Counter) {
 		p.steadySince = now
 	}
@@ -127,7 +128,7 @@ func (n *Node) receiveItems(p *peer, seq uint64, items []byte) {
 	case errors.Is(err, ErrNotYet):
 		p.received.remove(seq)
 		p.refusedItems = true
-		if n.phase == Synced { // p may never succeed in resending, and other nodes that have the items rely on p to send them
+		if n.phase == Synced { // p may fail before it resends them, and other nodes do not send us what they expect p to send
 			n.auditSoon()
 		}
 	case p.syncRequest != 0:

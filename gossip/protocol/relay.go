@@ -73,7 +73,7 @@ func (n *Node) queueChange(p *peer, c change) {
 	switch from := c.from; {
 	case from == p:
 		return
-	case from == nil || c.sync && p.syncID != 0: // no other node will send this change to p
+	case from == nil || c.sync && p.syncID != 0: // always send: the change is local, or is from our sync and p may have synced without it
 	case n.reachUnknown(from, p):
 		if p.relayPending[from] == nil {
 			p.relayPending[from] = &queue{}
@@ -90,8 +90,8 @@ func (n *Node) queueChange(p *peer, c change) {
 	}
 }
 
-// reachUnknown reports whether we have yet to learn if the peers from and p hear each other. It returns false if we no longer hear the sender, from.
-// The sender may then have been cut off before its change reached p, and there is no information to wait for.
+// reachUnknown reports whether we have yet to learn whether p and the sender of a change (the parameter from) hear each other. It returns false if we
+// no longer hear the sender. The sender may then have been cut off before its change reached p, and there is no information to wait for.
 func (n *Node) reachUnknown(from, p *peer) bool {
 	return n.hearsNow(from) && (from.hears == nil || p.hears == nil)
 }

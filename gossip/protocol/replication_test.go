@@ -40,7 +40,7 @@ func TestHealthyMeshRelaysNothing(t *testing.T) {
 func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 	seeds.SkipSlow(t)
 	withCluster(t, 2, 1, func(t *testing.T, c *cluster, ns []*testNode) {
-		for i := range uint32(60_000) { // three chunks: the last may come before the first
+		for i := range uint32(60_000) { // enough items for three streams, of which the last may be accepted before the first
 			ns[0].set(i, 1)
 		}
 		c.run(5 * time.Second)
@@ -251,7 +251,8 @@ func TestAuditRepairsDifferences(t *testing.T) {
 	}
 }
 
-// A member that a new node could not reach may deliver an item to that node's sync peer, without knowing yet that the new node needs it too.
+// The new node c syncs from a while it is cut off from b. Meanwhile, b may deliver an item to a without knowing that c needs it too. An early audit
+// after the partition must bring that item to c.
 func TestANodeThatSyncedDuringAPartitionIsAuditedSoonAfter(t *testing.T) {
 	withCluster(t, 13, 2, func(t *testing.T, c *cluster, ns []*testNode) {
 		late := c.start("c")

@@ -23,7 +23,7 @@ const (
 type syncState struct {
 	started  time.Time
 	needed   bool
-	rejoined bool      // this non-voter was removed, and other non-voters may have missed the same changes
+	rejoined bool      // this non-voter was removed and rejoined; it syncs only from voters, as other non-voters may lack the same changes
 	peer     *peer     // the peer that is being asked, or nil
 	itemsAt  time.Time // when that peer last sent items
 	founders founders  // the clusters whose state this node has; 0 if it has only its own changes
@@ -40,7 +40,8 @@ func founderOf(writer uint64) founders {
 	return 1<<(writer%64) | 1<<(writer>>6%64) | 1<<(writer>>12%64)
 }
 
-// hasMore reports whether p has the state of a cluster that this node lacks, or may have changes that it missed.
+// hasMore reports whether this node needs a full sync from p: either p has the state of a separately founded cluster, or p may have changes that this
+// node missed while it was evicted.
 func (n *Node) hasMore(p *peer) bool { return p.syncDue || p.founders&^n.sync.founders != 0 }
 
 // noteHeard is called while p is reachable. It schedules an early audit if p was unreachable when this node's sync ended, unless p was only slow to be
@@ -84,7 +85,8 @@ func (n *Node) tickSync() {
 	if n.phase == Synced && !s.needed {
 		s.needed = n.bestSyncPeer(false) != nil
 		if !s.needed && s.founders == 0 && !slices.ContainsFunc(n.peers, n.silent) {
-			// No member has founders yet, so their combined state becomes the cluster's. The lowest writer ID counts as the founder.
+			// No member has founded a cluster or synced from one, so their combined state becomes the cluster's. The lowest writer ID counts as the
+			// founder.
 			first := n.cfg.Writer
 			for _, p := range n.peers {
 				first = min(first, p.Writer)
@@ -101,7 +103,7 @@ func (n *Node) tickSync() {
 }
 
 // bestSyncPeer returns the peer to request a full sync from, or nil. It prefers a peer with state that this node lacks, then the least recently asked
-// one, then one in our region. Unless any is true, it considers only peers with state that this node lacks.
+// one, then one in our region. Unless the parameter any is true, it considers only peers with state that this node lacks.
 func (n *Node) bestSyncPeer(any bool) (best *peer) {
 	better := func(p, q *peer) bool {
 		if n.hasMore(p) != n.hasMore(q) {

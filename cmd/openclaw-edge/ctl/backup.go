@@ -33,7 +33,8 @@ func (*backupCmd) Examples() string {
 }
 
 func (c *backupCmd) Run(s *session) error {
-	// A rename would replace a device such as /dev/stdout, or the link to it.
+	// Write directly to anything but a regular file. Renaming a temporary file over a device such as /dev/stdout would replace the device, or the link
+	// to it.
 	if info, err := os.Lstat(c.File); c.File == "-" || err == nil && !info.Mode().IsRegular() {
 		return usageError{fmt.Errorf("%s is not a regular file; give a file name such as edge.backup", c.File)}
 	}

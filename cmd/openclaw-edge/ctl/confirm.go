@@ -15,7 +15,8 @@ func withConfirm(path string) string {
 	return path + "?confirm=majority"
 }
 
-// warnUnapplied warns of usage that no leader of strict limits has committed.
+// warnUnapplied warns if the node has recorded usage of a strict limit that the leader has not applied yet. The parameters are fields of the node's
+// response. The parameter again is nil unless the request had an idempotency key, which makes it safe to repeat.
 func (s *session) warnUnapplied(applied, again *bool) {
 	if applied == nil || *applied {
 		return

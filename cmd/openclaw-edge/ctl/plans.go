@@ -84,7 +84,7 @@ func (c *customerArg) send(s *session, r request) error {
 	return nil
 }
 
-// blockText describes a customer's own block.
+// blockText describes the reason and expiry of a block on the customer itself, as opposed to a block on a network that contains it.
 func blockText(c *api.Customer) string {
 	if c.BlockedUntil != nil {
 		return "blocked until " + c.BlockedUntil.Format(time.RFC3339) + ": " + name(c.Blocked)

@@ -65,7 +65,7 @@ func (c *replayCmd) Run(s *session) error {
 	return s.showReplay(report)
 }
 
-// replay is replay.Run, but also returns on Ctrl-C while that waits for standard input.
+// replay calls replay.Run, and returns on Ctrl-C even if Run is still blocked reading standard input.
 func (s *session) replay(cfg config.Config, o replay.Options) (*replay.Report, error) {
 	var report *replay.Report
 	done := make(chan error, 1)
@@ -140,7 +140,7 @@ func (f *logFiles) close() {
 	}
 }
 
-// status says how much has been read, and of how much unless a log is a pipe.
+// status returns a progress line with the number of bytes read. It includes the total size if all logs are regular files.
 func (f *logFiles) status() string {
 	read, total := f.read.Load(), int64(0)
 	for _, info := range f.infos {

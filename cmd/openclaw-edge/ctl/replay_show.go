@@ -59,7 +59,7 @@ func (s *session) showReplayTables(r *replay.Report) {
 	s.say("")
 }
 
-// histogram returns a row for each of the bins 1, 2, 3-4, 5-8 and so on, from the first that has a key.
+// histogram returns a row for each of the bins 1, 2, 3-4, 5-8 and so on, starting at the first bin that is not empty.
 func histogram(counts []int) (rows [][]string) {
 	most := slices.Max(counts)
 	digits := len(strconv.Itoa(most))

@@ -112,7 +112,7 @@ func fetchLimit(s *session, limit string) (api.Limit, error) {
 	return all.Limits[i], nil
 }
 
-// placesOf returns where a request carries each part of a key such as "org:header=X-Org+path=1".
+// placesOf returns the source of each part of a key setting. For "org:header=X-Org+path=1", these are header=X-Org and path=1.
 func placesOf(key string) []string {
 	places := strings.Split(key, "+")
 	for i, part := range places {
@@ -141,7 +141,7 @@ func (p *resetPlan) execute(s *session) error {
 	return nil
 }
 
-// reset resets one key, and checks that the node has read it as the export shows it.
+// reset resets one key, and returns an error if the node reports having reset a different key than the one in the usage export.
 func (p *resetPlan) reset(s *session, step resetStep) error {
 	route, query := "/v1/reset/"+url.PathEscape(p.Limit), url.Values{}
 	if strings.ContainsAny(step.key, "%?") && slices.ContainsFunc(p.places, isPathPlace) {
@@ -179,7 +179,7 @@ func (p *resetPlan) spellOut(key string) url.Values {
 	return query
 }
 
-// resetAt returns the key that the node has reset.
+// resetAt posts a reset to path, and returns the key that the node has reset.
 func resetAt(s *session, path string) (key string, err error) {
 	var got api.Buckets
 	_, body, err := s.call(http.MethodPost, path)

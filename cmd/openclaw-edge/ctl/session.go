@@ -128,7 +128,7 @@ type request struct {
 	body         io.Reader
 }
 
-// call is do for a request without a body.
+// call is a shorthand for the do method, for a request without a body.
 func (s *session) call(method, path string) (status int, body []byte, err error) {
 	return s.do(request{method: method, path: path})
 }

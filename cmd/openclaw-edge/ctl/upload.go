@@ -11,7 +11,7 @@ import (
 // bulkTimeout is how long a node allows an import, a backup or a restore to take. A shorter --timeout does not apply to them.
 const bulkTimeout = 15 * time.Minute
 
-// upload posts a file, or standard input for "-", and reads the response as ask does.
+// upload posts a file, or standard input for "-", and reads the response as the ask method does.
 func (s *session) upload(path, file string, v any) error {
 	in := os.Stdin
 	if file != "-" {
@@ -36,7 +36,7 @@ func (s *session) upload(path, file string, v any) error {
 		return "sent " + fileSize(info.Size()) + "; the node is checking and applying it"
 	})
 	s.timeout = max(s.timeout, bulkTimeout)
-	// With Expect, a node that rejects the token says so before the file is sent.
+	// With the Expect header, a node that rejects the token says so before the file is sent.
 	status, body, err := s.do(request{method: "POST", path: path, body: io.TeeReader(in, &sent),
 		header: http.Header{"Content-Type": {"application/octet-stream"}, "Expect": {"100-continue"}}})
 	stop()

@@ -142,7 +142,7 @@ type usageRow struct {
 	used *api.Used
 }
 
-// fetchUsage returns all rows of an export, sorted by key, and a page that has its other fields.
+// fetchUsage returns all rows of an export, sorted by key, and a UsagePage with the export's fields other than the rows.
 func fetchUsage(s *session, query url.Values) (all api.UsagePage, received []usageRow, err error) {
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })

@@ -34,7 +34,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// uncomment returns the commented-out block of text that begins with the line first, with the comment prefix removed from each line.
+// uncomment returns the commented-out block of text that begins with the given first line, with the comment prefix removed from each line.
 func uncomment(t *testing.T, text, first string) (block string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -104,7 +104,7 @@ func TestEnvoyLimitsEverySpellingOfTheLogin(t *testing.T) {
 	}
 }
 
-// sendDescriptors returns the node's status for a request. Like skip_if_absent, it omits the entries without a value.
+// sendDescriptors returns the node's status for a request. Like Envoy with skip_if_absent, it omits the entries without a value.
 func sendDescriptors(t *testing.T, address string, asked [][]config.EnvoyEntry, values map[string]string) int {
 	t.Helper()
 	var descriptors []string
@@ -320,7 +320,8 @@ func matched(rules []config.EnvoyRule, d []config.EnvoyEntry) bool {
 	return false
 }
 
-// The manual's check runs against a stand-in for the gateway, which asks a node and returns its headers, as Envoy does.
+// The manual has a command that verifies that an Istio gateway is rate limited. This test runs it against a stand-in for the gateway, which asks a
+// node and returns the node's headers, as Envoy does.
 func TestTheIstioCheckFailsIfNothingIsLimited(t *testing.T) {
 	page, err := os.ReadFile("../docs/integrations/envoy.md")
 	if err != nil {

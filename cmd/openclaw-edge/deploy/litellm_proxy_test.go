@@ -145,7 +145,8 @@ func startLiteLLM(t *testing.T) *liteLLM {
 	return l
 }
 
-// call sends a request on behalf of an organization. Each element of more is an additional field of the body or an additional word of the prompt.
+// call sends a request on behalf of an organization. Each string in the parameter more is an additional field of the body or an additional word of the
+// prompt.
 func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stream bool, more ...string) reply {
 	path, body, prompt := route.path, `"model": "MODEL", `+route.body, "org="+org
 	if stream && route.streamPath != "" {
@@ -230,7 +231,7 @@ func (l *liteLLM) billsPrices(t *testing.T) {
 			for _, stream := range []bool{false, true} {
 				org := fmt.Sprint("price-", route.name, "-", model, "-", stream)
 				l.call(t, route, org, model, stream)
-				want[org] = price * l.provider.used(org) / 500 // a stream of /v1/completions does not fall back
+				want[org] = price * l.provider.used(org) / 500 // scaled by usage, as a streamed /v1/completions call does not try the fallback model
 			}
 		}
 		for _, stream := range []bool{false, true} {
@@ -251,7 +252,7 @@ func (l *liteLLM) billsPrices(t *testing.T) {
 	}
 }
 
-// The manual names the routes on which LiteLLM drops the headers of a denial.
+// saysWhenToRetry checks that denials have their retry headers, except on the routes for which the manual says that LiteLLM drops them.
 func (l *liteLLM) saysWhenToRetry(t *testing.T) {
 	page, err := os.ReadFile("../docs/integrations/litellm.md")
 	if err != nil {
@@ -316,7 +317,8 @@ func (l *liteLLM) freesSlotsAfterAPause(t *testing.T) {
 	l.expect(t, "tokens/paused", 4*500, patience)
 }
 
-// The node saves a snapshot while the calls run, and crashes after it has confirmed their settlements.
+// freesSlotsAfterACrash checks that finished calls hold no concurrency slots after a restart. The node saves a snapshot while the calls run, and
+// crashes after it has confirmed their settlements.
 func (l *liteLLM) freesSlotsAfterACrash(t *testing.T) {
 	snapshot := time.AfterFunc(time.Second, func() { l.node.Snapshot() })
 	defer snapshot.Stop()

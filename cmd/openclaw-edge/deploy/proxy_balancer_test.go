@@ -67,7 +67,8 @@ func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 		api.expect(w.T, "API", map[string]string{"Host": "shop.example"})
 	}
 
-	// Each visitor has three tokens, whichever entrance it uses. It tries to forge the address of the next visitor, and that of a balancer.
+	// Each visitor has three tokens, whether it connects through the balancer, through the CDN or directly to the proxy. The visitor tries to forge
+	// the address of the next visitor, and that of a balancer.
 	for i := range 20 {
 		visitor, next := fmt.Sprint("127.0.8.", i+1), fmt.Sprint("127.0.8.", i+2)
 		for n := range 9 {

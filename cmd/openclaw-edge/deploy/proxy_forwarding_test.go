@@ -13,7 +13,7 @@ import (
 )
 
 // eachProxy runs test for each shipped configuration. The proxy is not started yet, and accepts any host name.
-// testnet/test.sh counts the callers of this function, which are skipped without Traefik.
+// Each caller skips a subtest if Traefik is missing. When you add a caller, raise the number of such skips that testnet/test.sh tolerates.
 func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
 	if testing.Short() {
 		t.Skip("short: it starts proxies")
@@ -36,7 +36,7 @@ func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
 	}
 }
 
-// optionalLogin returns the replacements that authenticate the clients that send credentials.
+// optionalLogin returns the edits to the proxy's config, as pairs of old and new text, that authenticate the clients that send credentials.
 func (w *proxiedAPI) optionalLogin() []string {
 	return append([]string{"#user ", "", "#anon ", "", "#peruser ", ""}, w.inPlace...)
 }
@@ -161,7 +161,8 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 	})
 }
 
-// A client cannot remove the proxy's headers by naming them in Connection, or hide one of its own from the node alone.
+// ignoresNamesInConnection checks that a client cannot remove the headers that the proxy sets by listing them in the Connection header. If it lists a
+// header of its own there, that header must reach both the node and the API, or neither.
 func (w *proxiedAPI) ignoresNamesInConnection(node, api *headerRecorder) {
 	w.Helper()
 	const names = "x-user-id, X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI, X-Tier"

@@ -110,7 +110,7 @@ func (w *proxiedAPI) locksOutLoginsUntilReset() {
 	}
 	for _, path := range spellings {
 		r := w.expect(429, both, client, "POST "+path)
-		// The bucket alone would have a token within 180 seconds.
+		// A wait this long must come from the lockout, because the bucket refills a token within 180 seconds.
 		if wait, _ := strconv.Atoi(r.header.Get("Retry-After")); wait <= 900 || wait > 1801 {
 			w.Errorf("POST %s: Retry-After %q, want the rest of 30 minutes", path, r.header.Get("Retry-After"))
 		}

@@ -76,7 +76,8 @@ func TestShippedConfigurationsOfProxies(t *testing.T) {
 	}
 }
 
-// checksAfterLogin returns the replacements that check a limit after authentication. The check before it allows everything.
+// checksAfterLogin returns the edits, as pairs of old and new text, that make the proxy check the given limit after authentication. The check before
+// authentication is switched to the limit named open, which allows everything.
 func (w *proxiedAPI) checksAfterLogin(limit string) []string {
 	return append([]string{"#user ", "", "#peruser ", "", "per-ip", "open", "per-user", limit}, w.inPlace...)
 }
@@ -256,7 +257,7 @@ func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 	}
 }
 
-// withCost returns the replacements that make each shipped configuration check with this cost.
+// withCost returns the edits, as pairs of old and new text, that make each shipped configuration send this cost with its checks.
 func withCost(cost string) []string {
 	return []string{"?cost=1", "?cost=" + cost, "/v1/check/per-ip\n", "/v1/check/per-ip?cost=" + cost + "\n",
 		"/v1/check/per-ip ", "/v1/check/per-ip?cost=" + cost + " ", "/v1/check/$openclaw_limit", "/v1/check/$openclaw_limit?cost=" + cost}
@@ -340,7 +341,8 @@ func (w *proxiedAPI) limitsByGroup() {
 	}
 }
 
-// turnsAwayWhoIsNotLoggedIn checks that requests without valid credentials are rejected. guessed is the expected status for a wrong password.
+// turnsAwayWhoIsNotLoggedIn checks that requests without valid credentials are rejected. The parameter guessed is the expected status for a wrong
+// password.
 func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
 	w.Helper()
 	for i, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {

@@ -47,7 +47,8 @@ listen public
 	"traefik": "http:\n  routers: {api: {rule: PathPrefix(`/`), service: api}}\n  services: {api: {loadBalancer: {servers: [url: 'http://127.0.0.1:3000']}}}\n",
 }
 
-// Each shipped file serves the same traffic as its proxy does without a limit: with each of its checks, and while it fails open.
+// With its shipped config, each proxy must handle traffic just as it does without rate limiting. The test covers each rate limit check that the config
+// offers, and failing open while the node is down.
 func TestShippedFilesBreakNoTraffic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts proxies")
@@ -107,7 +108,7 @@ func newTraffic(w *proxiedAPI) *traffic {
 
 func (w *traffic) front() string { return strings.TrimPrefix(w.url, "http://") }
 
-// counted returns how many requests the limit many has counted.
+// counted returns how many requests the limit named "many" has counted.
 func (w *traffic) counted() int {
 	var bucket api.Bucket
 	text, err := exec.CommandContext(w.Context(), "curl", "-s", w.node+"/v1/buckets/many/127.0.0.1").Output()
@@ -156,7 +157,7 @@ func (w *traffic) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// compare sends all kinds of requests through the shipped file, after some replacements in it.
+// compare runs the proxy with its shipped config, edited by the pairs in oldnew, and checks that each kind of request has the outcome in want.
 func (w *traffic) compare(variant string, want map[string]string, oldnew ...string) {
 	w.spoofed.Store(false)
 	got := w.send(strings.NewReplacer(append(oldnew, longTimeouts...)...).Replace(w.shipped))
@@ -212,7 +213,7 @@ func (w *traffic) restart(config string, http2 bool) {
 	w.start()
 }
 
-// exchange sends a request, and returns the status of the response together with the text that use returns for its body.
+// exchange sends a request, and returns the status of the response together with the text that the callback named use returns for the response body.
 func (w *traffic) exchange(via http.RoundTripper, line string, body io.Reader, use func(io.Reader) (string, error), headers ...string) string {
 	ctx, cancel := context.WithTimeout(w.Context(), patience)
 	defer cancel()

@@ -9,7 +9,8 @@ func TestBuildVersionIncludesTheCommit(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip(err)
 	}
-	// The script prepares a clone with the commands $1, and prints the version for the label $2, with HEAD in place of the commit.
+	// The script creates a Git repository, runs the shell commands $1 in it, and prints what version.sh returns for the argument $2. In both $2 and
+	// the output, the word HEAD stands for the commit hash.
 	const script = `
 unset COMMIT "${!GIT_@}"
 export GIT_CONFIG_GLOBAL=/dev/null

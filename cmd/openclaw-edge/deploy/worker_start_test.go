@@ -145,7 +145,7 @@ func (w *worker) startNodes(t testing.TB) {
 }
 
 // answer implements the API behind the Workers, including streamed responses. When a test uses it in place of a node, it responds with an HTML page,
-// or with a permanent denial for the limit once.
+// or with a permanent denial for the limit named "once".
 func (w *worker) answer(rw http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasPrefix(r.URL.Path, "/v1/take/once/"):
@@ -174,8 +174,8 @@ func (w *worker) answer(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// config returns the options of a Worker's limiter. other holds pairs of a name and a value that override the defaults. The timeout is long, because
-// the machine may be busy.
+// config returns the options of a Worker's limiter. The parameter other holds pairs of a name and a value that override the defaults. The timeout is
+// long, because the machine may be busy.
 func (w *worker) config(limit string, other ...any) map[string]any {
 	c := map[string]any{
 		"nodes": []string{"http://" + w.nodes[0].HTTP, "http://" + w.nodes[1].HTTP}, "limit": limit, "token": apiToken,

@@ -144,8 +144,8 @@ func (w *worker) refusedForGood(t *testing.T) {
 	}
 }
 
-// forgets checks that the denial cache keeps the last 10,000 of 20,000 denied keys. A few keys are allowed, because the node creates some buckets
-// before keys share the overflow bucket.
+// forgets checks that the denial cache keeps the last 10,000 of 20,000 denied keys. The test tolerates a few allowed keys, because the first keys get
+// buckets of their own. All later keys share the overflow bucket, and are denied.
 func (w *worker) forgets(t *testing.T) {
 	config := w.config("empty")
 	w.take(t, config, "first", 1).is(t, 200, "node")
@@ -381,8 +381,8 @@ func (r reply) is(t *testing.T, status int, source string) {
 	}
 }
 
-// settled waits until the second node, which the Worker did not call, has the settlement of an 800-token reservation. The usage must be between least
-// and most.
+// settled waits until the second node, which the Worker did not call, has the settlement of an 800-token reservation. The usage must be between the
+// parameters least and most.
 func (w *worker) settled(t *testing.T, key string, least, most float64) {
 	t.Helper()
 	var taken, credited float64

@@ -20,18 +20,18 @@ type Log struct {
 
 // cell is the usage of one step.
 type cell struct {
-	start   time.Duration // of the step; it identifies the cell
+	start   time.Duration // the start of the step; it identifies the cell
 	first   time.Duration // the time of the first take
 	last    time.Duration // the time of the last take
-	cleared int64         // by resets
-	net     int64         // taken less refunded, over all shares
+	cleared int64         // tokens that resets have cleared
+	net     int64         // tokens taken minus tokens refunded, summed over all shares
 	shares  []share       // in ascending order of writer
 }
 
 // Writer identifies the owner of a share. Only that owner raises it.
 type Writer struct {
-	Run    uint64 // one run of one node
-	Serial uint32 // changes when that run has forgotten what it wrote
+	Run    uint64 // identifies a node process; it changes with each restart
+	Serial uint32 // changes when that process has lost its copy of the bucket, and so must start a new share
 }
 
 // share is one writer's part of a cell.
@@ -93,8 +93,8 @@ func (l *Log) Last() time.Duration {
 	return l.cells[len(l.cells)-1].last
 }
 
-// live returns the bounds of the cells that count at a time. Those before have left the window. Those after are more than a window in the future,
-// so they are from a wrong clock, and would otherwise deny the key until that time has come.
+// live returns the index range of the cells that count at the time now. Earlier cells have left the window. Later cells are more than a window in the
+// future, so they are from a wrong clock, and would otherwise deny the key until that time has come.
 func (l *Log) live(w Window, now time.Duration) (from, to int) {
 	to = len(l.cells)
 	for to > 0 && l.cells[to-1].start > now+time.Duration(w) {
@@ -106,7 +106,7 @@ func (l *Log) live(w Window, now time.Duration) (from, to int) {
 	return from, to
 }
 
-// sumWithin returns the sum of some cells. It subtracts the others from the total, because there are usually none.
+// sumWithin returns the sum of l.cells[from:to]. It subtracts the cells outside that range from the total, which is faster because there are usually none.
 func (l *Log) sumWithin(from, to int) int64 {
 	sum := l.total
 	for i := range from {
@@ -118,7 +118,7 @@ func (l *Log) sumWithin(from, to int) int64 {
 	return sum
 }
 
-// Used returns the tokens that count at a time.
+// Used returns the tokens that are in the window at the time now.
 func (l *Log) Used(w Window, now time.Duration) int64 {
 	if l == nil {
 		return 0
@@ -153,7 +153,7 @@ func (l *Log) UntilEmpty(w Window, now time.Duration) time.Duration {
 	return 0
 }
 
-// Expire drops the cells that do not count at a time.
+// Expire drops the cells that are outside the window at the time now.
 func (l *Log) Expire(w Window, now time.Duration) {
 	if from, to := l.live(w, now); to-from < len(l.cells) {
 		l.total = l.sumWithin(from, to)
@@ -189,7 +189,7 @@ func (l *Log) splitStep(now time.Duration) *cell {
 
 func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
 
-// Undo removes the last Add, of n tokens, before any peer has seen it. before is what Last returned before that Add.
+// Undo removes the last Add, of n tokens, before any peer has seen it. The parameter before is what Last returned before that Add.
 func (l *Log) Undo(by Writer, n int64, before time.Duration) {
 	c := l.newest()
 	l.raise(c, c.shareOf(by), -n, 0)

@@ -104,11 +104,11 @@ func TestADuplicateRefundPaysForNoOtherCell(t *testing.T) {
 func TestARefundFindsItsTakeDespiteAnInexactTime(t *testing.T) {
 	const second = time.Second
 	for _, c := range []struct{ at, now, wantWait time.Duration }{
-		{at: 10 * second, now: 40 * second, wantWait: 50 * second}, // what stays is the take at 30 s
+		{at: 10 * second, now: 40 * second, wantWait: 50 * second}, // the take at 10 s is refunded, and the one at 30 s remains
 		{at: 10*second + second/2, now: 40 * second, wantWait: 50 * second},
 		{at: 30*second - second/2, now: 40 * second, wantWait: 30 * second},
 		{at: 30*second + second/2, now: 40 * second, wantWait: 30 * second},
-		{at: 10*second + second/2, now: 70*second + second/4, wantWait: 20*second - second/4}, // its cell has expired
+		{at: 10*second + second/2, now: 70*second + second/4, wantWait: 20*second - second/4}, // the refunded take's cell has expired
 	} {
 		var l Log
 		l.Add(minute, 10*second, a, 1)

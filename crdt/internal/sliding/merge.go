@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Join merges o into l. It is commutative, associative and idempotent. learned reports whether l has changed, and lacks whether l has something
-// that o does not. o may be nil.
+// Join merges o into l. It is commutative, associative and idempotent. learned reports whether l has changed, and the result lacks reports whether l
+// has something that o does not. o may be nil.
 func (l *Log) Join(o *Log) (learned, lacks bool) {
 	if o.IsEmpty() {
 		return false, !l.IsEmpty()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The log must have been expired.
+// RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The caller must have called Expire first.
 func (l *Log) RefundNewest(by Writer, n int64) (refunded int64) {
 	for i := len(l.cells) - 1; i >= 0; i-- {
 		refunded += l.refund(&l.cells[i], by, n-refunded)
@@ -19,10 +19,10 @@ type Take struct {
 	Tokens int64
 }
 
-// maxError is how far from a cell the time of one of its takes may be reported.
+// maxError is the largest error in a take's reported time for which a refund still finds the take's cell.
 const maxError = time.Second
 
-// HasLeft reports whether the take is too old to count at a time.
+// HasLeft reports whether the take is too old to count at the time now.
 func (t Take) HasLeft(w Window, now time.Duration) bool { return t.At <= now-time.Duration(w) }
 
 // Has reports whether a cell has takes from the given time.
@@ -55,9 +55,10 @@ func (l *Log) refund(c *cell, by Writer, n int64) int64 {
 	return n
 }
 
-// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most a margin further away.
+// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most w.margin() further away.
 // The oldest comes first. Refunding an older cell by mistake only keeps tokens counted for longer, whereas a newer one would free them too early.
-// Cells that follow without a gap are included, because they hold the rest if another take's refund has made that mistake.
+// Cells that follow without a gap are included too: if the refund of a later take has emptied this take's cell by mistake, the tokens that are left to
+// refund are in those cells.
 //
 // It returns none if no cell is within maxError, or if the start of the window is nearer than any cell: then the take's cell may have expired.
 func (l *Log) cellsNear(w Window, now, at time.Duration) []cell {

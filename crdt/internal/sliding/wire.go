@@ -22,8 +22,8 @@ const (
 	cellsTag   = 2
 
 	maxStart  = 1 << 62 // the year 2116 in Unix time
-	maxSpan   = 1 << 55 // of the takes in a cell, more than a step of the longest window
-	maxAmount = 1 << 61 // of each value, and of the sums of a cell and of a log, so that no addition overflows
+	maxSpan   = 1 << 55 // bounds the time between a cell's takes; it exceeds a step of the longest window
+	maxAmount = 1 << 61 // bounds each value, and the sums of a cell and of a log, so that no addition overflows
 )
 
 var errInvalid = errors.New("invalid cells of a sliding window")

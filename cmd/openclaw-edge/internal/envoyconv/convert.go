@@ -19,7 +19,7 @@ const (
 	maxValues = 500_000 // YAML values read from all files, with aliases expanded
 	maxDepth  = 64      // nesting depth of YAML values, including aliases
 	maxErrors = 20
-	maxPlaces = 3 // positions shown for one note
+	maxPlaces = 3 // input positions listed in one comment of the generated config
 )
 
 // Options are the settings of envoyproxy/ratelimit that affect how it reads its files.

@@ -66,7 +66,7 @@ func (c *converter) byPrecedence(siblings []*node) (ordered []*node) {
 		firstOfKey[n.entry.Key] = cmp.Or(firstOfKey[n.entry.Key], i+1)
 		switch {
 		case n.entry.Pattern == "":
-		case hidden(n): // envoyproxy/ratelimit still finds a hidden wildcard by an exact lookup
+		case hidden(n): // an earlier wildcard covers this one, which then matches only a value equal to its pattern's text
 			c.warn(n.at, "an earlier wildcard hides this one, so it applies only to its literal text, as in envoyproxy/ratelimit")
 			n.entry = config.EnvoyEntry{Key: n.entry.Key, Value: n.entry.Pattern}
 		default:
@@ -113,7 +113,7 @@ func mayOverlap(first, later config.EnvoyEntry) bool {
 }
 
 // endBranch returns the rules of a branch. It appends an exempt rule if a descriptor that enters the branch could otherwise fall through to a limit
-// in later, which holds the rules of the overlapping branches that follow.
+// in the parameter later, which holds the rules of the overlapping branches that follow.
 func endBranch(branch, later []rule, at position) []rule {
 	var end *rule
 	for i := range later {

@@ -78,7 +78,8 @@ func limitFieldsOf(r *rule) string {
 	if r.limit.shadow {
 		text += ", shadow: true"
 	}
-	// The key of a limit without a key source is called "key". An entry of that name would be the whole bucket key.
+	// The key of a limit without a key setting has the name "key". A descriptor entry of that name would then select the bucket on its own, and the
+	// other entries would be ignored. To prevent that, give the key a name that no entry has.
 	if len(r.Match) > 1 && slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, "key") }) {
 		name := "X-Envoy-Descriptor"
 		for slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, name) }) {

@@ -53,7 +53,7 @@ var (
 	allFields        = slices.Concat(domainFields, descriptorFields, limitFields)
 )
 
-// checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. here lists the fields that belong on this level.
+// checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. The parameter here lists the fields that belong on this level.
 func (r *reader) checkNames(all fields, here []string) bool {
 	ok := all != nil
 	for _, f := range all {
