@@ -21,7 +21,7 @@ const (
 	resolveEvery = time.Second             // interval between DNS lookups while a seed is missing
 )
 
-// search is what this node knows of its seeds.
+// search holds what this node knows about its seeds, which are the entries of its join list.
 type search struct {
 	joining sync.Map // set of the addresses that a probe is currently joining
 
@@ -54,7 +54,8 @@ func (s *search) noteAnswer(a netip.AddrPort) {
 	s.answeredAt[a] = time.Now()
 }
 
-// setSeeds records the latest addresses of the seeds. It discards answers that are older than since or from addresses that are no longer listed.
+// setSeeds records the latest addresses of the seeds. It forgets the answers that arrived before the given time, and those from addresses that are no
+// longer listed.
 func (s *search) setSeeds(seeds []seed, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +110,7 @@ func resolveSeeds(ctx context.Context, names []string) []seed {
 	var lookups sync.WaitGroup
 	for i, name := range names {
 		lookups.Go(func() {
-			addrs, _ := resolve(ctx, name) // Searching reports a seed without addresses
+			addrs, _ := resolve(ctx, name) // the error is ignored, because the Searching method reports a seed without addresses
 			seeds[i] = seed{name, addrs}
 		})
 	}
@@ -117,7 +118,8 @@ func resolveSeeds(ctx context.Context, names []string) []seed {
 	return seeds
 }
 
-// probeAddress joins the node at an address, and finds out whether it is this one. A node need not advertise the address that a join list has.
+// probeAddress joins the node at an address, and finds out whether that node is this one. Comparing addresses is not enough, because a node may advertise
+// another address than the one in the join list.
 func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 	s := &j.search
 	s.mu.Lock()

@@ -30,7 +30,7 @@ type sockets struct {
 	wg          sync.WaitGroup // waits for the accept and receive goroutines
 }
 
-// listen opens the sockets. With port 0, the port that TCP gets may be taken for UDP, so it tries again.
+// listen opens the sockets. With port 0, the system picks the TCP port. If the same UDP port is in use, listen tries again.
 func listen(ctx context.Context, bind string, logger *log.Logger) (*sockets, error) {
 	as, err := resolve(ctx, bind)
 	if err != nil {
@@ -134,7 +134,8 @@ func (s *sockets) StreamCh() <-chan net.Conn { return s.connections }
 
 func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
-// Shutdown closes the sockets. Both channels must be read until it returns.
+// Shutdown closes the sockets. The caller must keep reading s.connections and s.packets until it returns, because it waits for the goroutines that send on
+// them.
 func (s *sockets) Shutdown() error {
 	_, _ = s.tcp.Close(), s.udp.Close() // errors are ignored because Shutdown may be called twice
 	s.wg.Wait()

@@ -29,7 +29,7 @@ const versionsFile = ".versions"
 //	└────────────┴─────────────┘
 const methodVersion Method = 0
 
-// announcement is the Version of one run of a node.
+// announcement is the gossip Version that one process of a node has announced. Writer identifies that process, or run.
 type announcement struct {
 	Writer  uint64 `json:"writer,string"`
 	Version int    `json:"version"`
@@ -117,7 +117,7 @@ func (vs *versions) isUnsaved() bool {
 	return vs.unsaved
 }
 
-// announced returns the version that the run in e has announced, or 0 if that is not known.
+// announced returns the version that the node process in the roster entry e has announced, or 0 if that is not known.
 func (r *runner) announced(e protocol.Entry) int {
 	version, _ := r.versionOf(e.Node, e.Writer)
 	return version
@@ -167,7 +167,8 @@ func (r *runner) publish(n *protocol.Node) {
 	for _, members := range [][]Member{v.Members, v.Known} {
 		for i := range members {
 			if m := &members[i]; m.Node != v.Self {
-				if last := r.lastVersion(*m); !m.NonVoter || last > m.Version { // a non-voter is never old, even before it announces a version
+				// Old releases cannot be non-voters, so a non-voter's view already has a minimum version. Never lower it.
+				if last := r.lastVersion(*m); !m.NonVoter || last > m.Version {
 					m.Version = last
 				}
 			}

@@ -34,8 +34,8 @@ var restoreOrder = []uint8{recordsKind, bucketsKind, slidingKind, ratingsKind, r
 
 const backupBatchSize = 256 << 10
 
-// writeBackup writes a backup of all data of this node to out. Changes to reservations are tracked for as long as packing takes, so packing must not
-// wait for a slow reader. Batches are queued in memory instead.
+// writeBackup writes a backup of all data of this node to out. While packBackup runs, the node has to track every change to a reservation, so packBackup
+// must not wait for a slow client. Its batches are queued in memory instead.
 func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
 	if err != nil {
@@ -61,8 +61,8 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	return w.Finish()
 }
 
-// packBackup sends the batches of a backup to queue, in the same order as a snapshot. It ends with the reservation records that changed during packing;
-// see reserve.Cut.
+// packBackup sends the batches of a backup to queue, in the same order as a snapshot. It ends with the reservation records that changed while it ran, so
+// that the reservations match the saved buckets; see reserve.Cut.
 func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
 	n.accounts.FinishErasures() // so that no erased name is in the file
 	all := n.replicated()       // new collection values, which share no buffers with gossip and snapshots

@@ -39,7 +39,8 @@ func (n *Node) newCommitter() *durable.Committer {
 	})
 }
 
-// newStrictStorage creates the log of strict limits and its copier. The log stays in memory unless Run opens the journal.
+// newStrictStorage creates the Raft log of strict limits, and the copier that fetches their state from a peer. The log stays in memory unless Node.Run
+// opens the journal.
 func (n *Node) newStrictStorage() {
 	n.copier = statecopy.New(statecopy.Config{
 		Call: n.strict.CallForCopy, Limiter: n.Limiter, Reservations: n.Reservations, Customers: n.customers, Refill: n.refill, Journal: n.committer,
@@ -51,7 +52,8 @@ func (n *Node) newStrictStorage() {
 // hasJournal reports whether this run writes the journal and the log of strict limits. If the disk failed at startup, both stay closed.
 func (k *keeper) hasJournal() bool { return k != nil && k.n.journal != nil && k.n.cfg.DataDir != "" }
 
-// dropStaleManifest removes the journal's manifest if an older release has run since it was written.
+// dropStaleManifest removes the manifest, which records the sizes of the journal's files, if an older release has run since it was written. Such a release
+// deletes journal files without updating the manifest, which would look like lost data.
 func (n *Node) dropStaleManifest() {
 	var f clockFile
 	if raw, err := datafile.Read(n.cfg.DataFile("clock"), maxClockFile); err == nil && json.Unmarshal(raw, &f) == nil && !f.Manifest {
@@ -76,7 +78,8 @@ func (k *keeper) boundJournal(ctx context.Context) {
 	}
 }
 
-// checkpoint marks the current ends of the log and the journal. Call saved once a snapshot of this run has been stored, to truncate both.
+// checkpoint records the current ends of the Raft log and the journal. Call the returned function once this process has stored a snapshot. It discards the
+// entries of both up to those ends.
 func (k *keeper) checkpoint() (saved func()) {
 	truncateLog, truncateJournal := k.n.logStore.Checkpoint(), k.n.journal.Checkpoint()
 	writer := uint64(k.n.writer)
@@ -85,13 +88,14 @@ func (k *keeper) checkpoint() (saved func()) {
 		if !ok {
 			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
 		}
-		// The log is truncated first, because the journal may hold a state copy that the log builds on.
+		// The Raft log is truncated first, because its old entries may depend on a copy of the strict limits' state that is stored in the journal.
 		truncateLog(raftlog.Snapshot{Writer: writer, Values: values})
 		truncateJournal()
 	}
 }
 
-// checkSnapshot sets k.intact if the restore has found all values of the snapshot that replaced the truncated start of the journal.
+// checkSnapshot sets k.intact if the node has found, at startup, the whole snapshot that the journal depends on. The journal's older entries were
+// discarded when that snapshot was saved.
 func (k *keeper) checkSnapshot() {
 	_, needed := k.n.committer.Mark()
 	found, ok := k.snapshots.LocalValues(needed.Writer)

@@ -41,7 +41,7 @@ func (d *diskWriter) stalled() time.Duration {
 }
 
 // saveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if the number of voters has changed. The log of strict limits saves
-// its voters immediately, and after a crash the refill clock must have the same voters. before is the refill state of the previous tick.
+// its voters immediately, and after a crash the refill clock must have the same voters. The parameter is the refill state of the previous tick.
 func (n *Node) saveSoon(before *refill.Authority) {
 	had, _ := before.Votes()
 	voters, _ := n.refill.State.Load().Votes()
@@ -53,8 +53,8 @@ func (n *Node) saveSoon(before *refill.Authority) {
 	}
 }
 
-// keepFiles is the "disk" part of Run: it runs writeFiles until ctx ends. If the disk hangs, that goroutine outlives keepFiles, because a blocked write
-// cannot be canceled.
+// keepFiles runs writeFiles on a goroutine until ctx ends. Node.Run starts it under the name "disk". If the disk hangs, that goroutine outlives keepFiles,
+// because a blocked write cannot be canceled.
 func (n *Node) keepFiles(ctx context.Context) {
 	done := inBackground(func() { n.writeFiles(ctx) })
 	<-ctx.Done()

@@ -51,8 +51,8 @@ type embeddedMiddleware struct {
 	refundable bool // the application may refund a take, even without Count
 }
 
-// refundByKeyWithin is slightly shorter than the lifetime of a take's idempotency record. A take that is older than this is refunded by its age instead
-// of its idempotency key.
+// refundByKeyWithin is slightly shorter than the time for which a node remembers a take's idempotency key. The refund of an older take omits that key, and
+// states only how long ago the take was made.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
 // take implements middleware.RefundableTake.
@@ -66,7 +66,8 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	defer sources.Put(source)
 	req := decision.Request{Name: m.Limit, Key: key, Cost: cost}
 	if m.Count != nil || m.refundable && slices.ContainsFunc(m.node.decisions.Limits(&req), func(l *limiter.Limit) bool { return l.Then != "" }) {
-		req.IdempotencyKey, req.Anonymous = rand.Text(), true // a flood of requests must not displace the keys of charges
+		// Mark the key as anonymous, so that a flood of requests cannot displace the stored idempotency keys of charges.
+		req.IdempotencyKey, req.Anonymous = rand.Text(), true
 		req.SourceID = req.IdempotencyKey
 	}
 	if err := m.complete(&req, r, source, keys, params); err != nil {
@@ -130,7 +131,8 @@ var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 // node's own listeners.
 func (n *Node) Metrics() prometheus.Collector { return n.counts }
 
-// follow replaces serve in an embedded node, which has no listeners or signal handlers. It applies changes of the config file until ctx is done.
+// follow applies changes of the config file until ctx is done. An embedded node calls it instead of Node.serve, because it has no listeners or signal
+// handlers.
 func (n *Node) follow(ctx context.Context) error {
 	if n.cfg.Started != nil {
 		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})

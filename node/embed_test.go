@@ -273,7 +273,7 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	}
 }
 
-// serve ends every goroutine that it starts. Otherwise they would pile up in a test process that runs many nodes.
+// Node.serve must end every goroutine that it starts. Otherwise they would pile up in a test process that runs many nodes.
 func TestServingLeavesNothingBehind(t *testing.T) {
 	defer leak.None(t, goleak.IgnoreCurrent())
 	t.Run("a life", func(t *testing.T) {

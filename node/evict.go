@@ -11,7 +11,8 @@ import (
 // evictsSince is the gossip version from which a member that was removed automatically keeps its data.
 const evictsSince = 5
 
-// evict removes an unreachable member so that it can return with its data. While an older release is running, it forgets the member instead.
+// evict removes an unreachable member in a way that lets it return with its data. Older releases do not support that, so while one is running, evict
+// removes the member for good with Gossip.Forget.
 func (n *Node) evict(v *gossip.View, node string) error {
 	a, absentSince := n.refill.State.Load(), n.Now()
 	if !allEvict(v.Members, func(m gossip.Member) bool { return a.HasLinkTo(m.Node) && n.gossip.VersionKnown(m) }) {
@@ -30,10 +31,12 @@ func allEvict(members []gossip.Member, running func(gossip.Member) bool) bool {
 	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < evictsSince && running(m) })
 }
 
-// rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after an eviction. It may not if it was absent for
-// longer than erasure tombstones last, because its data could bring erased customers back.
+// rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after the cluster has removed it as unreachable. It may
+// not if it was absent for longer than the cluster remembers erasures, because its data could bring erased customers back.
 func (n *Node) rejoin(absentSince time.Time) bool {
-	if own := n.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() { // the peer measures the absence only from its own start, so it may be longer
+	// absentSince comes from a peer, which cannot count the time before its own start. Prefer the time when this node last had a majority, if that is
+	// earlier.
+	if own := n.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() {
 		absentSince = time.UnixMilli(own)
 	}
 	if !absentSince.IsZero() && n.wallNow().Sub(absentSince) >= ledger.TombstoneTTL {

@@ -117,8 +117,8 @@ func (a *Agreement) apply(set *crdt.Set) error {
 	return err
 }
 
-// Offer queues a set that a peer sent, for Run to apply. It does not apply the set itself, because that visits all buckets and can take longer than a
-// lease.
+// Offer queues a set of limits that a peer sent, for the Run method to apply. Offer does not apply the set itself, because that visits all buckets and can
+// take longer than gossip.lease, after which a silent member counts as unreachable.
 func (a *Agreement) Offer(set *crdt.Set) {
 	if o := a.offered.Load(); o == nil || set.Newer(o) {
 		a.offered.Store(set)
@@ -235,8 +235,8 @@ func (a *Agreement) Rejected() *Rejected {
 	return nil
 }
 
-// Newest returns the newest set that this node knows, which it passes on even if it cannot apply it. A peer may have no other source for the set. That
-// peer would otherwise keep old limits forever, and no node would accept its buckets.
+// Newest returns the newest set of limits that this node knows. The node passes that set on even if it cannot apply it, because a peer may have no other
+// source for it. That peer would otherwise keep old limits forever, and no node would accept its buckets.
 func (a *Agreement) Newest() *crdt.Set {
 	if r := a.Rejected(); r != nil && r.Set != nil {
 		return r.Set

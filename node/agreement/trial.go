@@ -9,18 +9,19 @@ import (
 	"github.com/openclaw/edge/node/internal/mistake"
 )
 
-// quietReviews is how many reviews (see reviewEvery) a trial waits for reachable peers to send their limits. A new peer that is in a trial itself
-// sends none.
+// quietReviews is how many reviews, which happen once per reviewEvery, a node with a file on trial waits for reachable peers to send their limits. The
+// wait must end, because a new peer whose own file is on trial sends no limits.
 const quietReviews = 3
 
-// trial is the state of a node that has started with mistakes in its config file. A reload compares such a file with the active limits, but a starting
-// node has to find those first. Until it has, it does not send the file to any peer.
+// trial is the state of a node that has started with mistakes in its config file, that is, with invalid values that the parser ignores. Such a file must
+// not replace working limits. A reload compares the file with the active limits, but a starting node has to find those first. Until it has, the file is on
+// trial, and the node does not send it to any peer.
 type trial struct {
 	file     *crdt.Set
 	mistakes []mistake.Mistake
 
 	working    *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
-	isRejected bool      // a mistake in the file would replace a value of working, so working is applied instead
+	isRejected bool      // a mistake in the file would replace a value in t.working, so that set is applied instead
 	usesStores bool      // the disk has no saved limits, so those in the stores are used
 	stored     *crdt.Set // the newest limits in the stores; nil: none
 	heardPeer  bool      // a peer has sent its limits
@@ -32,8 +33,8 @@ type standIn struct {
 	set *crdt.Set // nil if peers are sent no set
 }
 
-// Start begins a trial if the config file has mistakes. It must be called before gossip runs. saved is the limits of the previous run, and before is
-// the limits that saved replaced. Either may be nil.
+// Start puts the config file on trial (see the type trial) if it has mistakes. It must be called before gossip runs. The parameter saved holds the limits
+// that were active when the node last stopped, and the parameter before holds the limits that those had replaced. Either may be nil.
 func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	if len(mistakes) == 0 {
 		return
@@ -46,7 +47,7 @@ func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 		return
 	}
 	if before == nil && saved.Same(a.file) {
-		return // the node has only ever had this file, and may never have met its cluster
+		return // The node has only ever had this file, so comparing it with the saved limits proves nothing. Wait for a peer's limits.
 	}
 	a.compareFile(saved)
 }
@@ -70,7 +71,7 @@ func (a *Agreement) Loading(batch []byte) {
 	}
 }
 
-// heardInTrial notes a set that a peer sent. Caller holds mu.
+// heardInTrial handles a set of limits from a peer while this node's config file is on trial (see the type trial). Caller holds mu.
 func (a *Agreement) heardInTrial(set *crdt.Set) {
 	t := a.trial
 	if t == nil {
@@ -78,21 +79,22 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 	}
 	t.heardPeer = true
 	switch {
-	case set.Newer(t.file): // the file cannot win any more
+	case set.Newer(t.file): // the peer's newer limits replace the file's, so its mistakes no longer matter
 		a.endTrial()
 	case t.working == nil || set.Newer(t.working):
 		a.compareFile(set)
 	}
 }
 
-// compareFile applies working if a mistake in the file would replace one of its values, and otherwise the file. Caller holds mu.
+// compareFile compares the config file on trial with working, the last limits that are known to work. If a mistake in the file would replace one of their
+// values, it applies those limits. Otherwise the file's limits apply. Caller holds mu.
 func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.isRejected
 	reason := mistake.Check(t.mistakes, working, t.file)
 	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working) && !a.hasFirstRelease()
 	if !t.isRejected && working.Newer(t.file) {
-		t.working = nil // a restart may go back to an older file, so the saved limits must not spread
+		t.working = nil // The node may have been restarted with an older file on purpose, so do not send the newer saved limits to peers.
 	}
 	a.updateStandIn()
 
@@ -124,8 +126,8 @@ func isBuiltIn(set *crdt.Set) bool {
 	return err == nil && set.Edition == builtIn.Edition
 }
 
-// reloadedInTrial updates the trial after an accepted reload. If the new file has mistakes and was compared only with the file on trial, the trial
-// continues with the new file. Otherwise the trial ends. Caller holds mu.
+// reloadedInTrial handles an accepted reload while the config file is on trial (see the type trial). If the new file has mistakes and was compared only
+// with the file on trial, the trial continues with the new file. Otherwise the trial ends. Caller holds mu.
 func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
 	t := a.trial
 	if t == nil {
@@ -138,8 +140,8 @@ func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) 
 	t.file, t.mistakes = file, mistakes
 }
 
-// reviewTrial ends the trial once the peers have had time to send their limits. elapsed is the number of reviews since the last call.
-// A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
+// reviewTrial ends the trial of the config file (see the type trial) once the peers have had time to send their limits. elapsed is the number of
+// reviewEvery intervals since the last call. A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
 func (a *Agreement) reviewTrial(elapsed int) {
 	t := a.trial
 	if t == nil || a.upgrade.withheld.Load() {
@@ -174,7 +176,7 @@ func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
 	return heard, silent
 }
 
-// updateStandIn publishes the state of the trial to ForPeer. Caller holds mu.
+// updateStandIn makes ForPeer return the last working limits, if there are any, instead of the config file that is on trial. Caller holds mu.
 func (a *Agreement) updateStandIn() {
 	a.standIn.Store(&standIn{a.trial.working})
 	a.changed.Store(true)

@@ -23,7 +23,7 @@ import (
 
 const (
 	reviewEvery = time.Second
-	// maxReviews is how long a starting node waits for silent members to announce their version. A member that is down must not keep
+	// maxReviews is how many reviewEvery intervals a starting node waits for silent members to announce their version. A member that is down must not keep
 	// a restarted cluster from agreeing on its limits.
 	maxReviews = 10
 )
@@ -39,7 +39,9 @@ type upgrade struct {
 
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
-	instead := a.standIn.Load() // load this first, because a trial ends only after the active set has changed
+	// Load the stand-in before the active set. A trial that ends changes the active set first and clears the stand-in afterwards, so the opposite order
+	// could send a file that was still on trial.
+	instead := a.standIn.Load()
 	set := a.Newest()
 	if instead != nil {
 		set = instead.set
@@ -125,7 +127,8 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 		"older nodes cannot read these limits, which use newer settings or a long exempt list: %s, then reload", strings.Join(todo, " and "))}
 }
 
-// heard notes a set that a peer sent. Caller holds mu.
+// heard handles a set of limits from a peer. It does nothing unless this node is withholding its config file because some members may be too old for it.
+// Caller holds mu.
 func (a *Agreement) heard(set *crdt.Set) {
 	switch u := &a.upgrade; {
 	case !u.withheld.Load():
@@ -175,7 +178,7 @@ func (a *Agreement) decideOnFile() {
 	}
 }
 
-// publishFile lets the file compete with the cluster's limits, as any other file does at startup. Caller holds mu.
+// publishFile stops withholding the config file from peers. The newer of the file and the cluster's limits then wins, as at any startup. Caller holds mu.
 func (a *Agreement) publishFile() {
 	if a.file.Newer(a.InForce()) {
 		if err := a.apply(a.file); err != nil {
@@ -185,7 +188,7 @@ func (a *Agreement) publishFile() {
 	a.stopWithholding()
 }
 
-// stopWithholding ends the wait of a starting node. Caller holds mu.
+// stopWithholding ends the state in which a starting node keeps its config file from peers that may be too old for it. Caller holds mu.
 func (a *Agreement) stopWithholding() {
 	if u := &a.upgrade; u.withheld.Swap(false) {
 		u.cluster, u.reported = nil, ""

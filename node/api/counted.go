@@ -9,7 +9,8 @@ import (
 // A place is a part of a limit's key setting, such as header=Authorization,hash, query=user,lower or ip=48. These functions parse it on every
 // call. A node parses it once, and uses package key directly.
 
-// Counted returns what a value from a request counts as, such as the hash of an API key or the network of an address.
+// Counted returns what a value from a request counts as, such as the hash of an API key or the network of an address. The parameter place is one part of a
+// limit's key setting, such as ip=48.
 func Counted(place, value string) (string, error) {
 	part := key.ParsePart(place)
 	value, err := part.Normalize(value, nil)
@@ -31,7 +32,7 @@ func InPath(places []string, text string) string {
 // are read as a hash, and 2001:db8::/64 as a network.
 func Stored(places []string, text string) string { return key.FromStored(key.Parse(places), text) }
 
-// AsGiven reports whether InPath leaves every key as it is.
+// AsGiven reports whether InPath leaves every key unchanged for a limit whose key setting has these parts (places).
 func AsGiven(places []string) bool { return len(places) == 0 || key.IsVerbatim(key.Parse(places)) }
 
 // NoValue stands for an empty key where a request cannot be rejected. No header can contain it.

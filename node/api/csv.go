@@ -8,8 +8,8 @@ import (
 
 const (
 	formulaSigns = "=+-@＝＋－＠"
-	// cellBreaks may end a cell in the middle of a text. Quotes do not prevent that: a spreadsheet that splits at semicolons or tabs does not
-	// recognize a quote that follows a comma.
+	// cellBreaks lists the characters at which a spreadsheet may end a cell in the middle of a text. Quotes do not prevent that: a spreadsheet that splits
+	// at semicolons or tabs does not recognize a quote that follows a comma.
 	cellBreaks = ";\t\r\n"
 )
 

@@ -30,7 +30,7 @@ type Customer struct {
 	IgnoredBy []string   `json:"ignored_by,omitempty"` // nodes that are too old to support plans, and need an upgrade
 
 	Overrides []PlanNumber `json:"overrides,omitempty"` // the customer's own capacities and rates; a field that is 0 is taken from the plan
-	Orphaned  bool         `json:"orphaned,omitempty"`  // the config no longer has its key, its plan, the limit of an override, or clients of its size
+	Orphaned  bool         `json:"orphaned,omitempty"`  // some part has no effect under the current config, such as a plan that was removed
 	Nodes     int          `json:"nodes,omitempty"`     // after a write: how many nodes have confirmed it
 
 	BlockedUntil *time.Time `json:"blocked_until,omitempty"` // when the block ends; nil: never

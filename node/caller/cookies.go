@@ -19,7 +19,7 @@ const (
 
 var errSeveralValues = errors.New("a cookie has several values")
 
-// distinctCookies returns the values of a cookie in sorted order, without empty and repeated ones. It may store them in room.
+// distinctCookies returns the values of a cookie in sorted order, without empty and repeated ones. The result may use the memory of the slice room.
 func (r *Request) distinctCookies(room []string, name string) []string {
 	values := r.cookie(room, name)
 	if len(values) < 2 {

@@ -101,8 +101,8 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 	return found, nil
 }
 
-// Extract appends r's value for each part of a key to room, as the request has it. It is for use within this module; other programs use Spec.
-// If r has several keys, they are in the error, which is a *key.SeveralError.
+// Extract appends r's value for each part of a key, without normalizing it, to the slice room. It is for use within this module; other programs use Spec.
+// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
 	parts := key.Parts(spec)
 	for i := range parts {
@@ -161,7 +161,8 @@ func (r *Request) servedHost() (string, error) {
 	return "", api.Refuse("the limit is keyed by the host of the request, which is missing or repeated")
 }
 
-// named returns the single value of a header, a query parameter or a cookie. Single explains why a repeated value is an error.
+// named returns the single value of a header, a query parameter or a cookie. A repeated header or parameter is an error, because a client could otherwise
+// be limited by one value while the application reads the other.
 func (r *Request) named(p *key.Part) (_ string, err error) {
 	var room [2]string
 	var values []string

@@ -64,8 +64,8 @@ func (r *Request) SetDescription(description string) error {
 // Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
 func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.all(attribute) != nil }
 
-// Attribute returns the values of an attribute of api.Describe, and whether the request is described. The values must not be changed.
-// For a proxy's check, it returns only the values of a method, host or path that is ambiguous.
+// Attribute returns the values of an attribute of api.Describe, and whether r was made from a description (see Described). The values must not be changed.
+// For a proxy's check, it returns values only if the proxy's headers disagree about the method, the host or the path: it then returns all candidates.
 func (r *Request) Attribute(name string) (values []string, described bool) {
 	switch {
 	case !r.forwarded:
@@ -164,8 +164,8 @@ func agreed(a, b []string) string {
 	return ""
 }
 
-// required returns value, which is the request's method or target, or an error if it is empty. a and b name the headers in which a proxy sends that
-// value.
+// The required method returns the parameter value, which is the request's method or target, or an error if that is empty. The parameters a and b name the
+// headers in which a proxy sends the value.
 func (r *Request) required(value, a, b string) (string, error) {
 	switch {
 	case value != "":
@@ -176,7 +176,7 @@ func (r *Request) required(value, a, b string) (string, error) {
 	return "", api.Refuse("the limit is keyed by the method or URI of the request, which is missing or repeated")
 }
 
-// address returns the client's address. trusted are the node's proxies.
+// address returns the client's address. The parameter trusted lists the proxies that the node trusts.
 func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
 	if r.client.IsValid() {
 		return r.client, true

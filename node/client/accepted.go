@@ -14,7 +14,7 @@ func (l *lease) confirmLater(ctx context.Context, usage map[string]int64) {
 		return
 	}
 	id, _, _ := strings.Cut(l.id, ".")
-	key := "openclaw-lost-" + id // the same for all scopes that share the reservation
+	key := "openclaw-lost-" + id // the same for all WithReservation calls that share the reservation, so the charge counts once
 	backlog := &l.client.backlog
 	backlog.addFor(2*l.ttl+rememberedFor, func() error { // a renewed reservation lasts up to twice its ttl
 		status, err := l.sendSettlement(ctx, usage)

@@ -58,7 +58,7 @@ func (c *Client) control(ctx context.Context, call call, out any, valid func() b
 	attempt := func(n *node) error {
 		resp, err := c.sendQueued(ctx, n, call, out)
 		if resp == nil && ctx.Err() == nil {
-			n.avoid() // otherwise every report to a frozen node would occupy a gate slot for its whole timeout
+			n.avoid() // Try this node last from now on. Otherwise every report to a frozen node would occupy one of the maxGated slots for its whole timeout.
 		}
 		if err == nil && (resp.StatusCode != http.StatusOK || !valid()) {
 			return unexpected(n.base, resp)

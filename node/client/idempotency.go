@@ -53,9 +53,9 @@ func validKey(key string) bool {
 	return len(key) <= 255 && key == strings.TrimSpace(key) && !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the idempotency key in the body or a header, where
-// older nodes ignore it. A refund, a reset or a replay would have a different effect without its key, so their key goes in the query, where older
-// nodes reject it.
+// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the idempotency key in the body or a header, where older
+// nodes ignore it. A refund, a reset or a replay (a request for only the result of an earlier call) would have a different effect without its key, so
+// their key goes in the query, where older nodes reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)

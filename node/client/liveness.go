@@ -85,7 +85,8 @@ func probeUntilSilent(ctx context.Context, responds func(context.Context) bool, 
 	}
 }
 
-// responds reports whether n sends any response. It uses the unbounded pool, so that a busy client does not blame the node.
+// responds reports whether n sends any response. It uses the connection pool that has no size limit, so that waiting for a free connection is not mistaken
+// for a silent node.
 func (c *Client) responds(ctx context.Context, n *node) bool {
 	ctx, cancel := withRunningTimeout(ctx, probeEvery)
 	defer cancel()

@@ -96,7 +96,8 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 		w.nodes = append(w.nodes[1:], n)
 		began := time.Now()
 		if got, failure = w.ask(open, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
-			w.call.progress = &progress{key: generateKey()} // a node has undone a grant that it could not deliver
+			// 409 means that a node has undone a grant that it could not deliver, so ask again with a new idempotency key.
+			w.call.progress = &progress{key: generateKey()}
 			got, failure = w.ask(open, n)
 		}
 		if failure == nil && got.Queue == api.QueueUnavailable {
@@ -112,7 +113,8 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	if noneDecided && declined.Decision != nil {
 		return declined, nil
 	}
-	if cutOff != nil && errors.Is(err, errNoQueues) { // polling would bypass that node's queue
+	// A node has kept the request waiting before it failed, so it probably has a queue. Report an outage, because polling would bypass that queue.
+	if cutOff != nil && errors.Is(err, errNoQueues) {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, cutOff)
 	}
 	return got, err
@@ -216,7 +218,7 @@ func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*
 	timeout := c.cfg.Timeout + pauseWithin
 	call.failover = true
 	if call.takes() {
-		timeout, call.once = call.wait+answerWithin, true // once: a retry by net/http would send an outdated wait time
+		timeout, call.once = call.wait+answerWithin, true // call.once forbids a retry by net/http, which would send an outdated wait time
 	}
 	resp, body, err := c.send(ctx, n.base, call, timeout, 0)
 	if err == nil {
@@ -271,8 +273,9 @@ func checkQueue(q api.Queue) error {
 	return &CallError{Status: http.StatusBadRequest, Detail: detail}
 }
 
-// queueTransport returns the transport for queued waits. It is a separate pool, so that settlements never wait for a connection behind them, and only
-// the scheduler limits its size. Connecting has its own timeout, because an unreachable node would otherwise use up the whole wait.
+// queueTransport returns the transport for queued waits. It has a separate connection pool, so that settlements never wait for a connection that a wait
+// occupies. Only the scheduler limits the size of that pool. Connecting has its own timeout, because an unreachable node would otherwise use up the whole
+// wait.
 func queueTransport(cfg Config) http.RoundTripper {
 	pool, ok := cfg.Transport.(*http.Transport)
 	if !ok || pool.MaxConnsPerHost == 0 {

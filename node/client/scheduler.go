@@ -62,11 +62,12 @@ func (j *queuedJob) wake() {
 	}
 }
 
-// line is the FIFO queue of the jobs that have the same lineID. After a denial, a line holds back: it opens no wait until askAt.
+// line is the FIFO queue of the jobs that have the same tenant, priority and bucket. After a denial, a line holds back: it sends no request to a node
+// until askAt.
 type line struct {
 	id     lineID
 	tenant *tenant
-	entry  entry[*line] // in a heap of its tier while ready for a place, or in tenant.holdingBack
+	entry  entry[*line] // in a heap of its tier while it may open a wait, or in tenant.holdingBack
 	held   minHeap[*queuedJob]
 	open   int     // number of open waits
 	window float64 // maximum number of open waits
@@ -86,11 +87,11 @@ type line struct {
 // tenant is the scheduling state of one tenant at one priority.
 type tenant struct {
 	lines       int
-	counter     float64        // the earliest start tag for the tenant's next job
+	counter     float64        // the earliest virtual time at which the tenant's next job may start; see line.tag
 	holdingBack minHeap[*line] // ordered by the arrival of each line's oldest job
 }
 
-// tier holds the lines of one priority that are ready for a place.
+// tier holds the lines of one priority that are ready for a place, which is the permission to open one wait on a node.
 type tier struct {
 	first, further       minHeap[*line] // lines without an open wait, and lines that already have one
 	maxFirst, maxFurther int            // the tier gets no place once all tiers together have this many open waits of that kind
@@ -129,8 +130,8 @@ func (s *scheduler) add(j *queuedJob, now time.Time) {
 	s.update(j.line)
 }
 
-// check returns a job's state. For a held job, wait is the time until it should be checked again. For a job that has ended, wait is the Retry-After
-// to report, or 0.
+// check returns a job's state. For a job that is still held in memory, the result wait is the time until it should be checked again. For a job that has
+// ended, it is the Retry-After to report, or 0.
 func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,7 +154,7 @@ func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait tim
 	return j.state, j.expires.Sub(now)
 }
 
-// retry puts a denied job back at its original position in its line, and makes the line hold back for up to delay.
+// retry puts a denied job back at its original position in its line, and keeps the line from sending requests for up to the given delay.
 func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,8 +199,8 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 	s.update(l)
 }
 
-// settled resumes the lines for which a settlement may have freed tokens: the reservation's own line, and the tenant's most urgent line that is
-// holding back.
+// settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the reservation's own line, and the most urgent of the
+// tenant's lines that are backing off after a denial.
 func (s *scheduler) settled(id lineID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,7 +213,7 @@ func (s *scheduler) settled(id lineID, now time.Time) {
 	}
 }
 
-// endHeld ends all jobs that have no place.
+// endHeld ends all jobs that are still held in memory. It leaves those that may have a wait open on a node.
 func (s *scheduler) endHeld() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,7 +268,8 @@ func (s *scheduler) resume(l *line, now time.Time) {
 	s.update(l)
 }
 
-// update must be called after a line has changed. It refiles the line, and then assigns the free places in order of priority.
+// update must be called after a line of jobs has changed. It moves the line to the right heap, and then lets jobs open waits on the nodes in order of
+// priority, until the bounds on open waits are reached.
 func (s *scheduler) update(changed *line) {
 	s.file(changed)
 	for rank := range s.tiers {
@@ -300,8 +302,8 @@ func (s *scheduler) file(l *line) {
 	}
 }
 
-// enqueue adds a line to the heap ready, ordered by the start tag of its next job (start-time fair queueing). A job's cost is charged to the tenant
-// only on its first attempt.
+// enqueue adds a line of jobs to the given heap, which is ordered by the virtual start time (the tag) of each line's next job, as in start-time fair
+// queueing. A job's cost delays the tenant's later jobs, but it is counted only on the job's first attempt.
 func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
 	j := l.held.first()
 	if !l.tagged {
@@ -315,8 +317,8 @@ func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
 	ready.add(&l.entry)
 }
 
-// nextOf returns the tier's next line to get a place, or nil. No line gets an additional wait while another line has none, because a busy line could
-// otherwise keep its place forever.
+// nextOf returns the line of jobs in the tier that may open the next wait on a node, or nil. No line gets an additional wait while another line has none,
+// because a busy line could otherwise starve the others.
 func (s *scheduler) nextOf(t *tier) *line {
 	l := t.first.first()
 	switch {

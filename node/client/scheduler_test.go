@@ -30,7 +30,7 @@ func (b *bench) arrive(count int, tenant string, rank int, cost float64) []*queu
 	return b.jobs[len(b.jobs)-count:]
 }
 
-// placed returns the positions of the jobs that have a place.
+// placed returns the indexes in b.jobs of the jobs that the scheduler has allowed to open a wait.
 func (b *bench) placed() (positions []int) {
 	for i, j := range b.jobs {
 		if j.state == jobPlaced {

@@ -20,11 +20,12 @@ const (
 	defaultTTL    = time.Minute
 	maxRenewalTTL = 30 * time.Minute // the longest ttl that a node accepts in a renewal
 
-	// The attempts to settle span more than skipFor, so a skipped node is tried again, and all of them start within exitWithin.
+	// The attempts to settle take longer than skipFor in total, so that a node that was skipped after a failure is tried again. All attempts start within
+	// exitWithin.
 	settleAttempts = 4
 	settlePause    = 750 * time.Millisecond
 
-	// exitWithin is how long WithReservation waits for the settlement before it leaves it to the backlog.
+	// exitWithin is how long WithReservation waits for the settlement. After that it returns, and the settlement is retried in the background.
 	exitWithin = 3 * time.Second
 
 	// used is the name of the only amount of a reservation on a single limit.
@@ -146,7 +147,8 @@ func (s *Scope) misuse() error {
 	return s.invalid
 }
 
-// beyond returns, for each amount, the reported usage in excess of counted. If final is set, an amount that was never reported uses its estimate.
+// beyond returns, for each amount, how far the reported usage exceeds the usage in the map counted. If final is true, an amount that was never reported
+// uses its estimate.
 func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +180,7 @@ type lease struct {
 
 	// These fields are set by the first attempt to settle. After that, nothing is renewed, and retries repeat each call unchanged.
 	rest      map[string]int64 // the usage that is not recorded yet
-	settling  map[string]int64 // the part of rest that the settlement reports; nil once it is settled
+	settling  map[string]int64 // the part of l.rest that the settlement reports; nil once it is settled
 	chargeKey string
 }
 
@@ -206,8 +208,8 @@ func (l *lease) renew(ctx context.Context) {
 	}
 }
 
-// finish waits for a running renewal, and then settles the reservation. If that takes longer than exitWithin, it continues in the backlog. No call is
-// canceled, because its outcome would then be unknown.
+// finish waits for a running renewal, and then settles the reservation. If that takes longer than exitWithin, finish returns and the settlement continues
+// in the background. No call is canceled, because its outcome would then be unknown.
 func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 	var err error // the goroutine owns err and l until done is closed
 	done := make(chan struct{})
@@ -237,7 +239,8 @@ func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 		return err
 	})
 	l.client.cfg.Logger.Warn("a settlement continues in the background", "limit", l.request.Limit, "err", cause)
-	return nil // a caller that charged the usage after an error would count it twice
+	// The settlement continues in the background, so report no error. A caller might react to one by charging the usage, which would count it twice.
+	return nil
 }
 
 // settle records the rest of the usage, and releases the reservation.

@@ -16,7 +16,7 @@ const (
 	slowFor    = time.Minute // how long a longer timeout is remembered; the limit may stop being strict
 	maxTimeout = time.Minute // the longest timeout that a node can request
 
-	probeTimeout = 250 * time.Millisecond // announced to a node to detect strict limits, for which it is too short
+	probeTimeout = 250 * time.Millisecond // a timeout to announce that is too short for strict limits, so that a node reveals them with 428
 )
 
 // slowCalls remembers the calls for which a node has asked for a longer timeout. See api.HeaderTimeout.
@@ -49,8 +49,9 @@ func (c call) namesReservation() bool { return c.operation() == "settle" || c.op
 
 func (c call) takes() bool { return c.operation() == "take" || c.operation() == "reserve" }
 
-// sendInTime sends a call with the timeout that its limit needs. A node that needs a longer timeout responds with 428 without applying the call,
-// which is then repeated. That response also reveals a strict limit, so a take announces a short timeout even if Config.Timeout is set.
+// sendInTime sends a call with the timeout that its limit needs. The call announces the client's timeout in a header. If a strict limit needs a longer
+// one, the node responds with 428 without applying the call, which is then repeated. That response is also how the client learns that a limit is strict,
+// so a take announces the short probeTimeout even if Config.Timeout is set.
 func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
 	if !c.adaptive && !call.takes() {
 		return c.send(ctx, base, call, c.cfg.Timeout, 0)
@@ -77,7 +78,7 @@ func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.
 	return c.sendAsAsked(ctx, base, call, timeout)
 }
 
-// sendAsAsked sends a call. asked is the timeout that a node has requested for it, or 0 if none has.
+// sendAsAsked sends a call. The parameter asked is the timeout that a node has requested for it, or 0 if none has.
 func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked time.Duration) (*http.Response, []byte, error) {
 	if asked == 0 && c.adaptive {
 		return c.send(ctx, base, call, c.cfg.Timeout, c.cfg.Timeout)

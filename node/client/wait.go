@@ -45,7 +45,7 @@ type outcome struct {
 	node   *node  // the node that decided a queued request
 }
 
-// wait repeats a take or a reservation until it is allowed or its time is up. poll makes the call once, without a queue.
+// wait repeats a take or a reservation until it is allowed or its time is up. The function poll makes the call once, without a queue.
 func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (outcome, error) {
 	if r.Queue != nil {
 		return c.waitInQueue(ctx, r, plain, poll)
@@ -69,7 +69,8 @@ func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (o
 	}
 }
 
-// waitInQueue implements wait for a request with a Queue. Each attempt first needs a place from the scheduler.
+// waitInQueue implements Client.wait for a request with a Queue. Before each attempt, it needs the permission of the scheduler, which bounds the number of
+// open waits.
 func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (got outcome, err error) {
 	left := timeLeft(ctx, r.MaxWait)
 	w, err := c.newWaiter(r, plain, left)
@@ -123,8 +124,8 @@ func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	return &queuedJob{id: lineID{tenantID{r.Queue.Tenant, rank}, bucket}, cost: float64(cost), deadline: deadline, woken: make(chan struct{}, 1)}
 }
 
-// awaitPlace blocks until the job gets a place or ends. If it ends because its line must hold back beyond its deadline, retryAfter is the line's
-// remaining Retry-After.
+// awaitPlace blocks until the scheduler allows the job to open a wait on a node, or the job ends. If the job ends because an earlier denial's Retry-After
+// reaches beyond its deadline, retryAfter is what remains of that Retry-After.
 func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, retryAfter time.Duration) {
 	for ctx.Err() == nil {
 		state, wait := c.jobs.check(j, time.Now())

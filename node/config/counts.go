@@ -76,7 +76,8 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// amount reads the name under counts. It is stored in lower case, as the names of parameters are case-insensitive.
+// amount reads the name of the amount in the setting counts. The name is stored in lower case, because the names of request parameters are
+// case-insensitive.
 func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	c := keyword(l.Counts.decode(r, path))
 	switch _, key := r.called[c.value]; {
@@ -95,7 +96,8 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// isParameterName reports whether a request parameter has this name, so that an amount cannot have it. The name tokens is allowed for both.
+// isParameterName reports whether a request parameter has this name, so that an amount cannot have it. The exception is "tokens", which is a parameter and
+// also a valid name for an amount.
 func isParameterName(name string) bool {
 	return name != "tokens" && slices.Contains(reserved, name) || name == "capacity" || name == "refill_rate"
 }

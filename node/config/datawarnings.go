@@ -122,7 +122,8 @@ func kindOf(d *crdt.Definition) string {
 	return "refilling limit"
 }
 
-// displayedKind is kindOf for messages. A sliding window keeps its usage in an edit to a token bucket, so only its name differs.
+// displayedKind is like kindOf, but names sliding windows separately, for messages. kindOf does not distinguish them from token buckets, because an edit
+// from one to the other keeps the usage.
 func displayedKind(d *crdt.Definition) string {
 	if d.Sliding > 0 {
 		return "sliding window"

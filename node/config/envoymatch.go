@@ -23,7 +23,7 @@ func (e *EnvoyEntry) Covers(other EnvoyEntry) bool {
 	case e.Value != "":
 		return e.Value == other.Pattern && !strings.Contains(other.Pattern, "*")
 	case other.Pattern != "":
-		return e.Accepts(other.Pattern) // only a wildcard of e can match a wildcard of other
+		return e.Accepts(other.Pattern) // the pattern is matched as plain text, so each * in it can be matched only by a * in e's pattern
 	}
 	return e.Accepts("*")
 }

@@ -40,7 +40,7 @@ func (l *lenient[T]) decode(r *reader, path string) (value T) {
 	return value
 }
 
-// ignore records a mistake in a setting, and warns of it. The consequence may be empty.
+// ignore records a mistake in a setting, and warns of it. The parameter consequence is a sentence to append to the warning, and may be empty.
 func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
 	r.mistakes = append(r.mistakes, mistake.New(r.say(p.position, "%s", p.text), in))
 	if consequence != "" {
@@ -56,7 +56,8 @@ func (r *reader) ignoreIfEmpty(section string, in mistake.Setting) {
 	}
 }
 
-// tolerate calls read, and turns the errors that it reports into mistakes in a setting. It returns true if there were none.
+// tolerate calls the function read. Any errors that it reports become warnings, and are recorded as mistakes in the given setting. tolerate returns true
+// if there were none.
 func (r *reader) tolerate(in mistake.Setting, consequence string, read func()) bool {
 	earlier := r.problems
 	r.problems = nil

@@ -46,7 +46,7 @@ func (a *at[T]) read(n ast.Node) error {
 	return err
 }
 
-// keyword returns a with its value in lower case, because keywords are case-insensitive.
+// keyword returns a copy of its argument with the value in lower case, because keywords are case-insensitive.
 func keyword(a at[string]) at[string] {
 	a.value = strings.ToLower(a.value)
 	return a

@@ -15,7 +15,7 @@ const (
 	maxSigns   = 200_000 // commas, colons, brackets and lines; a file with 1,000 limits and 1,000 groups has 60,000
 )
 
-// tokenize splits a file into YAML tokens. If the file exceeds a complexity limit, it returns a message in tooMuch and the position in at.
+// tokenize splits a file into YAML tokens. If the file exceeds a complexity limit, it returns a message (tooMuch) and the position at which that happened.
 func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 	signs, line := 0, 1 // count before lexing, because the lexer allocates 250 bytes for each sign
 	for i := range len(text) {

@@ -34,8 +34,8 @@ const (
 	text2 = 2<<3 | uint64(protowire.BytesType)
 )
 
-// readFields calls use with each length-delimited field of a message. Fields that use does not take are left to protobuf, which merges them
-// into m. It returns false if the message is damaged.
+// readFields passes each length-delimited field of a message to the callback. Fields for which the callback returns false are left to protobuf, which
+// merges them into m. readFields returns false if the message is damaged.
 func readFields(b []byte, m proto.Message, use func(tag uint64, text []byte) (taken bool)) bool {
 	for len(b) > 0 {
 		num, kind, n := protowire.ConsumeField(b)

@@ -25,7 +25,8 @@ func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize 
 	if err := protojson.Unmarshal(body, &q); err != nil {
 		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, api.Redact(err.Error()))
 	}
-	// A charge needs the API token, as it does everywhere on the HTTP port. Operators protect charges by restricting the gRPC port alone.
+	// Here a charge needs the API token, as it does everywhere on the HTTP port. Otherwise an operator who restricts only the gRPC port would leave
+	// charges open to anyone.
 	a, err := e.decide(ctx, &q, access.Authorized, authorize)
 	if err != nil {
 		if s, ok := status.FromError(err); ok && s.Code() == codes.Unavailable {

@@ -22,8 +22,8 @@ type Key struct {
 	LockedFor time.Duration // only in Top.Lockouts
 }
 
-// List keeps the highest-ranked keys that were offered to it, in rank order and at most Most of them. Offering a key does not allocate, because it
-// happens under a shard's lock.
+// List keeps the highest-ranked keys that were offered to it, in rank order. The constant Most bounds their number. Offering a key does not allocate,
+// because it happens under a shard's lock.
 type List struct {
 	rows   []Key
 	better func(a, b *Key) bool
@@ -72,7 +72,7 @@ func (t *Top) Add(l *limit.Limit, key string, level crdt.Milli, taken int64) {
 	t.Rank(l, key, limit.Balance{Level: level, Used: max(0, l.Effective()-level), Debt: max(0, -level)}, taken)
 }
 
-// Rank ranks one bucket. taken is its consumption during the window, in millitokens.
+// Rank ranks one bucket. The parameter taken is its consumption during t.Window, in millitokens.
 func (t *Top) Rank(l *limit.Limit, key string, b limit.Balance, taken int64) {
 	if limit.IsOverflow(key) {
 		key = ""

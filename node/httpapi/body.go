@@ -133,8 +133,8 @@ type received struct {
 	err         error
 }
 
-// receive reads the body, if there is one. Handlers call it before they look up limits, because the config may be reloaded while they wait for the
-// client. The body is stored in room if it fits.
+// receive reads the body, if there is one. Handlers call it before they look up limits, because the config may be reloaded while they wait for the client.
+// The body is stored in the buffer room if it fits.
 func receive(w http.ResponseWriter, r *http.Request, room []byte) (body received) {
 	if r.ContentLength != 0 {
 		if types := r.Header["Content-Type"]; len(types) > 0 {

@@ -69,8 +69,8 @@ func (t *transfer) Write(p []byte) (int, error) {
 	return t.w.Write(p)
 }
 
-// receive passes a body of up to most bytes to parse, which should return as soon as the content is wrong. A failed upload takes precedence over
-// the error of parse.
+// receive passes the request's body to the function parse, which should return as soon as the content is wrong. The parameter most is the maximum size of
+// the body in bytes. If the upload fails, receive returns that error instead of the parser's.
 func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
 	if t.r.ContentLength > most {

@@ -45,7 +45,8 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 // operation carries out a request.
 type operation func(*decision.Service, *decision.Request, *decision.Result) error
 
-// callWith is like call, but runs do on the parsed request. audited must be true if do writes to the audit log.
+// callWith is like API.call, but passes the parsed request to the given operation. The parameter audited must be true if that operation writes to the
+// audit log.
 func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
@@ -60,7 +61,7 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 			if audited {
 				c.req.Caller = s.callerOf(r)
 			}
-			if audited && op == decision.Take { // an audited take is a refund
+			if audited && op == decision.Take { // a refund is parsed as the take that it undoes; unlike a real take, it is audited
 				if c.req.Age, err = ageOf(r); err != nil {
 					return 0, err
 				}
@@ -76,7 +77,7 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 	}
 }
 
-// decideCall fills in c.req from the headers, the query and the body, and runs do on it. The caller must have set the name and the key.
+// decideCall fills in c.req from the headers, the query and the body, and runs the given operation on it. The caller must have set the name and the key.
 func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do operation) error {
 	r, takes := c.request, c.req.Op == decision.Take
 	if err := s.checkTimeout(w, r, &c.req); err != nil {
@@ -145,7 +146,7 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	return s.decisions.ParseKeyed(req, args)
 }
 
-// amountArgs returns bodyRules.amounts for a request.
+// amountArgs returns one list for each amount that a request must supply, with the names of the parameters that can supply it. See bodyRules.amounts.
 func (s *API) amountArgs(req *decision.Request) (all [][]string) {
 	amounts := s.decisions.AmountNames(req)
 	if len(amounts) == 0 || len(s.decisions.Limits(req)) == 1 {
@@ -188,7 +189,7 @@ func pathText(r *http.Request, part string) (text string, err error) {
 	return text, nil
 }
 
-// pathExample is decision.Request.Example for calls with a path.
+// pathExample returns an example of a valid URL, for error messages. It implements decision.Request.Example.
 func pathExample(op decision.Op, name string, keys []string) string {
 	if len(keys) == 1 {
 		return "/v1/" + op.String() + "/" + name + "/KEY"

@@ -31,7 +31,8 @@ func quotaOf(t decision.Terms) api.Quota {
 	return q
 }
 
-// appendSpent appends the field spent, if a chain among the asks has paid something.
+// appendSpent appends the JSON field "spent", which lists the tokens that each quota of a spending chain has paid. It appends nothing if no chain has paid
+// for the request.
 func appendSpent(b []byte, res *decision.Result, asks []limiter.Ask) []byte {
 	start := len(b)
 	for i := range asks {
@@ -58,7 +59,7 @@ func (s *API) appendSettledSpent(b []byte, parts []reserve.Settled) []byte {
 	return b
 }
 
-// appendShare adds a member to the field spent, which is b[start:].
+// appendShare adds one quota's tokens to the JSON field "spent", which is b[start:].
 func appendShare(b []byte, start int, name string, tokens int64) []byte {
 	if len(b) == start {
 		b = append(b, `,"spent":{`...)

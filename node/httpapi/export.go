@@ -62,7 +62,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	return reply(w, page)
 }
 
-// exportedLimit returns the named limit as l, and as listed the limit that holds the buckets of the requested window: l itself or l.Previous().
+// exportedLimit returns the named limit, l. Its second result is the limit that holds the buckets of the requested window: l itself or l.Previous().
 func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
 	set := s.Limiter.InForce()
 	switch l = set.Find(name); {

@@ -43,7 +43,8 @@ func TestTopUpsAreListed(t *testing.T) {
 		a.Start()
 		time.Sleep(5 * time.Second)
 		a.Want("GET /v1/topup/credits/ann", `\[{"id":"p0000".*"p0999"[^}]*}\],"next":"p0999"`)
-		a.Want("POST /v1/topup/credits/ann?tokens=5", `"again":true`, "p0999") // must not move the cursor
+		// This retry of the first page's last top-up must not change where the next page starts.
+		a.Want("POST /v1/topup/credits/ann?tokens=5", `"again":true`, "p0999")
 		a.Want("GET /v1/topup/credits?org=ann&after=p0999", `\[{"id":"p1000","tokens":5,"at":"20[^"]*Z","revoked":false},{"id":"p1001"[^}]*"revoked":true}\]}`)
 		a.Want("GET /v1/usage?org=ann", `"latest_top_ups":{"credits":\[({[^}]*},?){10}\]}`)
 		a.Want("GET /v1/topup/credits/bob", `"top_ups":\[\]`)

@@ -23,7 +23,8 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	}
 	unknown, ended := idOfAnother(t, n.Config, 0), idOfAnother(t, n.Config, -10*time.Minute)
 	waiting := idOfAnother(t, n.Config, 0)
-	if _, err := n.Settle(waiting, 0); err != nil { // leaves a placeholder, as a silent member would
+	// Settling an unknown ID leaves a placeholder that waits for the reservation, as happens when the member that made the reservation is unreachable.
+	if _, err := n.Settle(waiting, 0); err != nil {
 		t.Fatal(err)
 	}
 	settle, settled := "/v1/settle/"+found[1], `{"id":"`+found[1]+`","limit":"per-user","key":"alice/1","reserved":80,"used":12,"applied":true,"again":`

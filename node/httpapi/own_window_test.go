@@ -34,7 +34,7 @@ groups: {both: [five, month]}
 	} {
 		a := n.Call(t, c.method, c.path, "")
 		var wire strings.Builder
-		a.Header.Del("Date") // "Wed" would look like a warning
+		a.Header.Del("Date") // the patterns detect a warning by its capital W, which "Wed" also has
 		a.Header.Write(&wire)
 		if text := "HTTP " + a.Status + "\n" + wire.String() + a.Text; !regexp.MustCompile("(?s)" + c.says).MatchString(text) {
 			t.Errorf("%s %s: %s\nwant %s", c.method, c.path, text, c.says)

@@ -40,7 +40,7 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 	return readParamsWith(w, r, "")
 }
 
-// readParamsWith is like readParams, but keeps the value of the body field named nested as raw JSON text.
+// readParamsWith is like readParams, but keeps the value of one body field as raw JSON text. The parameter nested names that field.
 func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
 	return paramsOf(r, receive(w, r, nil), nested)
 }
@@ -112,7 +112,8 @@ func readBool(r *http.Request, name string) (value, given bool, err error) {
 	return text == "true", true, err
 }
 
-// readCount reads an integer from 1 to most from the query. It returns without if the parameter is absent.
+// readCount reads the named query parameter, an integer in the range [1, most]. The argument without is the default, which it returns if the parameter is
+// absent.
 func readCount(r *http.Request, name string, without, most int) (int, error) {
 	query, err := readQuery(r, "?"+name+"="+strconv.Itoa(without))
 	if err != nil || !query.Has(name) {
@@ -125,8 +126,8 @@ func readCount(r *http.Request, name string, without, most int) (int, error) {
 	return n, nil
 }
 
-// unreadable turns a parsing error into a 400 response, with err formatted by format. It returns nil, an *api.Refusal and an *http.MaxBytesError
-// unchanged.
+// unreadable turns a parsing error into a 400 response, whose message is err in the given format. If err is nil, an *api.Refusal or an
+// *http.MaxBytesError, it is returned unchanged.
 func unreadable(err error, format string) error {
 	if err == nil || errors.As(err, new(*api.Refusal)) || errors.As(err, new(*http.MaxBytesError)) {
 		return err

@@ -35,7 +35,7 @@ func (s *API) customerPath(r *http.Request, rest string) (key, value string, err
 	key, value, _ = strings.Cut(text, "=")
 	key = strings.TrimSpace(key)
 	if trimmed := strings.TrimSpace(value); trimmed != value && !s.knows(key, value) {
-		// Surrounding spaces are usually a typo, but a key from a query can contain them.
+		// Surrounding spaces are usually a typo, so drop them. A key from a query can contain spaces, so a known customer keeps them.
 		value = trimmed
 	}
 	if err != nil || key == "" || value == "" {
@@ -225,7 +225,8 @@ func (s *API) accountOf(key, value string) (api.Customer, error) {
 	return s.entryBody(key, value, values[0]), nil
 }
 
-// entryOf is like accountOf, but shows the entry that a change refers to. See account.Entries.
+// entryOf is like accountOf, but shows the stored account that a change refers to. The two can differ after the prefix length of an IP key was edited; see
+// account.Entries.
 func (s *API) entryOf(c *account.Change) (api.Customer, error) {
 	values, _, err := account.Entries(s.accounts, c)
 	if err != nil {
@@ -234,7 +235,7 @@ func (s *API) entryOf(c *account.Change) (api.Customer, error) {
 	return s.entryBody(c.Key, c.Value, values[0]), nil
 }
 
-// entryBody returns the response about the customer key=value, whose entry has the value stored.
+// entryBody returns the response about the customer key=value. The parameter stored is the normalized value under which the customer's account is stored.
 func (s *API) entryBody(key, value, stored string) api.Customer {
 	a := s.Customers.Account(strings.ToLower(key), stored)
 	body := s.customerBody(&a)

@@ -67,7 +67,7 @@ var (
 	jsonField    = newFixedField("Content-Type", "application/json")
 )
 
-// writeHead writes the status and the header fields of a decision, with one more field, and returns the status.
+// writeHead writes the status, the header fields of a decision and the additional field in its last parameter. It returns the status.
 func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options, more *fixedField) int {
 	if direct, ok := w.(headers.Adder); ok {
 		direct.AddHeader(more.name, more.text)

@@ -40,7 +40,8 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 				return errCallerGone
 			}
 			if err == nil && op == decision.Reserve && res.Allowed && s.decisions.MayBeStrict(req) {
-				// No 428 response has told the client which timeout the settlement needs.
+				// Settling on a strict limit needs a longer timeout. A client usually learns that from a 428 response to its reservation, but a queued one
+				// has received none, so announce the timeout here.
 				w.Header()[api.HeaderTimeout] = []string{strconv.Itoa(strictTimeout)}
 			}
 			return err

@@ -111,7 +111,8 @@ func (j *jsonRecord) first(candidates []path) (empty gjson.Result) {
 	return empty
 }
 
-// attribute returns the value of an attribute. It uses the path from Config.Fields if there is one, and otherwise own, the format's default paths.
+// attribute returns the value of an attribute. It uses the path from Config.Fields if there is one. Otherwise it uses the format's default paths, which
+// are in the parameter own.
 func (j *jsonRecord) attribute(name string, own []path) gjson.Result {
 	mapped := j.fields[name]
 	switch {

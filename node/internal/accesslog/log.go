@@ -39,9 +39,9 @@ type Log struct {
 
 	newest     int64 // the latest time so far
 	newestLine int
-	released   int64    // the time of the last entry that was moved from waiting to ready
+	released   int64    // the time of the last entry that was moved from l.waiting to l.ready
 	waiting    []second // in ascending order
-	size       int      // of waiting, in bytes
+	size       int      // the size of l.waiting, in bytes
 	maxSize    int
 	ready      []Entry // sorted; Merge takes them from the front
 	expected   int     // capacity to allocate for the next new second: the size of the last released one
@@ -53,7 +53,7 @@ type SkippedLine struct {
 	Text, Reason string
 }
 
-// second holds the entries whose times fall in the same second, in line order.
+// The type second holds the entries whose times fall in the same second, in line order.
 type second struct {
 	start   int64
 	entries []Entry

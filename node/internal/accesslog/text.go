@@ -88,7 +88,8 @@ func (t *textRecord) request() (request, error) {
 	}, nil
 }
 
-// mapped returns the line's user if Config.Fields maps the attribute to RemoteUser, and otherwise own. JSON paths do not apply to this format.
+// mapped returns the line's user if Config.Fields maps the named attribute to RemoteUser. Otherwise it returns the parameter own, the attribute's usual
+// value. JSON paths do not apply to this format.
 func (t *textRecord) mapped(name, own string) string {
 	if t.fields[name] == RemoteUser {
 		return stated(unescape(t.user))

@@ -98,7 +98,8 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
 	})
 	records.flush()
-	// The buckets are sent before the account records, so that a peer also refills its copies at the old rate.
+	// Replan has refilled the buckets at the old plan's rate up to now. Send them before the account records, so that a peer also refills its copies at
+	// the old rate before it learns of the new plan.
 	s.addBuckets(&w, buckets, keys)
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
@@ -219,8 +220,8 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	return append(updates, s.leftovers(c, network, values)...), nil
 }
 
-// overridesOf validates the overrides of a change and returns the registers to write. If c.Clear is set, the result also removes the other
-// overrides of the account that is stored under value.
+// overridesOf validates the overrides of a change and returns them in their stored form. If c.Clear is set, the result also removes the other overrides of
+// the account that the parameter value identifies.
 func (s *Service) overridesOf(c *Change, value string, n network, v versions) (overrides []ledger.Override, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
 		o, err := s.override(c, name, value)

@@ -23,8 +23,9 @@ type Erased struct {
 
 // Erase discards a customer's account, grants, usage and reservations on all nodes.
 //
-// The tombstone is stamped near the end of an upcoming second, because reservations record their creation time only to the second. Erase
-// returns after that time has passed. As a result, everything from before the call is discarded, and all usage after it counts.
+// The erasure is recorded in a tombstone, and all of the customer's data from before the tombstone's time is discarded. That time is near the end of an
+// upcoming second, because reservations record their creation time only to the second. Erase returns after that time has passed. As a result, everything
+// from before the call is discarded, and all usage after it counts.
 func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
@@ -58,7 +59,8 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	return out, err
 }
 
-// sourcesOf returns the limits that have a key part with this name, and their lockouts.
+// sourcesOf returns the set of limits that have a key part with this name, including the internal limits that store their lockouts. An erasure records
+// that set.
 func (s *Service) sourcesOf(key string) ledger.Sources {
 	all := ledger.NoSources
 	for _, l := range s.Limiter.InForce().All {
@@ -73,8 +75,8 @@ func (s *Service) sourcesOf(key string) ledger.Sources {
 	return all
 }
 
-// FinishErasures discards the data of all erased customers and returns the number of tombstones that have arrived. Snapshots call it because
-// Run may not have processed the latest tombstones yet.
+// FinishErasures discards the data of all erased customers and returns the number of erasures that this node has received. Snapshots call it because the
+// background loop in Service.Run may not have processed the latest erasures yet.
 func (s *Service) FinishErasures() uint64 {
 	count := s.Customers.ErasureCount()
 	if s.finished.Load() != count {

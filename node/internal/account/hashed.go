@@ -28,8 +28,9 @@ func NamedByHash(s *Service, customer string) bool {
 	return key.IsHash(value) && s.isHashed(name)
 }
 
-// orHash returns the hash as the only value if value already is a hash, and otherwise returns counted, the normalized forms of value. A
-// value is a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer only when read as a hash.
+// orHash checks whether a customer's value is already a hash. If so, it returns only that hash. Otherwise it returns the parameter counted, which holds
+// the value's normalized forms. A value is a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer only when read as
+// a hash.
 func (s *Service) orHash(name, value string, counted []string) ([]string, error) {
 	if !s.isHashed(name) {
 		return counted, nil
@@ -131,7 +132,7 @@ func OnlyHashed(s *Service, name string) bool {
 	return s.isHashed(name)
 }
 
-// isLiteral reports whether counted, a normalized value of the change, looks like a hash but is a plain value of an unhashed key.
+// isLiteral reports whether a normalized form of c.Value (the parameter counted) looks like a hash, but is a plain value of a key that no limit hashes.
 func (s *Service) isLiteral(c *Change, counted string) bool {
 	return key.IsHash(counted) && strings.Contains(strings.ToLower(c.Value), counted) && !s.isHashed(c.Key)
 }

@@ -42,7 +42,7 @@ type Committed struct {
 	Record []byte // a batch of RecordsKind
 }
 
-// isStrictQuota reports whether the limit is a strict quota, whose grants must be written through the log.
+// isStrictQuota reports whether the limit is a strict quota, whose top-ups must be written through the Raft log.
 func (s *Service) isStrictQuota(limit string) bool {
 	l := s.Limiter.Find(limit)
 	return s.log != nil && l != nil && l.Strict && l.Window != crdt.NoWindow
@@ -69,8 +69,8 @@ func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Grant
 	return out.Granted, nil
 }
 
-// DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting record to commit, which must apply it. No
-// state changes before that. The caller must serialize writes to the same grant.
+// DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting record to the function commit, which must apply it. No
+// state changes before that. The caller must serialize writes to the same top-up.
 func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Committed, error) {
 	d, err := s.decide(w)
 	if err != nil {

@@ -83,8 +83,8 @@ func (s *Service) clientBits(name string, a netip.Addr) (lengths []int) {
 // BlockedNetwork returns the name of a larger blocked network that contains the customer, or "" if there is none. value must be a result of Values.
 func (s *Service) BlockedNetwork(key, value string) string { return BlockedBy(s, key, value, value) }
 
-// BlockedBy returns the name of the smallest block that covers value, an address or a network, or "" if there is none. It leaves out the
-// customer's own entry, whose value is shown. It is not a method, because that would make it part of the public API.
+// BlockedBy returns the name of the smallest block that covers an address or a network (the parameter value), or "" if there is none. It leaves out the
+// customer's own entry, which the parameter shown identifies. It is not a method, because that would make it part of the public API.
 func BlockedBy(s *Service, name, value, shown string) string {
 	client, own := key.ParseNetwork(value), key.ParseNetwork(shown).Bits()
 	lengths := s.clientBits(name, client.Addr())
@@ -108,9 +108,9 @@ func (s *Service) isUncounted(name, value string) bool {
 	return lengths != nil && !slices.Contains(lengths, network.Bits())
 }
 
-// Entries returns the values of the entries that a change writes, or that a read shows if c changes nothing. These are the results of Values,
-// unless c refers to an entry from before an edit of the key's prefix length. The result is the same before and after the change. Entries is
-// not a method, because that would make it part of the public API.
+// Entries returns the values that identify the stored accounts which c writes, or which a read shows if c changes nothing. These are normally the results
+// of Service.Values. But after the prefix length of an IP key was edited, c may refer to an account that was stored with the old length, and Entries then
+// returns that one. The result is the same before and after c is applied. Entries is not a method, because that would make it part of the public API.
 func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) {
 	values, orphaned, err = s.Values(c.Key, c.Value)
 	if err != nil || !s.isUncounted(c.Key, c.Value) {
@@ -123,7 +123,8 @@ func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) 
 	return values, orphaned, nil
 }
 
-// meansPart reports whether a change refers to the entry of part, an address or a network inside a client, and not to that of the client.
+// meansPart reports which of two stored accounts a change refers to. The parameter client is a network that a limit counts as one client, and the
+// parameter part is an address or a smaller network inside it. The result is true for the account of the smaller one.
 func (s *Service) meansPart(c *Change, part, client string) bool {
 	assigns := c.Plan != nil && *c.Plan != ""
 	for _, o := range c.Overrides {
@@ -140,16 +141,17 @@ func (s *Service) meansPart(c *Change, part, client string) bool {
 	case c.Blocked != nil && *c.Blocked != "":
 		return false
 	}
-	// The entry has expired or was removed, and a repeated removal must not reach the client. An address without a prefix length is also the
-	// usual name for its client, so it has that meaning again after the client's next change.
+	// The smaller network's entry has expired or was removed. Repeating that removal must not clear the account of the whole client. But an address
+	// without a prefix length is also the usual name for the whole client, so it means the client again once the client's account has changed.
 	isRemoval := c.Blocked != nil || c.Plan != nil || c.Overrides != nil
 	current := s.Customers.Account(c.Key, client)
 	changedSince := current.Changed().Time().After(old.Changed().Time())
 	return isRemoval && (strings.Contains(c.Value, "/") || !changedSince)
 }
 
-// coversAll reports whether the block that a change writes under value is meant for every address in it, in every limit. That holds for
-// the smallest of the change's entries. The other entries are only for the limits that count by them.
+// coversAll reports whether the block that a change writes for one network (the parameter value) applies to every address in it, in every limit. A change
+// writes one entry for each prefix length that limits use, and only the smallest network applies everywhere. Each wider one applies only to the limits
+// that count it as one client.
 func (s *Service) coversAll(c *Change, value string, values []string) bool {
 	own, isNetwork := limit.ParseNetwork(value)
 	if !isNetwork || s.clientBits(c.Key, own.Addr()) == nil {
@@ -158,8 +160,8 @@ func (s *Service) coversAll(c *Change, value string, values []string) bool {
 	return !slices.ContainsFunc(values, func(other string) bool { return key.ParseNetwork(other).Bits() > own.Bits() })
 }
 
-// leftovers returns updates that also lift the block, or clear the account, of entries that store the network under a spelling that no limit
-// uses. Such entries were written by a release that did not normalize networks.
+// leftovers handles a change that unblocks a network or clears its account. A release that did not normalize networks may have stored the same network
+// under a spelling that no limit uses. leftovers returns the updates that apply the change to those entries too.
 func (s *Service) leftovers(c *Change, n network, values []string) (updates []ledger.Update) {
 	if !n.IsValid() || c.Blocked == nil || *c.Blocked != "" {
 		return nil

@@ -57,9 +57,9 @@ type Service struct {
 	finished atomic.Uint64 // see FinishErasures
 }
 
-// InOneSet calls read, and repeats the call if the limits were reloaded meanwhile, so that all lookups in read see the same limits. read
-// must have no side effects. Reloads are rare, and retrying avoids passing the set of limits to every helper. Decisions cannot be retried
-// because they change buckets, so they use decision.Request.Set instead.
+// InOneSet calls the function read, and repeats the call if the limits were reloaded meanwhile, so that all lookups in one call see the same limits. The
+// function must have no side effects. Reloads are rare, and retrying avoids passing the set of limits to every helper. Decisions cannot be retried because
+// they change buckets, so they use decision.Request.Set instead.
 func InOneSet[T any](l *limiter.Limiter, read func() (T, error)) (T, error) {
 	for {
 		before := l.InForce().Set
@@ -117,7 +117,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 // AwaitStart exports awaitStart for callers that read state before they write. It is not a method, because that would make it part of the public API.
 func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
-// waitUntil reports whether done returns true within two seconds.
+// waitUntil polls the given function, and reports whether it returns true within two seconds.
 func waitUntil(ctx context.Context, done func() bool) bool {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	for waited := time.Duration(0); !done(); waited += step {

@@ -19,7 +19,7 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// retryFor is the minimum time for which a grant is kept, so that a retried top-up counts only once. The API promises one week.
+// retryFor is the minimum time for which the record of a top-up (a grant) is kept, so that a retried top-up counts only once. The API promises one week.
 const retryFor = 8 * 24 * time.Hour
 
 // TopUp is a request to raise the capacity of a quota for one key until the current window ends.
@@ -168,15 +168,17 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }
 
-// unmute starts a new webhook epoch after a top-up has been written, if the markers of earlier webhooks would suppress new ones.
+// unmute runs after a top-up has been written. A bucket has markers that record which webhooks were sent, so that none is repeated. If they would suppress
+// the webhooks for the new capacity, unmute clears them.
 func (s *Service) unmute(d *grantDecision) {
 	if d.isMuted {
 		limiter.StartEpoch(s.Limiter, d.quota, d.name.Key)
 	}
 }
 
-// markersCover reports whether, after a top-up, the markers of webhooks that were sent at a higher capacity would suppress quota.exhausted
-// or all warn_at events. It ignores the warnings of a lifetime quota, whose marker is meant to stay in effect across purchases.
+// markersCover reports whether a bucket's markers would suppress quota.exhausted or all warn_at events after a top-up. A marker records the highest level
+// at which a webhook was sent, and suppresses the same event up to that level. That matters if the capacity was higher earlier. The warnings of a lifetime
+// quota are ignored, because their marker is meant to stay in effect across purchases.
 func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli) bool {
 	l, b := s.Limiter.CopyBucket(quota, key)
 	if l == nil || l.Unlimited {
@@ -216,12 +218,13 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	return g
 }
 
-// repeat returns a new copy of g that records a retry, or nil if none should be stored. Copies of a grant count only once. The copy matters
-// if the customer was erased without this node's knowledge: the request is then a new top-up, and the newer copy survives the tombstone. If
-// there was no erasure, a revoked grant stays revoked.
+// repeat returns a new copy of the top-up g that records a retry, or nil if none should be stored. Copies of a top-up count only once. The copy matters if
+// the customer was erased without this node's knowledge: the request is then a new top-up, and the copy survives because it is newer than the erasure. If
+// there was no erasure, a revoked top-up stays revoked.
 func (s *Service) repeat(g *ledger.Grant) *ledger.Grant {
 	l := s.Limiter.Find(g.Limit)
-	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after a config edit, a copy with an earlier window would move the grant there
+	// An edit may have made the current window start before that of g. A copy would then move the top-up into the current window.
+	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window {
 		return nil
 	}
 	return new(s.newGrant(l, g.GrantName, g.Amount.Whole()))

@@ -74,8 +74,8 @@ func (v versions) require(feature string) error {
 	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
 }
 
-// withVersions calls try with the members' versions. If try returns errVersionUnknown, withVersions waits up to two seconds for the missing
-// versions and calls try again. If they are still unknown, it returns a 503 error.
+// withVersions passes the members' versions to the function try. If that returns errVersionUnknown, withVersions waits up to two seconds for the missing
+// versions and calls it again. If they are still unknown, it returns a 503 error.
 func (s *Service) withVersions(ctx context.Context, try func(versions) error) error {
 	v := s.versions()
 	if err := try(v); !errors.Is(err, errVersionUnknown) {

@@ -145,7 +145,7 @@ func (l *Log) Answer(encoded []byte) ([]byte, error) {
 
 // answer is the response that all deliveries of one request share.
 type answer struct {
-	done    chan struct{} // closed when encoded is set
+	done    chan struct{} // closed when the field encoded is set
 	encoded []byte
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/strict"
 )
 
-// execute decides a request on the leader of its term, and commits it in that term.
+// execute decides a request on the Raft leader. It commits the result only in the Raft term that the request names.
 func (l *Log) execute(req *request) response {
 	name := ledger.GrantName{Limit: req.Limit, Key: req.Key, ID: req.ID}
 	if !l.lock(name) {

@@ -1,5 +1,6 @@
-// Package counter identifies what a limit counts in. A limit keeps its name through edits and from one window to the next, but its usage,
-// estimates and top-ups stay with the counter in which they were recorded.
+// Package counter identifies the counter in which a limit records usage. A quota gets a new counter for each window, and some edits, such as a change of
+// the limit's kind, also start a new one. The limit keeps its name, but its usage, estimates and top-ups stay with the counter in which they were
+// recorded.
 package counter
 
 import (
@@ -21,12 +22,12 @@ const (
 	Quota
 )
 
-// ID identifies a counter among all that have had the name of one limit.
+// ID distinguishes the counters that a limit with one name has had over time.
 type ID struct {
 	Kind   Kind
-	Clock  crdt.Policy // of a token bucket, whose times mean nothing on another refill clock
-	Window uint32      // of a quota: the first generation of its window, which identifies the minute of its start. Top-ups store it
-	Second uint8       // of a quota: the second of that minute
+	Clock  crdt.Policy // token buckets only: selects the refill clock; times on different clocks cannot be compared
+	Window uint32      // quotas only: crdt.Generation of the window's start, which identifies its minute; top-ups store it
+	Second uint8       // quotas only: the second within that minute at which the window starts
 }
 
 // Of returns the counter of a limit. For a quota, start selects the window. It is ignored otherwise.
@@ -40,7 +41,7 @@ func Of(d *crdt.Definition, start time.Time) ID {
 	return ID{Kind: Quota, Window: crdt.Generation(start), Second: uint8(start.Second())}
 }
 
-// The codes of the counters that are not quotas. They are below the first generation of any window.
+// These are the results of ID.Code for counters that are not quotas. A quota's code is its ID.Window, which is always larger.
 const (
 	concurrencyCode      = 1
 	firstTokenBucketCode = 2
@@ -71,7 +72,7 @@ func FromCode(code uint32) ID {
 	return ID{Kind: Quota, Window: code / crdt.Generations * crdt.Generations}
 }
 
-// Lineage returns a hash that is the same for all of a quota's consecutive counters, and changes with any edit that gives a limit other counters.
+// Lineage returns a hash that stays the same from one window of a quota to the next, but changes with any edit that makes the limit start a new counter.
 // Lockouts store it, because they outlast windows. It is never 0.
 func Lineage(d *crdt.Definition) uint32 {
 	var text string

@@ -10,10 +10,12 @@ import (
 // A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed without a leader. Their responses say whether
 // the usage is in the log.
 
-// Applied returns the value of the response field "applied", which says whether such usage is committed. It is nil for all other requests.
+// Applied returns the value of the response field "applied". For a charge on a strict limit, or a strict take of an unlimited customer, it says whether
+// the usage is committed to the Raft log. It is nil for all other requests.
 func Applied(res *Result) *bool { return res.applied }
 
-// unpaidRecords is implemented in reserve/owed.go.
+// unpaidRecords gives access to unpaid usage, which a node has accepted but the leader of strict limits has yet to charge. It is implemented in
+// reserve/owed.go.
 type unpaidRecords interface {
 	IsUnpaid(op *limiter.Operation) bool
 	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket
@@ -22,7 +24,8 @@ type unpaidRecords interface {
 
 func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations).(unpaidRecords) }
 
-// KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups or unpaid usage there.
+// KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups, a lockout, or usage that the leader of strict limits
+// has yet to charge.
 func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	keys := append(s.Limiter.IdleGrantees(l), limiter.IdleLockouts(s.Limiter, l)...)
 	if !l.InFlight && s.Reservations != nil {
@@ -54,9 +57,9 @@ func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
 	return buckets
 }
 
-// commitUnlimited commits to the log the takes without an idempotency key that this node has counted for unlimited customers, and sets their field
-// applied. It sends the buckets rather than the takes, because merging a bucket is idempotent. If a forwarded take got no response, this node could
-// not tell whether to count it or to drop it.
+// commitUnlimited commits strict takes of unlimited customers to the Raft log, and records in each Result.applied whether that succeeded. It handles the
+// takes without an idempotency key, which this node has already counted. It sends the leader the buckets rather than the takes, because merging a bucket
+// twice is harmless. If a forwarded take got no response, this node could not tell whether to count it or to drop it.
 func (s *Service) commitUnlimited(takes ...*Result) {
 	if !s.Limiter.HasStrict() {
 		return

@@ -61,7 +61,7 @@ func (args Args) Only(kind string, names []string) error { return args.only(kind
 func (args Args) only(kind string, names []string, show func(string) string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			if a.Bare { // a bare name may be a secret key, and command lines do not need it in the message
+			if a.Bare { // a name without "=" may really be a secret key, so keep it out of the error message
 				show = api.Redact
 			}
 			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
@@ -105,7 +105,7 @@ func appendAmountNames(names []string, limits []*limiter.Limit) []string {
 	return names
 }
 
-// ParseTokens parses a whole number of tokens from least to crdt.MaxUsed. name is the argument's name for the error message.
+// ParseTokens parses a whole number of tokens in the range [least, crdt.MaxUsed]. The parameter name identifies the argument in the error message.
 func ParseTokens(name, text string, least int64) (int64, error) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
@@ -154,7 +154,7 @@ func (s *Service) argNames(req *Request, names []string) []string {
 	switch req.Op {
 	case Reserve:
 		names = appendNew(names, "ttl")
-	case Read: // so that the URL of any other operation can be read
+	case Read: // a read accepts the parameters of all other operations, so that callers can reuse their queries
 		names = appendNew(names, "tokens", "ttl", "capacity", "refill_rate")
 	}
 	names = appendAmountNames(names, limits)
@@ -223,8 +223,8 @@ func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	}
 	keys := appendKeyNames(nil, limits)
 	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-		// The request has no key, so do not redact the name. Command lines recognize that "a=b" is a key and not a parameter by a message
-		// that begins with the whole name and a colon.
+		// The request has no key, so the unknown argument may be a key that contains "=", such as a=b. The command line detects that case by an error
+		// message that begins with the whole name and a colon, so do not redact the name.
 		return args.only("parameter", s.ArgNames(req), strings.Clone)
 	}
 	return err
@@ -259,7 +259,7 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 			req.Key = word
 		default:
 			word = "…"
-			if named && strings.Trim(value, "=") != "" { // either word may be the secret key
+			if named && strings.Trim(value, "=") != "" { // either this word or the one already read as the key may be a secret, so hide the value
 				word = api.Redact(name) + "=…"
 			}
 			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))
