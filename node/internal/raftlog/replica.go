@@ -23,7 +23,7 @@ type Replica struct {
 	store    *Store
 	logID    uint64
 	self     Member
-	replayTo uint64 // the commit index at the start
+	replayTo uint64 // the store's commit index when the replica started
 
 	wake     chan struct{} // signals that there is input for the session
 	status   atomic.Pointer[Status]
@@ -128,7 +128,7 @@ func (r *Replica) awaitDisk(ctx context.Context) bool {
 			r.lastWrite = time.Since(began)
 			if r.Status().Err != nil {
 				r.cfg.Logger.Info("the log of strict decisions can be written again")
-				r.takeInbox() // the messages are stale
+				r.takeInbox() // discard the messages, which become stale while the disk is failing
 			}
 			return true
 		}
@@ -236,7 +236,8 @@ func (r *Replica) SetVoters(nodes []string) {
 	}
 }
 
-// Leave hands over leadership, and waits until the replica is removed, has to keep its vote, or ctx ends. The replica does not join again.
+// Leave hands over leadership, and asks for this replica to be removed from the log's members. It returns when that has happened, when the other voters
+// need this replica's vote, or when ctx ends. The replica does not join again.
 func (r *Replica) Leave(ctx context.Context) (removed bool) {
 	r.leaving.Store(true)
 	notify(r.wake)

@@ -114,10 +114,11 @@ func TestFailoverTakesOneElection(t *testing.T) {
 	}
 }
 
-// The voters that fail sort first by name, so they would have the first turns, and only the last voter has the last entry.
+// Voters campaign in the order of their names, and the two that fail here would be first. Only the last voter has the last entry. The election must wait
+// neither for the failed voters nor for those with a shorter log.
 func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
 	for name, test := range map[string]struct {
-		drops  func(from, to bool) bool // by whether the sender and the recipient have failed
+		drops  func(from, to bool) bool // whether to drop a message, given whether its sender and its recipient have failed
 		within time.Duration
 	}{
 		"cut off":   {func(from, to bool) bool { return from || to }, 2000 * time.Millisecond},
@@ -189,7 +190,7 @@ func TestFullLogStopsGrowingUntilSnapshot(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.limits = &limits{large: 1, full: 20 * entryOverhead}
 		leader, followers := c.found("a", "b", "c")
-		set(c, &followers[0].copyTime, time.Hour) // a copy would also truncate its log
+		set(c, &followers[0].copyTime, time.Hour) // delay state copies, because one would also truncate the follower's log
 		for range 10 {
 			c.commit(10, leader)
 			c.snapshot(leader, followers[1])

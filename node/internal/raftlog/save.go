@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// locked calls do while holding the lock s.io. It returns errHung if ctx ends before the lock is free.
+// locked calls the function do while holding the lock s.io. It returns errHung if ctx ends before the lock is free.
 func (s *Store) locked(ctx context.Context, do func() error) (err error) {
 	select {
 	case s.io <- struct{}{}:
@@ -44,7 +44,7 @@ func recoverAsLost(err *error) {
 	}
 }
 
-// edit calls change on the in-memory log while holding mu, and signals a new commit index or a large log.
+// edit applies the function change to the in-memory log while holding mu. It signals if the commit index has risen, or if the log has grown large.
 func (s *Store) edit(change func(*contents)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

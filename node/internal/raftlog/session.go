@@ -32,7 +32,7 @@ type session struct {
 	election   election
 	catchUp    catchUp
 	membership membership
-	pins       map[string]pin // by follower
+	pins       map[string]pin // by follower: the entries that stay in memory for it
 }
 
 // runSession runs Raft until ctx ends or the leader resigns, and then returns nil. It returns an error if the disk fails or Raft panics. If
@@ -277,7 +277,7 @@ func (s *session) isFull() bool {
 }
 
 func (s *session) advance(e *pb.Entry) {
-	if e.GetIndex() <= s.applied.index { // a state copy has already covered this entry
+	if e.GetIndex() <= s.applied.index { // a copy of a peer's state has already delivered the effects of this entry
 		return
 	}
 	s.applied = s.applied.after(e)

@@ -69,9 +69,8 @@ func NewStore(dir string, log *slog.Logger) *Store {
 // drops entries. Call SetExtra before Load.
 func (s *Store) SetExtra(encode func() []byte) { s.extra = encode }
 
-// Load reads the log from the directory and returns the extra state that was saved last. It must be called before any change. intact reports
-// whether the snapshot that the log builds on was restored. If intact is nil, the store ignores the directory and keeps the log only in
-// memory.
+// Load reads the log from the directory and returns the extra state (see SetExtra) that was saved last. It must be called before any change. The function
+// intact reports whether the snapshot that the log builds on was restored. If it is nil, the store ignores the directory and keeps the log only in memory.
 func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	defer close(s.loaded)
 	if intact == nil {
@@ -145,11 +144,11 @@ func (s *Store) Entries() (entries []Entry) {
 	return entries
 }
 
-// Create durably replaces the log and its seal.
+// Create durably replaces the stored log with a new one that starts from o. It also undoes an earlier Seal.
 func (s *Store) Create(ctx context.Context, o Origin) error {
 	h := header{log: o.Log, self: o.Self, note: slices.Clone(o.Note)}
 	if len(o.Voters) > 0 {
-		// Index 1 represents the founding state and has no entry, so a replica that starts empty always needs a state copy.
+		// Index 1 stands for the state with which the log was created, and has no entry. So a replica that starts empty always has to copy a peer's state.
 		h.base = position{index: 1, term: max(o.Term, 1), members: slices.Clone(o.Voters)}
 	}
 	return s.await(ctx, func() error { return s.reset(h) })
@@ -171,7 +170,7 @@ func (s *Store) SetNote(ctx context.Context, note []byte) error {
 	})
 }
 
-// Discard durably empties the store, including its seal.
+// Discard durably empties the store, and undoes an earlier Seal.
 func (s *Store) Discard(ctx context.Context) error {
 	return s.await(ctx, func() error { return s.reset(header{}) })
 }

@@ -152,7 +152,7 @@ func (s *session) tickWriter() error {
 		w.next.sync = w.next.sync || sync
 	}
 	hungAfter := min(max(4*s.lastWrite, minHungAfter), maxHungAfter)
-	if countVoters(s.applied.members) < 3 { // the others cannot continue without this replica
+	if countVoters(s.applied.members) < 3 { // the other voters have no majority without this replica, so wait for the disk as long as allowed
 		hungAfter = maxHungAfter
 	}
 	if w.current != nil && s.writeTime() > hungAfter {

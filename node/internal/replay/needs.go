@@ -44,7 +44,7 @@ func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need)
 		return []need{needOf(key.Claim, "", wanted)}
 	}
 	for _, attribute := range rule.Needs() {
-		if attribute == api.AttrHeader+"x-forwarded-for" && !readsForwardedFor(d) { // a log has the client's own address
+		if attribute == api.AttrHeader+"x-forwarded-for" && !readsForwardedFor(d) { // the client's address, which every log has, stands in for this header
 			continue
 		}
 		kind := strings.SplitAfterN(attribute, ".", 2)[0]

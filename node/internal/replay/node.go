@@ -78,7 +78,7 @@ func (n *node) sweep(keys int) {
 	n.shard, n.requests = (n.shard+1)%store.Shards, 0
 }
 
-// enforced returns d as a replay plays it: not in shadow mode, not strict (so that it needs no leader), and with room for a bucket for every key.
+// enforced returns the limit d as a replay uses it: not in shadow mode, not strict (so that it needs no leader), and with room for a bucket for every key.
 func enforced(d crdt.Definition) crdt.Definition {
 	d.Strict, d.Shadow, d.MaxBuckets = false, false, maxBuckets
 	return d

@@ -23,7 +23,7 @@ const reasonNoKey = "the request lacks the key, repeats it or has an invalid one
 // player decides the requests of a log. It repeats the steps of decision.Service instead of calling it, because it must skip the limits of a group that
 // it cannot evaluate from the log.
 type player struct {
-	limits  []crdt.Definition // all limits of the config, as modified by enforced
+	limits  []crdt.Definition // all limits of the config, after conversion by the function enforced
 	tallies []*tally          // one for each limit that is played, in the order of their names
 	groups  []group
 	wanted  accesslog.Config
@@ -99,7 +99,7 @@ func (p *player) start(now time.Time) (err error) {
 		if g.members[0].limit.Then == "" {
 			continue
 		}
-		// A chain needs its own limiter, because the quotas that it spends are also played alone.
+		// A spending chain needs its own limiter. Its quotas are also replayed one by one, and the two replays must not share buckets.
 		if g.limiter, err = p.node.addLimiter(p.limits); err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (p *player) decide(g *group, e *accesslog.Entry, subject *match.Request) {
 	}
 }
 
-// ask adds a take for one key, unless the key is exempt.
+// ask adds a take from the bucket of key k to the current request, unless the key is exempt.
 func (p *player) ask(g *group, t *tally, k *key.Key) {
 	a := limiter.Ask{Key: k.Bucket, Decision: limiter.Decision{Limit: g.limiter.Find(t.limit.Name), Cost: 1}}
 	a.Prepare(g.limiter, k)
@@ -184,7 +184,7 @@ func (p *player) ask(g *group, t *tally, k *key.Key) {
 	}
 }
 
-// count records the decided asks.
+// count adds the results of the current request's takes to the tallies of their limits.
 func (p *player) count() {
 	var lastDenied *tally // a request with several keys is one denial
 	for i, t := range p.askers {
@@ -202,7 +202,8 @@ func (p *player) count() {
 	}
 }
 
-// needed repeats an ask on the limit's twin, and returns the smallest capacity that would allow it.
+// needed returns the smallest capacity that would allow the take a. To find it, it repeats the take on a copy of the limit with unlimited capacity; see
+// the function twin.
 func (p *player) needed(a *limiter.Ask) int64 {
 	l := p.twins.Find(a.Limit.Name)
 	asks := []limiter.Ask{{Key: a.Key, Decision: limiter.Decision{Limit: l, Cost: 1}}}

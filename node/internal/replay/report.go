@@ -41,7 +41,7 @@ type Needed struct {
 	P99 int64 `json:"p99"`
 	Max int64 `json:"max"`
 
-	// Histogram counts the keys that need 1, 2, 3 to 4, 5 to 8, and so on.
+	// Histogram counts the keys that need a capacity of 1, 2, 3 to 4, 5 to 8, and so on.
 	Histogram []int `json:"-"`
 }
 
@@ -78,7 +78,7 @@ type tally struct {
 	conditionNeeds, decisionNeeds []need
 
 	requests, denied int
-	unknown          map[string]int // by reason
+	unknown          map[string]int // the number of requests that could not be decided, by reason
 	keys             map[string]*keyTally
 }
 

@@ -56,8 +56,8 @@ func exactLogReport(hits []hit, capacity int, window time.Duration) LimitReport 
 	return r
 }
 
-// The log has whole seconds, and the cells of these windows are shorter than a second. So no cell joins requests of different times, and the
-// result is exact.
+// A sliding window counts requests in time slices, called cells. Here the timestamps are whole seconds and the cells are shorter than a second, so no cell
+// mixes requests of different times, and the result is exact.
 func TestASlidingWindowMatchesAnExactLog(t *testing.T) {
 	format := logFormats["common"]
 	hits := traffic(3, 8000, format.unit)
@@ -71,7 +71,8 @@ func TestASlidingWindowMatchesAnExactLog(t *testing.T) {
 	}
 }
 
-// With milliseconds, a cell joins several requests, and each of them can count for up to 33/32 of the window.
+// A sliding window counts requests in time slices of 1/32 of its length. With millisecond timestamps, a slice mixes requests of different times, so a
+// request can count for up to 33/32 of the window.
 func TestTheNeededCapacityOfASlidingWindowIsTheSmallestThatDeniesNothing(t *testing.T) {
 	format := logFormats["envoy"]
 	hits := traffic(4, 4000, format.unit)

@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// quickFill is the refill time up to which one second of requests is a large part of a bucket. For such limits, timestamps in whole seconds make the
-// result imprecise.
+// A bucket that refills completely within quickFill is so small that the timing of requests within one second matters. For such limits, timestamps in
+// whole seconds make the result imprecise.
 const quickFill = 10 * time.Second
 
 // warnings returns what may make a report misleading.

@@ -20,7 +20,7 @@ const (
 // Gate holds calls until a node has started. Each of its two timeouts is shared by all calls, so a node that does not start delays its program only
 // once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
 type Gate struct {
-	holds atomic.Bool // Wait has to look at the fields below
+	holds atomic.Bool // false while the gate is open, so that Wait can return without locking
 
 	mu       sync.Mutex
 	log      *slog.Logger // nil unless Close was called

@@ -10,16 +10,17 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// A bucket that no active limit holds is set aside: it stays in the table and in the stores, so that a revert finds it again. Every such bucket goes
-// through Store.place, whether it comes from an edit, a sweep, a store or a peer. Callers of the unexported functions in this file hold the lock
-// of the key's shard.
+// A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so that its usage comes back if the config edit is reverted.
+// Every such bucket goes through Store.place, whether it comes from an edit, a sweep, a snapshot or a peer. Callers of the unexported functions in this
+// file hold the lock of the key's shard.
 
 const (
 	asideFor = 30 * 24 * time.Hour // how long a bucket is kept after the edit that set it aside
 	maxAside = 1 << 20             // how many buckets of quotas are kept aside, and how many others. Keys with a top-up are kept beyond it
 )
 
-// recordOf returns an inactive bucket with its own note, or with the note of its series if it has none.
+// recordOf returns the record for a bucket that belongs to no active limit. Its note, which says since and until when the bucket is kept, is the bucket's
+// own, or that of its series if it has none.
 func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
 	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
@@ -64,8 +65,8 @@ func (s *Store) isEmpty(r *record) bool {
 	return r.Used()+r.InWindow() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
 }
 
-// holdsRefund reports whether a token bucket that is set aside has been credited. Such buckets are not replicated, so without this one, the
-// copies on other nodes would bring the refunded tokens back.
+// holdsRefund reports whether a token bucket that is set aside contains a credit. Such a bucket must be kept even if it is full: it is no longer gossiped,
+// so peers may lack the credit, and after a revert their copies would bring the refunded usage back.
 func holdsRefund(r *record) bool {
 	return r.since != 0 && slices.ContainsFunc(r.Slots(), func(s crdt.Slot) bool { return s.Writer != 0 && s.P > 0 })
 }
@@ -75,12 +76,12 @@ func (s *Store) hasGrant(r *record) bool {
 	return r.isQuota() && s.cfg.Customers != nil && s.cfg.Customers.Granted(r.name, r.key, r.first) > 0
 }
 
-// claimant returns the limit of h in which an inactive bucket counts, or nil. The limit must be able to build the bucket's key: after an edit
-// has added hash: true, buckets with raw keys stay aside.
+// claimant returns the limit in h that can take over an inactive bucket, as after a reverted edit, or nil. The limit must be able to build the bucket's
+// key. For example, after an edit has added hash: true, buckets with unhashed keys have no claimant.
 func (s *Store) claimant(h *holders, r *record) *Limit {
 	l := h.holding(r.name, r.clock, r.first)
 	switch owner := h.owners[r.name]; {
-	case owner != nil && r.variant == counter.Lineage(&owner.Definition): // a quota keeps its lockouts even if on_partition has changed
+	case owner != nil && r.variant == counter.Lineage(&owner.Definition): // the lockouts of a quota stay valid even if on_partition has changed
 		l = owner.Locks
 	case owner != nil && r.variant != 0: // the lockout is of an earlier definition of its limit
 		return nil
@@ -93,8 +94,9 @@ func (s *Store) claimant(h *holders, r *record) *Limit {
 	return l
 }
 
-// startsAfterEdit reports whether l is another window than the bucket's, which starts later in the same minute and so has the same generation.
-// It does not take the usage over if it began after the edit, unless the key has a top-up, which only records the minute.
+// startsAfterEdit reports whether the window of l began after the edit that set r aside, and so must not take over r's usage. The check is needed because
+// a bucket's Gen records only the minute in which its window starts, so two windows can look alike. It returns false if the key has a top-up: that also
+// records only the minute, so it applies to both windows, and the usage has to stay with it.
 func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
 	if !r.isQuota() || r.variant == seriesKeyOf(l, nil).variant || s.hasGrant(r) {
 		return false
@@ -106,8 +108,8 @@ func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
 // isOutdated reports whether a stored key is not in the form that the limit builds, because its key setting was edited.
 func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) != key }
 
-// place carries out the fate of an inactive bucket under the limits of h. b is its row in the table. If r is a copy from a store or a peer, b
-// has only the shard. place returns the row that has gained something from r, which has no entry if none has.
+// place drops an inactive bucket, keeps it aside, or merges it into a limit of h, as fateOf decides. b is the bucket's row in the table. If r is a copy
+// from a snapshot or a peer, only b.shard is set. The result is the row that r has changed, or the zero row.
 func (s *Store) place(h *holders, b row, r record) (changed row) {
 	to := s.claimant(h, &r)
 	c := s.circumstancesOf(h, b, &r, to)
@@ -163,7 +165,8 @@ func (s *Store) exceedsMaxAside(h *holders, b row, r *record) bool {
 	return s.findAside(h, b.shard, r.window, r.key, nil).entry == nil // a copy needs no room if it merges into an existing bucket
 }
 
-// noteDrop counts a bucket that is about to be dropped, and has its segment saved without it. isLost is false if only an erasure drops it.
+// noteDrop updates the metrics for a bucket that is about to be dropped, and makes the next snapshot omit it. isLost is false if the only reason for the
+// drop is that the customer was erased.
 func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
 	s.resaveSegment(segmentOf(r.name, r.key))
 	if isLost && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
@@ -174,8 +177,9 @@ func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
 	}
 }
 
-// OpenAside is Open for a quota's bucket that is set aside. first is the first generation of its window. The handle has no Limit.
-// Several windows can start in that minute, and holds selects one by the second of its start. It is ignored if it is nil or the key has a top-up.
+// OpenAside is like Open, for a quota's bucket that is set aside. The handle has no Limit. The parameter first (see crdt.Bucket.Gen) identifies the minute
+// in which the bucket's window starts. Several windows can start in that minute, so the function holds selects one by the second of its start. Any of them
+// matches if that function is nil or the key has a top-up.
 func (s *Store) OpenAside(name string, first uint32, key string, holds func(second int) bool) Handle {
 	w, h := window{name, first}, s.active.Load()
 	all := holds == nil || s.hasGrant(&record{seriesKey: seriesKey{window: w}, key: key})
@@ -187,7 +191,7 @@ func (s *Store) OpenAside(name string, first uint32, key string, holds func(seco
 	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 
-// OpenAsideTokenBucket is OpenAside for a token bucket on a refill clock.
+// OpenAsideTokenBucket is like OpenAside, for a token bucket that was refilled by the given refill clock.
 func (s *Store) OpenAsideTokenBucket(name string, clock crdt.Policy, key string) Handle {
 	h := s.active.Load()
 	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), window{name: name}, key, func(in *series) bool { return in.clock == clock && in.variant == 0 })

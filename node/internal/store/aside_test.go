@@ -117,7 +117,8 @@ func TestCloseMarksExactlyTheChanges(t *testing.T) {
 	}
 }
 
-// A peer's copy of a bucket whose key the limit no longer builds must not make the other buckets look set aside.
+// After an edit of the key setting, a peer may still send a bucket with a key in the old form. That must not make the limit's other buckets look inactive,
+// which would save each of them twice.
 func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
 	n, peer := quotaNode(t, crdt.Lifetime), quotaNode(t, crdt.Lifetime)
 	peer.pass(time.Second)

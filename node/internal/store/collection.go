@@ -11,19 +11,19 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Collection is the buckets as gossip and snapshots see them; see replica.Collection. Item 0 is the set of limits. Every other item is a bucket,
-// identified by its place in the table. Owed, Joined and Cut may be nil, and are for use within this module.
+// Collection presents the buckets to gossip and snapshots as numbered items; see replica.Collection. Item 0 is the set of limits. Every other item is a
+// bucket, identified by its position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this module.
 type Collection struct {
 	// Deprecated: Withholds is not called.
 	Withholds func(limit, key string) bool
 
-	// Owed returns the estimates of reservations in a bucket that is being restored.
+	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket that is being restored.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
 
 	// Joined is called for each restored quota that has the same history as the live bucket.
 	Joined func(limit, key string)
 
-	// Cut is locked while Save copies buckets, and its Copied is called for each of them.
+	// Cut lets another package observe a snapshot. Save holds its lock while it copies buckets, and calls Copied for each of them.
 	Cut interface {
 		Lock()
 		Unlock()
@@ -43,12 +43,12 @@ type Collection struct {
 	saver
 }
 
-// Collection returns a new view of the buckets. hear is called with each set of limits that a peer sends.
+// Collection returns a new view of the buckets. The callback hear gets each set of limits that a peer sends.
 func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Collection {
 	return Collection{store: s, limits: limits, hear: hear}
 }
 
-// asideSince is the first gossip version that replicates the quotas that are set aside.
+// asideSince is the first gossip version in which nodes exchange quota buckets that are set aside, which means kept although no active limit uses them.
 const asideSince = 5
 
 // isReplicated reports whether an inactive bucket is sent to peers. Only those of quotas are.
@@ -63,12 +63,12 @@ func (s *Store) allKnow(version int) bool {
 
 const setItem = 0
 
-// These flags in an item's ID ask Pack for only this node's slot (slotItem), and say that the slot is new (openedItem). Only Drain sets them, so
-// a bucket that is relayed or audited is always sent whole.
+// These flags can be set in an item's ID. slotItem makes Pack send only this node's slot, and openedItem tells peers that the slot is new. Only Drain sets
+// them, so a bucket that is sent for another reason, such as relaying a peer's change, is always sent whole.
 const (
 	slotItem   = 1 << (localBits - 1)
 	openedItem = slotItem >> 1
-	placeMask  = openedItem - 1 // the bits of an ID that hold the place within the shard
+	placeMask  = openedItem - 1 // the bits of an ID that hold the bucket's position within its shard
 )
 
 // dirty is how much of a bucket the next gossip round has to send.
@@ -93,7 +93,8 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		ids = append(ids, setItem)
 	}
 	c.rounds++
-	echo := c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0 // delayed replies wait longer in a larger cluster
+	// Whether to send the replies that Store.echo has delayed; this is rarer in a larger cluster.
+	echo := c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0
 	for i := range c.store.shards {
 		s := &c.store.shards[i]
 		s.mu.Lock()
@@ -161,7 +162,7 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 		group = append(group, s.at(place))
 	}
 	if len(group) == 0 {
-		return 1, true // the ID is of a place that has never been used
+		return 1, true // no bucket has ever had this ID, so skip it
 	}
 	c.prefetchEntries(group)
 	for i, e := range group {
@@ -203,9 +204,9 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 // slotSuffices reports whether peers can merge this node's slot without the rest of its bucket.
 func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
 	switch {
-	case t.Opened && t.N > int64(l.Capacity): // some of it has been refilled, which only the whole bucket says
+	case t.Opened && t.N > int64(l.Capacity): // the takes exceed the capacity, so some were refilled, and only the whole bucket records the refill
 		return false
-	case l.Window.Own() && !c.store.allKnow(1): // the first release does not know this window, and would ask for the rest forever
+	case l.Window.Own() && !c.store.allKnow(1): // the first release does not support this kind of window, and would request the whole bucket forever
 		return false
 	}
 	return e.ErasedBefore() == 0
@@ -227,8 +228,8 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 	return ids, next
 }
 
-// Sums hashes the buckets that have been idle for so long that all nodes should have the same copy. It hashes only the takes and not the refill,
-// which differs permanently after a change of the rate, because each node applies that at a slightly different reading.
+// Sums computes the checksums by which nodes compare their buckets. It covers only buckets that have been idle for so long that all nodes should have the
+// same copy. It hashes the takes but not the refill: each node applies a new rate at a slightly different time, so the refill can differ permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
 	withWindows := s.allKnow(plan.RecordsSince)                        // older nodes keep only the present window
@@ -251,8 +252,8 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 	})
 }
 
-// auditMargin leaves the cells that are about to expire out of an audit. Otherwise the copies of a short sliding window would often differ only
-// because two nodes have hashed them at different times.
+// auditMargin excludes the counts of a sliding window that are about to expire from the checksums that nodes compare. Otherwise the copies of a short
+// sliding window would often differ only because two nodes have hashed them at different times.
 const auditMargin = 10 * time.Second
 
 // sumOf hashes a bucket's slots. It adds their hashes, because the order of slots differs between nodes.

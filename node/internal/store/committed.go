@@ -54,7 +54,7 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 		r = unpack(in)
 		s.describe(&r, nil, 0)
 		s.receive(r, source(c.Spread))
-	case s.CaughtUp() && s.mayBeOtherLockout(l, of): // it is skipped
+	case s.CaughtUp() && s.mayBeOtherLockout(l, of): // skip the bucket
 	default:
 		l = l.For(string(in.Key))
 		id, learned := s.merge(l, in, source(c.Spread))
@@ -68,8 +68,8 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 	return ""
 }
 
-// mayBeOtherLockout reports whether a bucket from a batch of an edition may be the lockout of another definition. If it is not, gossip delivers
-// it once both nodes have the same limits.
+// mayBeOtherLockout reports whether a received bucket may be a lockout from another definition of its limit. The parameter of is the version of the
+// sender's limits. Skipping such a bucket is safe: if it is valid after all, gossip delivers it once both nodes have the same limits.
 func (s *Store) mayBeOtherLockout(l *Limit, of crdt.Edition) bool {
 	return of != s.InForce().Set.Edition && isLocks(l) && s.catalog.has(window{name: l.Name}, func(other *series) bool { return other.id != l.Series })
 }

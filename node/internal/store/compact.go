@@ -10,15 +10,15 @@ import (
 // A dead slot is one that nobody writes to any more. These are how many a bucket may have before it is compacted.
 const (
 	maxDeadSlots   = 32
-	maxStrictSlots = 1024 // for a strict limit. The leader does not wait for unreachable members, whose charges without a key may be lost
-	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
+	maxStrictSlots = 1024 // for a strict limit; higher, because compacting can lose the charges of unreachable members
+	maxSlotsApart  = 3072 // while a member is unreachable, whose takes compacting can lose; below the 4,096 that every release can decode
 )
 
-// foldsSince is the gossip version from which nodes merge folded buckets of any generation correctly.
+// foldsSince is the first gossip version in which nodes correctly merge quota buckets that were compacted by folding; see crdt.Bucket.Folds.
 const foldsSince = 7
 
-// regenerates reports whether this node compacts a bucket. That can discard the takes of a member that is cut off, so it waits until every member has
-// been reachable for two leases.
+// regenerates reports whether this node should compact a bucket now. Compacting can discard the takes of a member that is cut off, so it normally waits
+// until every member has been reachable for two gossip leases. The parameter coordinates is true on the leader of strict limits.
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
 	a := s.cfg.Refill.State.Load()
 	var live []crdt.Writer
@@ -29,7 +29,7 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 		}
 	}
 	switch {
-	case l.Strict: // a new generation could replace changes that are not committed yet, so only Draft.Pack starts one
+	case l.Strict: // compacting a token bucket here could discard changes that are not committed yet, so Draft.Pack does that
 		return coordinates && e.Folds() && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
 		return owner(a.Expected(v), e.key()) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
@@ -38,8 +38,8 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	return a.Majority && owner(reached, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
 }
 
-// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because nodes of the first release choose by this hash.
-// With two owners, each would begin a generation, and takes between the two would be lost.
+// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because it must agree with nodes of the first release, which
+// use this hash. If two nodes compacted the same bucket, one result would replace the other, and takes would be lost.
 func owner(members []gossip.Member, key string) (name string) {
 	best := uint64(0)
 	for _, m := range members {

@@ -26,7 +26,7 @@ type draftKey struct {
 
 type draftBucket struct {
 	entry
-	limit    *Limit // nil: it is set aside
+	limit    *Limit // nil if the bucket is set aside
 	setAside record // its series and note, if it is set aside
 	merged   state  // the state of the table's bucket when it was last merged into this copy
 	isOpened bool
@@ -39,7 +39,8 @@ func (s *Store) WithDraft(d *Draft) *Store {
 	return d.store
 }
 
-// DraftWriter returns the writer of a node's drafts. They need slots of their own, because the node may write to the same buckets meanwhile.
+// DraftWriter returns the writer ID under which the node with ID w takes from a Draft. A draft needs slots of its own, because the node may change its
+// ordinary slot in the same bucket meanwhile.
 func DraftWriter(w crdt.Writer) crdt.Writer { return w ^ 1 }
 
 // view returns the bucket to work on, given a key's row in the table. Caller holds the shard's lock.
@@ -50,7 +51,8 @@ func (s *Store) view(b row, l *Limit, key string) row {
 	return s.draft.open(b, l, key)
 }
 
-// open returns a row whose entry is the private copy, with all that the table knows. l is nil for a bucket that is set aside.
+// open returns a row whose entry is the draft's private copy of the bucket b, after merging b's latest state into that copy. l is nil for a bucket that
+// belongs to no active limit.
 func (d *Draft) open(b row, l *Limit, key string) row {
 	if b.entry == nil && l != nil && d.buckets[draftKey{l.Series, key}] != nil { // the table has evicted it as unused
 		b = d.store.create(b.shard, l, key, Admit)
@@ -64,12 +66,12 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 	own := d.buckets[draftKey{b.series, key}]
 	switch {
 	case own == nil:
-		// An entry that is already dirty is never put on the shard's list of changes.
+		// The private copy is marked as dirty below, so that row.touch never adds it to the changes that gossip sends.
 		own = &draftBucket{entry: newEntry(key, b.series, int(b.segment)-1, b.Clone())}
 		own.dirty = dirtyBucket
 		d.buckets[draftKey{own.series, own.key()}] = own
 	case l != nil && b.customer.Flags&plan.WasErased != 0 && d.store.isErased(l.Erasure(key), l, &own.Bucket):
-		own.Bucket = b.Clone() // purges do not reach the draft
+		own.Bucket = b.Clone() // the customer was erased, and PurgeErased does not remove the draft's copy
 	case own.merged != stateOf(&b.Bucket):
 		own.merge(l, b.Clone())
 	}
@@ -131,7 +133,7 @@ func (d *Draft) Pack(number uint64) []byte {
 	return packer.Take(nil)
 }
 
-// Release forgets the buckets whose latest version is in the table.
+// Release forgets the private copies that were last packed with this number or a lower one. The table must already have their changes.
 func (d *Draft) Release(number uint64) {
 	maps.DeleteFunc(d.buckets, func(_ draftKey, b *draftBucket) bool { return !b.isOpened && b.packedAs <= number })
 }

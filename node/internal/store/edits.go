@@ -13,13 +13,13 @@ type edit struct {
 	old, next *holders
 	isHearsay bool // old is not from this node's disk, but from a store or a peer; see noteEarlier
 
-	// appliedAs is the edition under which an earlier run has applied the edit, before it may have crashed without a snapshot. It is 0 if this
-	// run applies the edit.
+	// appliedAs is the version number of the new limits if an earlier run of the node has already applied this edit, and otherwise 0. That run may have
+	// crashed before its next snapshot, so stored buckets can still be from before the edit.
 	appliedAs uint64
 }
 
-// recordOf returns a bucket of the old limit was as a record without a note. If a quota's usage continues under the new limits, its lockouts
-// are assigned to the new definition, so that they continue too.
+// recordOf returns the record for a bucket that the edit may set aside. The parameter was is the bucket's limit before the edit. If a quota's usage
+// continues under the new limits, its lockouts are assigned to the new definition, so that they continue too.
 func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 	owner, next := e.old.owners[was.Name], e.next.owners[was.Name]
 	if isQuota(owner) && isQuota(next) && owner.First == next.First {
@@ -28,7 +28,7 @@ func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 	return record{seriesKeyOf(was, owner), key, b, note{policy: was.Policy}}
 }
 
-// isQuota accepts nil.
+// isQuota reports whether l is a quota. It returns false for nil.
 func isQuota(l *Limit) bool { return l != nil && l.Window != crdt.NoWindow }
 
 // keepsBuckets reports whether an edit leaves all buckets of a series as they are, apart from their capacity and rate. Either limit may be nil.
@@ -91,7 +91,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.collectRepeated(e.old.InForce)
 	if len(changed) > 0 {
 		s.walk(false, func(b row) {
-			if b.aside { // it may have arrived since the last walk
+			if b.aside { // a peer or a snapshot may have delivered this inactive bucket since the second walk
 				s.prepareEdit(e, b)
 			} else if changed[b.series] {
 				s.finishEdit(e, b)
@@ -100,8 +100,8 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	}
 }
 
-// reviewIfEnded does the sweep's work for a bucket of an ended window that the edit affects. Otherwise the timing of the sweep would decide
-// whether its usage comes back.
+// reviewIfEnded drops or sets aside a bucket whose window has ended, if the edit affects that window. Sweep would do the same later, but then its timing
+// would decide whether the edit brings the usage back.
 func (s *Store) reviewIfEnded(e *edit, b row, seriesChanges bool) {
 	if b.aside || s.holder(b) != nil {
 		return
@@ -116,7 +116,7 @@ func (s *Store) reviewIfEnded(e *edit, b row, seriesChanges bool) {
 func (s *Store) resize(e *edit, b row) {
 	was := s.resolve(b, e.old.bySeries[b.series])
 	e.next.bySeries[b.series].For(b.key()).Adopt(&b.Bucket, was)
-	s.resave(b) // loading a snapshot does not repeat this. Peers adapt their own copies, so they need not be told
+	s.resave(b) // save the result, because loading a snapshot does not adapt buckets. Peers adapt their own copies
 }
 
 // prepareEdit merges a bucket into the series of the new limit that claims it, if there is one.
@@ -124,7 +124,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	was := e.old.bySeries[b.series]
 	switch {
 	case was != nil && !b.aside:
-		s.prepare(b, s.resolve(b, was)) // record any erasure by the old clock, because the limit may become strict and change clocks
+		s.prepare(b, s.resolve(b, was)) // record any erasure in terms of the old limit's clock, because a limit that becomes strict changes clocks
 		if l := e.next.bySeries[b.series]; changesOwners(namingOf(was), l, b.key()) {
 			handOver(&b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.place])
 		}
@@ -140,8 +140,8 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	}
 }
 
-// noteEdit updates the note of a series. A series gets a note if the edit deactivates it, or gives it to a shorter window. It loses the note once
-// an active limit keeps its buckets for at least as long as the note would.
+// noteEdit records for how long the buckets of a series must be kept in case the edit is reverted. The series gets such a note if the edit deactivates it,
+// or gives it to a shorter window. It loses the note once an active limit keeps its buckets for at least as long as the note would.
 func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
@@ -171,11 +171,12 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
 		s.place(e.next, b, r)
-		// b is still valid if the bucket was parked, because that reuses the place. A peer that has started with the new limits has ignored it.
+		// b is still valid even if Store.place has moved the bucket to another inactive series, because that reuses the row. Send the bucket again,
+		// because a peer that started with the new limits has ignored it so far.
 		if b.aside && b.IsQuota() {
 			b.touch(dirtyBucket)
 		}
-	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // for example, a tombstone has arrived before the rename that it follows
+	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // for example, the customer was erased under a new key name before this edit arrived
 		s.erase(b)
 	default:
 		s.prepare(b, l)
@@ -183,28 +184,31 @@ func (s *Store) finishEdit(e *edit, b row) {
 	}
 }
 
-// aheadMark is a reading of a former short window's clock, which is ahead of the refill clock, in the buckets of a series.
+// aheadMark identifies a value of Bucket.Mark in a series whose limit used to have a window shorter than a minute. The clock of such a window runs ahead
+// of the refill clock, so the value is too high for the new limit; see rewind.
 type aheadMark struct {
 	series uint32
 	mark   crdt.Instant
 }
 
-// rewind lowers a bucket's Mark if it is from the clock of a former short window. That clock was ahead, so the bucket would not refill until the
-// limit's present clock had caught up. Marks merge by their maximum, so this applies to every copy that is sent, saved or merged.
+// rewind lowers a bucket's Mark, the clock value up to which it was refilled, if that is left over from a window shorter than a minute. The clock of such
+// a window runs ahead, so the bucket would not refill until the limit's present clock had caught up. A merge keeps the higher Mark, so every copy that is
+// sent, saved or merged has to be rewound.
 func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
 	r := l.Reading()
 	if b.Mark <= r || l.Window != crdt.NoWindow {
 		return
 	}
 	_, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark})
-	// A short window's own marks are multiples of its length. Any other is from an earlier definition, and would shorten the next refill.
+	// A window shorter than a minute only sets Mark to multiples of its length. Any other value is from an earlier definition of the limit, and would
+	// shorten the next refill.
 	isBetweenSteps := l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0
 	if isAhead || isBetweenSteps {
 		b.Mark, b.Touched = r, min(b.Touched, r)
 	}
 }
 
-// Roll activates limits that differ only in their windows.
+// Roll activates the same limits again, after a quota has moved on to its next window.
 func (s *Store) Roll(next *limit.InForce) {
 	defer s.collectRepeated(s.InForce())
 	s.publish(holdersOf(next))

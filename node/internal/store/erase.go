@@ -15,7 +15,8 @@ func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
 }
 
-// prepare is called before a bucket is sent or saved. It copies an erasure of the bucket's customer into it.
+// prepare is called before a bucket is sent or saved. If the bucket's customer was erased, it records the time in the bucket, so that older copies are
+// discarded when they are merged with it.
 func (s *Store) prepare(b row, l *Limit) {
 	s.rewind(l, &b.Bucket)
 	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // outdated flags may hide an erasure
@@ -52,7 +53,8 @@ func (s *Store) isRecordErased(h *holders, r *record) bool {
 	if !s.hasErased() {
 		return false
 	}
-	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}} // any limit on the quorum clock may have been strict; see ledger.ErasureFor
+	// The former limit is unknown, and may have been strict if its policy was quorum; see ledger.ErasureFor.
+	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}}
 	switch named := h.Find(r.name); {
 	case r.was != nil:
 		return s.isErased(r.was.Erasure(r.key), r.was, r.Bucket)

@@ -24,9 +24,9 @@ type circumstances struct {
 	starting  bool
 	quota     bool
 	lockout   bool
-	noted     bool // an edit has set it aside. Otherwise it was in use when the node stopped
-	recent    bool // its note is younger than asideFor, and its former limit would still have it
-	sameClock bool // the claimant has the refill clock that its times are from
+	noted     bool // a config edit has set the bucket aside; false if it was in use when the node stopped
+	recent    bool // it was set aside at most asideFor ago, and its former limit would still have it
+	sameClock bool // the limit that claims it uses the same refill clock as its former limit
 }
 
 // fateOf decides the fate of a bucket.
@@ -46,7 +46,7 @@ func fateOf(c circumstances) fate {
 	switch {
 	case c.lockout && (c.noted || !c.sameClock): // the key may have been reset meanwhile
 		return keep
-	case c.noted && !c.recent: // only a top-up keeps such old usage
+	case c.noted && !c.recent: // such old usage counts only if the key has a top-up, which may not have arrived yet
 		return keep
 	case c.noted && c.quota: // its usage does not depend on plans
 		return revive

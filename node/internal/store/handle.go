@@ -51,7 +51,7 @@ func (s *Store) Open(l *Limit, key string, m Mode) Handle {
 		b = s.create(b.shard, l, key, m)
 	}
 	b = s.view(b, l, key)
-	if b.entry == nil || m == Find && l.Stale(&b.Bucket) { // a quota's new bucket is stale until its first use puts it into the present window
+	if b.entry == nil || m == Find && l.Stale(&b.Bucket) { // only Find skips stale buckets: a quota's new bucket is stale until its first use
 		return Handle{Limit: l, row: b}
 	}
 	return s.handle(b, l)
@@ -74,7 +74,8 @@ func (s *Store) resolve(b row, l *Limit) *Limit {
 
 // refreshCustomer updates the customer data that a bucket caches, and applies an erasure or the end of an override to the bucket.
 func (s *Store) refreshCustomer(b row, l *Limit) {
-	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride // to all overrides that had ended until now
+	// The bucket has already been adjusted for all overrides that have ended.
+	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
 	l.Of(b.key(), &b.Bucket, &b.customer)
 	if s.ownersErasure(ledger.Erasure{}, &b.Bucket).At > 0 {
 		b.customer.Flags |= plan.WasErased
@@ -88,7 +89,7 @@ func (s *Store) refreshCustomer(b row, l *Limit) {
 	} else if b.customer.Flags&plan.HadOverride != 0 {
 		forgave = l.EndOverrides(b.key(), &b.Bucket, l.Reading())
 	}
-	if forgave { // peers adapt their own copies, but after a restart the clock's reading at the expiry could only be estimated
+	if forgave { // save the result, because a restarted node could only estimate the refill clock's value at the expiry
 		s.resave(b)
 	}
 }
@@ -117,8 +118,8 @@ func (h *Handle) Pack(p *crdt.Packer, size int) bool {
 	return p.Add(&h.Limit.Definition, h.row.key(), h.Bucket, h.Limit.Reading(), size)
 }
 
-// Each opens every active bucket, visits it and closes it. It may miss buckets that are created or evicted meanwhile.
-// If rests is true, it sleeps half of the time, to leave the locks to takes.
+// Each opens every active bucket, visits it and closes it. It may miss buckets that are created or evicted meanwhile. If the parameter rests is true, it
+// sleeps half of the time, so that takes rarely wait for its locks.
 func (s *Store) Each(rests bool, visit func(*Handle)) {
 	var h Handle
 	s.walk(rests, func(b row) {

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// Join merges a batch from a peer. learnt is called for each bucket that it changed.
+// Join merges a batch from a peer. The callback learnt gets the ID of each bucket that has changed.
 func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	if err := c.reader.Open(batch); err != nil {
 		return fmt.Errorf("limiter: %w", err)
@@ -48,7 +48,7 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	return nil
 }
 
-// join merges one received bucket, whose sender has the limits of the edition of. The ID is 0 if nothing was kept.
+// join merges one received bucket. The parameter of is the version of the sender's limits. The ID is 0 if nothing was kept.
 //
 // The error gossip.ErrNotYet makes the peer send the bucket again later. join returns it if the bucket needs limits that have not arrived yet.
 // It also returns it if the sender has older limits, whose rate must not refill buckets here. A starting node does accept those buckets, because
@@ -75,7 +75,7 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	case order < 0 && s.isFromBeforeEdit(in, gen):
 		return 0, false, nil
 	case isOutdated(l, keyOf(in)):
-		return 0, false, nil // a peer of the first release uses the raw key. After its upgrade, it moves the usage to the normalized key
+		return 0, false, nil // a peer of the first release does not normalize keys, and moves this usage to the right key after its upgrade
 	}
 	switch holding := l.Holding(gen); {
 	case holding != nil:
@@ -99,8 +99,9 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	return id, learnt, nil
 }
 
-// mergeNoted places a quota's bucket that a peer has set aside, and returns the ID of the row that has changed, or 0. Any other bucket with a note
-// is from a node that was rolled back and has used it since. Then mergeNoted only removes the note, and isAside is false.
+// mergeNoted handles a quota's bucket that a peer has set aside, which it recognizes by the attached note (see noteSlots). It returns the ID of the row
+// that has changed, or 0. A note can be outdated, if a node was rolled back and has used the bucket since. Then mergeNoted only removes the note, and
+// isAside is false.
 func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	if hasNote(in) {
 		if r := unpack(in); r.since != 0 && r.first != 0 && r.WithinBounds(true, maxStrictReading) {
@@ -110,7 +111,7 @@ func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	return 0, false
 }
 
-// receive places a copy of an inactive bucket, and returns the ID of the row that has changed, or 0.
+// receive passes a copy of an inactive bucket to Store.place, and returns the ID of the row that has changed, or 0.
 func (s *Store) receive(r record, from source) (id uint32) {
 	sh := s.lockShard(r.key)
 	defer sh.mu.Unlock()
@@ -123,10 +124,10 @@ func (s *Store) receive(r record, from source) (id uint32) {
 
 const maxStrictReading = crdt.Instant(1 << 61)
 
-// horizonOf returns the highest plausible Mark for a limit's buckets, given that of each refill clock. A quota keeps its buckets when on_partition
-// is edited, so their marks may be from any clock.
+// horizonOf returns the highest refill clock value that is plausible in a received bucket of l. The function in the second parameter returns that bound
+// for each refill clock. A quota keeps its buckets when on_partition is edited, so their values may be from any clock.
 func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
-	if l.Strict { // its clock keeps running while the others stand still
+	if l.Strict { // the clock of strict limits keeps running while the refill clocks are stopped, so they are no bound for it
 		return maxStrictReading
 	}
 	if l.Window == crdt.NoWindow {
@@ -164,7 +165,8 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	}
 	if !s.CaughtUp() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its customer's rate may not be known yet
 		if here.entry != nil && at-here.Mark > crdt.Instant(s.cfg.Lease) {
-			return 0, false, nil // this copy is from a snapshot. The initial sync brings the whole bucket, and ErrNotYet would prolong that forever under load
+			// The local copy is old, and the initial sync will bring the whole bucket. Under load, ErrNotYet would keep that sync from ending.
+			return 0, false, nil
 		}
 		if slowest := l.Slowest(key); l.Rate.Above(slowest.Rate) {
 			l = slowest
@@ -192,7 +194,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	case !known && (!s.CaughtUp() || here.entry != nil && here.Gen < in.Taken.Gen):
 		return 0, false, gossip.ErrNotYet
 	case !known:
-		if here.entry != nil && here.Folds() { // the slot may have been folded. If not, its writer answers with the whole bucket
+		if here.entry != nil && here.Folds() { // compaction may have merged the slot into another. If not, its node responds to the echo with the whole bucket
 			s.echo(here)
 		}
 		return 0, false, nil

@@ -7,9 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// mergeWithoutRefill is Definition.Merge for a bucket whose rate is not known, because its plan or newer limits may not have arrived. Refilling at the
-// wrong rate could erase usage for good, and the result would depend on the order of arrival. The bucket is refilled from its mark on when it is
-// next used. The only refill that is lost is what the copy with the earlier mark was owed up to the later mark.
+// mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its plan or newer limits may not have arrived. Refilling at
+// the wrong rate could erase usage for good, and the result would depend on the order of arrival. The bucket is refilled when it is next used instead. If
+// one copy was refilled up to a later time than the other, the other loses only its refill between those two times.
 func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replace, learnt, lacks bool) {
 	if mine == nil {
 		return true, true, false
@@ -29,8 +29,8 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 	return false, learnt, lacks
 }
 
-// wasEvicted reports whether a writer of the old copy has since evicted the bucket, and opened another slot in b. A node evicts only a bucket
-// that has refilled, so the old copy must be refilled before the two are joined.
+// wasEvicted reports whether a node that has a slot in the copy old has since evicted the bucket, and has a new slot in the copy b. A node evicts only a
+// bucket that has refilled, so the older copy must be refilled before the two are merged.
 func wasEvicted(old, b *crdt.Bucket) bool {
 	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
 		_, known := b.Slot(was.SlotID)
@@ -38,8 +38,9 @@ func wasEvicted(old, b *crdt.Bucket) bool {
 	})
 }
 
-// supersedes reports whether b has all slots of old, and old was last refilled before the given reading. Starting nodes and idle keys have such
-// old copies. They must not be refilled before a merge: b has their refill already, and the rate may have been lower since their mark.
+// supersedes reports whether the copy b includes all takes of the copy old, and the latter was last refilled before the given clock value. Starting nodes
+// and idle keys have such old copies. They must not be refilled before a merge: b already includes their refill, and the present rate may be higher than
+// the one that applied in between.
 func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 	if b == nil || old == nil || b.Gen != old.Gen || old.Mark >= min(b.Mark, before) {
 		return false
@@ -65,8 +66,9 @@ func (s *Store) merge(l *Limit, in *crdt.Entry, from source) (id uint32, learnt 
 	return b.id(), learnt
 }
 
-// endOverrides is Limit.EndOverrides for a bucket that is about to be merged, and may be nil. A node that is starting leaves that to the bucket's
-// first use, as the override may have been renewed. If it forgives usage, the bucket must be sent to peers, whose copies had other takes when they were adapted.
+// endOverrides calls Limit.EndOverrides on a bucket that is about to be merged. b may be nil. A starting node leaves that to the bucket's first use,
+// because it may not know yet that the override was renewed. If usage is forgiven, the caller must send the bucket to peers: their copies had different
+// takes, so they may have forgiven a different amount.
 func (s *Store) endOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
 	return b != nil && s.CaughtUp() && l.EndOverrides(key, b, l.Reading())
 }
@@ -87,7 +89,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	forgaveMine := s.endOverrides(l, key, m.mine)
 	forgaveTheirs := s.endOverrides(l, key, theirs)
 	if from == fromStore && m.mine != nil && m.mine.Mark < theirs.Mark {
-		s.resave(here) // the plan has changed, and after a restart the old mark must not be refilled at the new rate
+		s.resave(here) // save the newer copy: if the plan has changed, a restart would refill the older one at the wrong rate
 	}
 
 	replace, learnt, lacks := s.mergeCopies(&m)
@@ -119,11 +121,12 @@ type merging struct {
 	key          string
 	mine, theirs *crdt.Bucket // mine is nil if the table has no bucket for the key
 	from         source
-	at           crdt.Instant // the reading to which both are refilled
+	at           crdt.Instant // the clock value up to which both copies are refilled
 }
 
-// findUnerased returns the table's row for a copy, after removing its bucket if an erasure covers it. isErased reports whether one covers the copy.
-// An erasure is known from its tombstone, or from a note in the other bucket.
+// findUnerased returns the table's row for the key of m, after removing the local bucket if its customer has been erased since its last use. isErased
+// reports whether the same is true of the received copy. An erasure is known from the table of accounts, or from a time that the other of the two buckets
+// records.
 func (s *Store) findUnerased(sh *shard, m *merging) (here row, isErased bool) {
 	here = sh.find(s.hash(m.key), m.limit.Series, m.key)
 	erasure := m.limit.Erasure(m.key)
@@ -147,7 +150,8 @@ func (s *Store) mergeCopies(m *merging) (replace, learnt, lacks bool) {
 	return m.limit.Merge(m.mine, m.theirs, refillTo(m.limit, m.mine, m.theirs.Mark, m.at))
 }
 
-// createForCopy creates the row for a copy whose key has none. The row has no entry if there is no room, or the copy is not worth any.
+// createForCopy creates a row for a received bucket whose key has none. The row has no entry if there is no room, or if the bucket would be evicted again
+// at once.
 func (s *Store) createForCopy(sh *shard, m *merging) row {
 	l, mode := m.limit, Create
 	isPaidFor := m.theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(m.key)
@@ -155,7 +159,7 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 	case s.mayLackPlan(m) || l.Strict || isPaidFor:
 		mode = Admit
 	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), l.HasTooManySteps() && s.mayDrop(l, m.theirs, m.at, 0):
-		return row{} // it would be the next one to be evicted, and each audit would bring it back
+		return row{} // the bucket would be evicted next, and peers would then send it again and again
 	}
 	here := s.create(sh, l, m.key, mode)
 	if here.entry == nil {

@@ -10,12 +10,12 @@ import (
 
 // The functions in this file move a bucket between an active and an inactive series. Callers hold the lock of the key's shard.
 
-// revive merges a copy of an inactive bucket into the series of its claimant. It returns the row if that has changed.
+// revive merges a copy of an inactive bucket into the active limit that takes it over, which is the parameter to. It returns the row if that has changed.
 func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row) {
 	b, own, was := r.Clone(), to.For(r.key), formerNaming(h, &r, to)
 	switch owner := h.owners[r.name]; {
 	case r.isQuota():
-		if r.until > keptUntil(to) { // the claimant is a shorter window with the same start, and a revert needs the usage after its end
+		if r.until > keptUntil(to) { // the new window starts at the same time but ends earlier, so keep the usage longer in case of a revert
 			r.rename(to)
 			s.noteSeries(seriesKeyOf(to, nil), r.note)
 		}
@@ -33,7 +33,7 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 			formerCapacity = crdt.Milli(r.capacity - 1)
 		}
 		limit.CarryDebt(own, &b, formerCapacity)
-		b.Mark = min(b.Mark, to.Reading()) // the clock of a former short window is ahead
+		b.Mark = min(b.Mark, to.Reading()) // a former window shorter than a minute had a clock that ran ahead
 		b.Touched = min(b.Touched, to.Reading())
 	}
 	if changesOwners(was, to, r.key) {
@@ -45,7 +45,8 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 	return row{}
 }
 
-// movedLock converts a lockout to the refill clock of to. left is the time until the lockout has ended and its escalation steps are forgotten.
+// movedLock converts a lockout to the refill clock of another limit. The parameter left is the time until the lockout has ended and its escalation steps
+// are forgotten.
 func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
 	r := to.Reading()
 	moved := crdt.NewBucket(r)
@@ -70,7 +71,7 @@ func (s *Store) setAside(h *holders, sh *shard, r record) (changed row) {
 	}
 	learned := true
 	if b.entry == nil {
-		if s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil { // a limit uses that series, so the bucket needs its parked twin
+		if s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil { // that series is active, so use its never-active counterpart
 			r.parked = true
 		}
 		in := s.update(r.seriesKey, nil)
@@ -98,7 +99,7 @@ func (n *note) merge(o note) {
 	n.capacity = max(n.capacity, o.capacity)
 	n.keyNames = cmp.Or(n.keyNames, o.keyNames)
 	n.was = cmp.Or(n.was, o.was)
-	if n.since != 0 && (o.since == 0 || o.since > n.since) { // the later edit counts, and a copy without a note was in use most recently
+	if n.since != 0 && (o.since == 0 || o.since > n.since) { // keep the later edit. A copy with since == 0 was still in use, so it counts as the latest
 		n.since, n.stoppedAt = o.since, o.stoppedAt
 	}
 }
@@ -115,7 +116,7 @@ func (s *Store) findAside(h *holders, sh *shard, w window, key string, match fun
 	return b
 }
 
-// annotate marks a row as set aside, and stores the note of r for it.
+// annotate marks a row as set aside, and stores r.note, which says since and until when the bucket is kept.
 func (s *Store) annotate(b row, r *record) {
 	if !b.aside {
 		s.asideCount(r.Bucket).Add(1)

@@ -17,12 +17,12 @@ type note struct {
 	capacity int64 // a token bucket's former capacity plus 1, to tell which part of its usage was a debt
 	keyNames int64 // see hashOfKeyNames
 
-	policy    crdt.Policy  // whose refill clock has marked the bucket
+	policy    crdt.Policy  // selects the refill clock that the bucket's times refer to
 	was       *Limit       // the former limit; not stored
 	stoppedAt crdt.Instant // the refill clock when a starting node loaded the bucket; not stored
 }
 
-// ended stands for both times in the note of a bucket whose window has ended without an edit.
+// ended is the value of note.since and note.until for a bucket that became inactive because its window ended, and not because of an edit.
 const ended = 1
 
 // record is an inactive bucket with its series, key and note. The bucket is in the table, or is a copy from a store or a peer.
@@ -33,7 +33,8 @@ type record struct {
 	note
 }
 
-// describe writes the note of a bucket that is set aside now. was is its limit, or nil. A token bucket is first refilled up to a reading.
+// describe fills in r.note for a bucket that is being set aside now. The parameter was is its former limit, or nil. A token bucket is first refilled up to
+// the given clock value.
 func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	now := s.now()
 	r.since = now.UnixMilli()
@@ -56,7 +57,7 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	}
 }
 
-// rename records that the buckets of a note are in use by l, whose key may have other names.
+// rename updates the key names in a note to those of l, which now uses the note's buckets. The names decide whose erasure covers the buckets.
 func (n *note) rename(l *Limit) {
 	if names := hashOfKeyNames(l.Keys...); n.keyNames != names {
 		n.keyNames, n.was = names, l
@@ -69,7 +70,7 @@ func isLocks(l *Limit) bool { return l.Window == crdt.NoWindow && !l.IsPresent()
 // keptUntil returns a time, in Unix milliseconds, after which a quota has forgotten the buckets of the window that l stands for.
 func keptUntil(l *Limit) int64 {
 	until := l.End()
-	if !l.IsPresent() || l.Previous() != nil { // they are reported during the next window, which may be a longer month
+	if !l.IsPresent() || l.Previous() != nil { // the buckets are still reported during the next window, and the next month may be longer
 		until = until.Add(l.Period() + l.Period()/7)
 	}
 	return until.UnixMilli()

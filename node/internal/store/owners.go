@@ -27,16 +27,18 @@ func namingOf(l *Limit) naming { return naming{l.Keys, l.Places} }
 
 // ownersOf returns the customers of a bucket's key.
 func (n naming) ownersOf(key string) []ledger.Who {
-	key, _, _ = strings.Cut(key, "\x00") // a rate that the caller has set follows
+	key, _, _ = strings.Cut(key, "\x00") // drop the suffix that encodes a caller-supplied rate
 	return plan.Owners(n.names, key)
 }
 
-// changesOwners reports whether a bucket from under the naming was continues in l with other customers. l may be nil.
+// changesOwners reports whether the limit l keeps using a bucket under key names that differ from the former ones in the first parameter. The bucket's key
+// then refers to other customers. l may be nil.
 func changesOwners(was naming, l *Limit, key string) bool {
 	return l != nil && !slices.Equal(was.names, l.Keys) && !isOutdated(l, key) && !limit.IsOverflow(key)
 }
 
-// handOver records the owners of a bucket that passes from the naming was to the limit l. isMixed says that it may already have takes under l.
+// handOver records in a bucket which customers its usage belongs to, when an edit changes the key names to those of l. The parameter was has the former
+// names. isMixed says that the bucket may already have takes under the new names.
 func handOver(b *crdt.Bucket, key string, was naming, l *Limit, isMixed bool) {
 	former := was.ownersOf(key)
 	if len(former) > 0 && !b.IsOwned() {
@@ -63,7 +65,7 @@ func handOver(b *crdt.Bucket, key string, was naming, l *Limit, isMixed bool) {
 // does not include them.
 func (s *Store) handOverCopy(in *crdt.Entry, of crdt.Edition, set *crdt.Set) {
 	h := s.active.Load()
-	if of == h.Set.Edition || in.Taken != nil || hasNote(in) { // revive hands over a bucket that is set aside
+	if of == h.Set.Edition || in.Taken != nil || hasNote(in) { // for a bucket that is set aside, Store.revive calls handOver
 		return
 	}
 	if set == nil {
@@ -88,8 +90,8 @@ func (s *Store) handOverCopy(in *crdt.Entry, of crdt.Edition, set *crdt.Set) {
 	}
 }
 
-// formerNaming returns the naming under which a bucket was set aside. After a restart, only a hash of the names is known, so it looks for them
-// among the keys of h. If they are not there, it returns the naming of the claimant.
+// formerNaming returns the key names that a bucket's limit had when the bucket was set aside. After a restart, only a hash of those names is known, so it
+// searches the limits in h for names with that hash. If there are none, it returns the names of the limit that takes the bucket over.
 func formerNaming(h *holders, r *record, claimant *Limit) naming {
 	if r.was != nil {
 		return namingOf(r.was)
@@ -108,7 +110,8 @@ func formerNaming(h *holders, r *record, claimant *Limit) naming {
 	return namingOf(claimant)
 }
 
-// noteNewer remembers that a bucket has takes from a node with newer limits, whose key may have other names. Activate forgets it.
+// noteNewer remembers that a bucket has takes from a node with newer limits, whose key may have other names. When those limits arrive, Activate passes
+// that fact to handOver as isMixed, and then forgets it.
 func (s *Store) noteNewer(id uint32) {
 	sh := &s.shards[id>>localBits]
 	sh.mu.Lock()
@@ -128,7 +131,8 @@ func (s *Store) forgetNewer() {
 	}
 }
 
-// ownersErasure returns the latest erasure of a bucket's owners. named is that of the customers that its limit's key names give.
+// ownersErasure returns the latest erasure of any customer that owns a bucket; see hasUsed. The parameter named is the erasure of the customers that the
+// bucket's key refers to under the present key names.
 func (s *Store) ownersErasure(named ledger.Erasure, b *crdt.Bucket) ledger.Erasure {
 	if !s.hasErased() {
 		return named

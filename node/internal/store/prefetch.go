@@ -54,7 +54,8 @@ func (c *Collection) prefetch(entries []crdt.Entry) {
 	c.prefetchEntries(found)
 }
 
-// firstWithTag returns the place that find most likely returns, or 0. It reads only the index.
+// firstWithTag returns the position of the first entry with this tag, which is most likely the one that shard.find will return, or 0. It reads only the
+// index.
 func (s *shard) firstWithTag(tag uint32) (place uint32) {
 	for i := int(tag); ; i++ {
 		if word := s.index[i&(len(s.index)-1)]; word == 0 || uint32(word>>32) == tag {

@@ -49,22 +49,24 @@ func (s *Store) noteEarlier(set *crdt.Set) {
 	}
 }
 
-// follows reports whether a batch of an edition was saved before the edit, under its old limits.
+// follows reports whether a stored batch was saved before the edit, under its old limits. The parameter is the version of the limits that the batch
+// records.
 func (e *edit) follows(batch crdt.Edition) bool {
 	savedAfter := e.appliedAs != 0 && batch.Number >= e.appliedAs
 	savedUnderOthers := e.isHearsay && batch != e.old.Set.Edition
 	return !savedAfter && !savedUnderOthers
 }
 
-// sortStored finds where a stored bucket without a note belongs. It returns the active limit that holds it, or nil and a record for Store.place.
-// made and of are the time and the edition of its batch.
+// sortStored finds where a bucket belongs that was not set aside when it was saved. It returns the active limit that holds the bucket, or nil and a record
+// for Store.place. The last two parameters say when the bucket's batch was saved, and under which version of the limits.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
 	if e != nil && !e.follows(of) {
 		e = nil
 	}
 	if e != nil && (of != h.Set.Edition || to == nil) {
-		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // an outdated key is from the first release, and load moves it
+		// An unnormalized key is from the first release; Collection.load converts it.
+		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) {
 			return s.sortEdited(e, was, e.recordOf(was, string(in.Key), &in.Bucket))
 		}
 	}
@@ -109,7 +111,8 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 	return nil, r
 }
 
-// continuesUnchanged reports whether a bucket of the limit was can be merged into the limit to as it is, without being adapted or noted.
+// continuesUnchanged reports whether a bucket can be merged into its new limit unchanged, without being adapted or set aside. The last two parameters are
+// the old and the new limit.
 func continuesUnchanged(r *record, was, to *Limit) bool {
 	if r.isQuota() {
 		return keptUntil(was) <= keptUntil(to)
@@ -118,7 +121,8 @@ func continuesUnchanged(r *record, was, to *Limit) bool {
 	return to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || hasNothingToAdapt)
 }
 
-// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits, because its own edit sets that aside.
+// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits. That is the case if the node was restarted with an
+// edited config, in which no limit takes the bucket over.
 func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
 	e := s.previousRun(s.active.Load())
 	if e == nil {
@@ -136,7 +140,7 @@ func (s *Store) Begin() (quick bool) {
 	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
 }
 
-// FinishStart places all buckets that are set aside again, and writes the notes that are missing.
+// FinishStart decides again whether to drop, keep or revive each bucket that is set aside, now that the node knows all plans and resets.
 func (s *Store) FinishStart() {
 	s.editing.Lock()
 	defer s.editing.Unlock()
@@ -152,7 +156,7 @@ func (s *Store) FinishStart() {
 	}
 }
 
-// review decides the fate of an inactive bucket in the table, after writing its note if it has none.
+// review drops, keeps or revives an inactive bucket in the table. If the time at which it was set aside is not recorded yet, it records that first.
 func (s *Store) review(b row) {
 	r := s.recordOf(b)
 	if r.since == 0 {

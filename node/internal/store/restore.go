@@ -10,9 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Restore merges a batch of a backup, which Save made at a time, possibly in another cluster. theirs is what the refill clocks of that cluster
-// would read now if they had kept running. Those readings are not adopted, because the jump would refill every bucket here. Instead, the times
-// in each bucket are converted to this cluster's clocks.
+// Restore merges a batch of a backup, possibly from another cluster. The parameter made is when the batch was saved, and theirs is what the refill clocks
+// of that cluster would show now if they had kept running. This node does not adopt those values, because the jump would refill every bucket here.
+// Instead, it converts the times in each bucket to this cluster's clocks.
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
@@ -43,7 +43,7 @@ func (r *restoring) skips(l *Limit, in *crdt.Entry) bool {
 		return true
 	case l == nil:
 		return erasedSince(r.store.ownersErasure(r.store.Erasure(in.Limit, string(in.Key)), &in.Bucket))
-	case l.Steps(): // the backup does not say which step the short window's clock showed, and the window has usually ended
+	case l.Steps(): // the window is shorter than a minute, so it has usually ended, and the backup does not identify it
 		return true
 	}
 	e := r.store.ownersErasure(l.Erasure(string(in.Key)), &in.Bucket)
@@ -55,8 +55,8 @@ func (r *restoring) convert(l *Limit, in *crdt.Entry) bool {
 	then, now := r.theirs[in.Policy], r.ours[in.Policy]
 	if l != nil {
 		now = r.ours[l.Policy]
-		// A strict limit has a clock of its own, up to which Save has refilled the bucket. A quota with the note of an erasure is converted by
-		// the ordinary clock instead, like its tombstone.
+		// Strict limits have a clock of their own, whose value at the time of the backup is the bucket's Mark. A quota that records an erasure is
+		// converted by the ordinary refill clock instead, because the erasure itself is converted that way.
 		if l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
 			then = in.Bucket.Mark + crdt.Instant(max(0, r.store.now().Sub(r.made)))
 			now = l.Reading()
@@ -76,7 +76,7 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 	if r.Owed != nil {
 		owed = r.Owed(in.Limit, keyOf(in), &in.Bucket)
 	}
-	outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
+	outdated := l != nil && isOutdated(l, keyOf(in)) // the key is in an old form because the limit's key setting was edited
 	if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
 		r.reconcile(l.Holding(in.Bucket.Gen), in, r.made, owed)
 	} else {
@@ -102,18 +102,18 @@ func (r *restoring) reconcileAside(in *crdt.Entry, owed crdt.Owed) {
 	}
 }
 
-// missedErasure reports whether a strict bucket in a backup was last used before an erasure that its node had not received. Its mark is from when
-// the backup was made, on a clock that runs at real time.
+// missedErasure reports whether a strict bucket in a backup was last used before an erasure that the backup's node had not received. The strict clock runs
+// at real time, and showed b.Mark when the backup was made, so the last use was b.Mark-b.Touched before that.
 func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
 	return e.At > 0 && b.ErasedBefore() == 0 && made.Add(-time.Duration(b.Mark-b.Touched)).Before(e.At.Time())
 }
 
-// beforeOurClock bounds the readings of restored erasures that precede this cluster's refill clock. See plan.Records.Restore.
+// A restored erasure that is older than this cluster's refill clock gets a clock value below beforeOurClock. See plan.Records.Restore.
 const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
-// placeAfterErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may
-// have missed the erasure, and then the bucket has erased usage. The converted readings are only estimates, so if the bucket is known to be from
-// after the erasure, they are raised to match. noted is the bucket's ErasedBefore in the backup. l may be nil.
+// placeAfterErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may have
+// missed the erasure, and then the bucket holds usage that should be gone. The bucket's converted times are only estimates, so if it is known to be from
+// after the erasure, they are raised to the time of the erasure. The parameter noted is the bucket's ErasedBefore in the backup. l may be nil.
 func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
@@ -124,24 +124,24 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 		erased = e.Clock[l.Policy]
 	}
 	if erased == 0 && noted > 0 {
-		erased = beforeOurClock - 1 // the tombstone cannot be found without the names that the limit's keys had
+		erased = beforeOurClock - 1 // the bucket records an erasure, which cannot be looked up without the limit's former key names
 	}
 	if erased < beforeOurClock || noted/ms == erased/ms || noted > 0 && noted/ms == e.Steady/ms {
 		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)
 	}
 	switch {
 	case b.Touched < erased:
-		return l == nil // without the limit, place decides
+		return l == nil // if the limit is gone, Store.place decides whether the bucket is erased
 	case l != nil && l.Strict:
 		b.Mark, b.Touched = max(b.Mark, e.Steady), max(b.Touched, e.Steady)
 	case l == nil && noted > 0:
-		b.NoteErasure(e.Clock[in.Policy]) // a revert may make the limit strict, and its clock needs the note
+		b.NoteErasure(e.Clock[in.Policy]) // a revert may make the limit strict, and a strict bucket has to record the erasure itself
 	}
 	return true
 }
 
-// reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
-// adds to the live bucket, so takes that come meanwhile still count.
+// reconcile rewrites a bucket from a backup so that it can be merged with the live bucket, whose slots may have developed independently. The result only
+// adds to the live bucket, so takes that happen before the merge still count.
 func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Owed) {
 	backup, b := &in.Bucket, c.store.Open(l.For(keyOf(in)), keyOf(in), Find)
 	defer b.Close()
@@ -152,7 +152,7 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 		live.Advance(&l.Definition, l.Reading())
 	}
 	switch {
-	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // it is invalid, and load drops it
+	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // the bucket is invalid, and Collection.load drops it
 	case l.Window != crdt.NoWindow:
 		c.restoreQuota(&live, in, made, owed)
 	case found && isLocks(l):
@@ -173,10 +173,11 @@ func (c *Collection) restoreQuota(live *crdt.Bucket, in *crdt.Entry, made time.T
 	in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
 }
 
-// restoredTokens is crdt.Bucket.Restored for a token bucket. If each copy has takes that the other lacks, each has refilled for its own, and a
-// join would keep only one refill. So the bucket gets what is still used of the new takes, as far as that makes no debt.
+// restoredTokens is like crdt.Bucket.Restored, for a token bucket. If each copy has takes that the other lacks, a plain merge would count all takes but
+// only one copy's refill, and so overstate the usage. Instead, the result adds only the backup's takes that have not been refilled yet, and only up to the
+// capacity.
 func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
-	live.CopyCells(backup) // cells have times of day, so those of any two histories can be joined
+	live.CopyCells(backup) // a sliding window counts by the time of day, so its counts can always be merged
 	if backup.Gen < live.Gen {
 		return live
 	}
@@ -194,8 +195,8 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket
 	return next
 }
 
-// restoredLock is crdt.Bucket.Restored for a lockout, whose end is a reading of the clock that it was made on. A live lockout stays as it is, and
-// so does one that was reset after the backup's had begun. Live steps stay too, unless the backup's lockout applies and has more.
+// restoredLock is like crdt.Bucket.Restored, for a lockout. The backup's lockout applies only if the key is not locked out now, and has not been reset
+// since that lockout began. The live count of escalation steps stays, unless there is none, or the backup's lockout applies and has a higher count.
 func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
 	r := l.Reading()
 	left := backup.LockedFor(&l.Definition, r)
@@ -214,7 +215,7 @@ func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
 // change of clocks: this cluster may be younger than the backup, and its readings cannot express earlier times.
 func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 	if l.Window != crdt.NoWindow || l.Stale(&in.Bucket) {
-		return true // it does not refill, and load finds its window
+		return true // a quota does not refill, and Collection.load checks whether its window has ended
 	}
 	l = l.For(string(in.Key))
 	l.EndOverrides(string(in.Key), &in.Bucket, r)

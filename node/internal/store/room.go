@@ -27,15 +27,15 @@ func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+
 
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
-// mayDrop reports whether a bucket may be evicted, if its key may gain the given amount by that. Later takes go to a new bucket with another slot
-// (see retireSlot), so peers that still have the old bucket add them to it.
+// mayDrop reports whether a bucket may be evicted. An evicted key starts again with a full bucket, and the parameter gain is the most that it may gain by
+// that. Later takes use a new slot (see retireSlot), so peers that still have the old bucket add them to it.
 func (s *Store) mayDrop(l *Limit, b *crdt.Bucket, r crdt.Instant, gain crdt.Milli) bool {
 	switch {
-	case b.Gen > l.First || b.IsCompacted(): // peers would ignore a new bucket, whose generation is lower
+	case b.Gen > l.First || b.IsCompacted(): // peers keep the compacted bucket, and would ignore the takes from a new one
 		return false
 	case b.LevelAt(&l.Definition, r) < l.Capacity-l.Withheld-gain || b.ToppedUp() != 0:
 		return false
-	case b.HasSurplus(): // in the copies of peers, the surplus of credits would pay for new takes
+	case b.HasSurplus(): // credits exceed the usage, and in the peers' copies that surplus would cancel the takes from a new bucket
 		return false
 	}
 	return !b.RetainedAt(s.now()) // an open reservation may need the time of its last reset
@@ -46,10 +46,10 @@ func (s *Store) hasExpired(l *Limit, b *crdt.Bucket) bool {
 	return l.Expired(b, l.Reading()) && !b.RetainedAt(s.now())
 }
 
-// makeRoom tries to evict a bucket of a full limit, and reports whether the key may have a new one. A customer with an account may even without
-// an eviction. Caller holds the shard's lock.
+// makeRoom tries to evict a bucket of a full limit, and reports whether the key may have a new one. A customer with a plan, an override or a top-up may
+// have one even if nothing can be evicted. Caller holds the shard's lock.
 func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
-	r, hand := l.Reading(), &sh.of(l.Index).hand // the search resumes there, because buckets of one limit tend to be neighbors
+	r, hand := l.Reading(), &sh.of(l.Index).hand // resume at the previous position, because buckets of one limit tend to be neighbors
 	for steps, tries := min(evictWalk, int(sh.next)-1), evictTry; steps > 0 && tries > 0; steps-- {
 		*hand++
 		if *hand >= sh.next {
@@ -99,7 +99,7 @@ func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
 	return s.slot()
 }
 
-// evict forgets a bucket, and with it the value of this node's slot in it. first and counts are those of its series.
+// evict removes a bucket from memory, and with it the value of this node's slot. The parameters first and counts come from the bucket's series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	counts.Held.Add(-1)
 	if b.aside {

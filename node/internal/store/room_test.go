@@ -75,7 +75,8 @@ func TestAFloodDoesNotHideTakesBehindAGeneration(t *testing.T) {
 	}
 }
 
-// A full node ignores a peer's bucket that it would evict next. Otherwise two full nodes would send each other the same buckets in every audit.
+// A full node ignores a peer's bucket that it would evict next. Otherwise two full nodes would send each other the same buckets each time they compare
+// checksums.
 func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	full, peer := quietNode(t, 5, "5/h", 2000), quietNode(t, 5, "5/h", 2000)
 	full.Begin()
@@ -97,13 +98,13 @@ func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	}
 }
 
-// If a bucket reuses the place of an evicted one, the difference between their takes must not make it a hot key.
+// If a bucket reuses the table position of an evicted one, the difference between their takes must not make it a hot key.
 func TestTopKnowsAPlaceTakenOver(t *testing.T) {
 	n := quietNode(t, 100, "10", 1000)
 	n.Take("bench", "alice", 1)
 	top := n.Top(func() {
 		n.store.ForgetAll()
-		for i := range 1000 { // some keys land in alice's shard, and one reuses her bucket's place
+		for i := range 1000 { // some keys land in alice's shard, and one reuses her bucket's position
 			n.Take("bench", fmt.Sprint("bob-", i), 50)
 		}
 	})

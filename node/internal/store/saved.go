@@ -77,7 +77,7 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 	return err
 }
 
-// copyStrides is walkStrides, with the Cut locked during each stride.
+// copyStrides is like walkStrides, but holds the lock of c.Cut while it visits each group of buckets.
 func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
 	if c.Cut == nil {
 		c.store.walkStrides(visit, goOn)
@@ -95,8 +95,8 @@ func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
 	})
 }
 
-// copyRow copies a bucket for the packer with an index, unless that is -1. An active quota whose series has a note is copied a second time, with
-// that note, because a revert needs it after its window has ended.
+// copyRow copies a bucket for c.packers[packer], or does nothing if the index is -1. If an edit has shortened a quota's window, the bucket is copied a
+// second time, as set aside, because a revert needs its usage after the shorter window has ended.
 func (c *Collection) copyRow(b row, packer int) {
 	if packer < 0 || familyOf(b.entry) != c.family {
 		return
@@ -117,7 +117,8 @@ func (c *Collection) copyRow(b row, packer int) {
 			return
 		}
 		s.prepare(b, l)
-		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks encode in one byte
+		// Refill all copies to the same time, which then encodes in one byte.
+		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading())
 	}
 	if l == nil || l.Window != crdt.NoWindow {
 		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket
@@ -126,7 +127,7 @@ func (c *Collection) copyRow(b row, packer int) {
 	}
 }
 
-// storedMargin is how far the Mark of a stored bucket may be ahead of the clock that was saved with its segment.
+// storedMargin is how far the refill time (Mark) of a stored bucket may be ahead of the refill clock that was saved with it.
 const storedMargin = crdt.Instant(time.Hour)
 
 // Load merges a batch that Save made.
@@ -154,7 +155,7 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 	return fmt.Errorf("limiter: %w", err)
 }
 
-// load merges one bucket of the batch that c.loader has open. made is when that was saved.
+// load merges one bucket of the batch that c.loader has open. The parameter made is when the batch was saved.
 func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	s := c.store
 	s.noteEarlier(c.loader.Set)
@@ -174,7 +175,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 		return
 	}
 	if isOutdated(l, keyOf(in)) {
-		s.resaveSegment(l.Segment(string(in.Key))) // so that the raw key leaves the stores
+		s.resaveSegment(l.Segment(string(in.Key))) // so that the next snapshot no longer has the unnormalized key
 		recount(l, in)
 	}
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })

@@ -30,7 +30,7 @@ func SelectCells(c *Collection) { c.family = withCells }
 // segmentSets has a bit for each segment of each family.
 type segmentSets [families]uint64
 
-// add adds the segment of an entry. It adds nothing for a free one, whose shift overflows.
+// add adds the snapshot segment of an entry. A free entry has segment 0, so the shift overflows and nothing is added.
 func (s *segmentSets) add(e *entry) { s[familyOf(e)] |= 1 << (e.segment - 1) }
 
 // segmentOf is limit.Limit.Segment, for a limit that may not exist.
@@ -38,8 +38,8 @@ func segmentOf(name, key string) int {
 	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / (1 << 64 / limit.Segments))
 }
 
-// markUnsaved adds segments to those that the next snapshot saves. Whatever takes a place off a dirty list calls it under the shard's lock. So a
-// change is always either on such a list or in Store.unsaved, and takes need not know about segments.
+// markUnsaved adds segments to those that the next snapshot saves. Code that removes a bucket from its shard's list of changes (shard.dirty) must call it
+// under the shard's lock. So an unsaved change is always either on that list or in Store.unsaved, and takes need not track segments.
 func (s *Store) markUnsaved(sets segmentSets) {
 	for f, set := range sets {
 		if set != 0 {
@@ -51,14 +51,15 @@ func (s *Store) markUnsaved(sets segmentSets) {
 	}
 }
 
-// resave has a bucket's segment saved again, without sending the bucket to peers.
+// resave makes the next snapshot include a bucket's segment, without sending the bucket to peers.
 func (s *Store) resave(b row) {
 	var sets segmentSets
 	sets.add(b.entry)
 	s.markUnsaved(sets)
 }
 
-// resaveSegment has a segment saved again in both families, to remove a bucket from the stores. Either may have an older copy of it.
+// resaveSegment makes the next snapshot rewrite a segment, to remove a bucket from the stores. It covers both the ordinary segment and the one for sliding
+// windows, because either may have an older copy of the bucket.
 func (s *Store) resaveSegment(segment int) {
 	sets := segmentSets{plain: 1 << segment}
 	if s.hasCells.Load() {

@@ -14,7 +14,7 @@ import (
 // so they stay with the usage.
 type window struct {
 	name  string // of the limit
-	first uint32 // the first generation of a quota's window; 0 for token buckets and lockouts
+	first uint32 // the lowest Bucket.Gen of a quota's window, which encodes its start; 0 for token buckets and lockouts
 }
 
 func (w window) isQuota() bool { return w.first != 0 }
@@ -58,7 +58,7 @@ type series struct {
 	seriesKey
 	id     uint32 // valid only in this process, and never reused
 	counts *limit.Counts
-	note   note  // applies to its buckets that have no note. An active quota has one if a longer window with the same start was set aside
+	note   note  // the default for its buckets; an active quota has one only if an edit has shortened its window
 	usedAt int64 // the value of refill.Clock.Local when the series was last active or looked up
 }
 
@@ -136,7 +136,7 @@ func (s *Store) releaseSeries() uint32 {
 type holders struct {
 	*limit.InForce
 	bySeries map[uint32]*Limit
-	owners   map[string]*Limit // the limits with a lockout, by the name of their Locks
+	owners   map[string]*Limit // the limits with a lockout, by the name of the hidden limit that holds the lockouts
 	keyNames map[string]bool   // the names of all key parts, such as org and user
 	before   *holders          // set only during an edit, when bySeries has both the old and the new series: the limits before it
 }

@@ -17,7 +17,7 @@ func (s *Store) SlidingWaits(l *Limit, key string, amount crdt.Milli) (fits, emp
 	if s.draft == nil {
 		sh.mu.LockToLook()
 	} else {
-		sh.mu.Lock() // opening a draft can change the table
+		sh.mu.Lock() // not a read-only lock, because opening a bucket in a Draft can create one in the table
 	}
 	defer sh.mu.Unlock()
 	b := new(crdt.NewBucket(r))

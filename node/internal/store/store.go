@@ -1,8 +1,8 @@
-// Package store holds all buckets of a node. A bucket belongs to a series: one limit in one window, or on one refill clock. A config edit or a new
-// window only changes which series are active.
+// Package store holds all buckets of a node. A bucket belongs to a series: one limit in one window, or on one refill clock. A config edit or a new window
+// only changes which series are active. The buckets of an inactive series are set aside: kept for a while, in case the edit is reverted.
 //
-// Other packages reach a bucket between Open and Close, or through Each and the takes. Open applies erasures and expired overrides, and resolves
-// the customer's capacity and rate. Close finds out whether the bucket has changed, and then has it sent to peers and saved.
+// Other packages access a bucket between Open and Close, or through Each, TryTake and OpenAll. Open applies erasures and expired overrides, and looks up
+// the customer's capacity and rate. Close checks whether the bucket has changed, and if so marks it for gossip and the next snapshot.
 package store
 
 import (
@@ -56,7 +56,7 @@ type table struct {
 	ahead    sync.Map                 // a set of aheadMark; see rewind
 	caughtUp atomic.Bool
 	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
-	hasCells atomic.Bool             // a bucket with cells has been in this run's memory or snapshots
+	hasCells atomic.Bool             // a sliding window's bucket has been in this run's memory or snapshots
 	aside    [2]atomic.Int64         // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
 
 	invalid, noMemory atomic.Uint64 // how many buckets from peers and stores were dropped for each reason
@@ -77,7 +77,7 @@ func New(cfg Config) *Store {
 // InForce returns the active limits.
 func (s *Store) InForce() *limit.InForce { return s.force.Load() }
 
-// CaughtUp reports whether Begin has been called.
+// CaughtUp reports whether the node has received the data of its peers and stores after its start, which Begin records.
 func (s *Store) CaughtUp() bool { return s.caughtUp.Load() }
 
 func (s *Store) now() time.Time { return s.cfg.Time.Now() }

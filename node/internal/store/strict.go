@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// isStrict reports whether a leader of strict limits needs a bucket. That includes a quota's usage that is set aside, which a revert must not allow again.
+// isStrict reports whether the leader of strict limits needs a bucket. If withAside is true, that includes the buckets of strict quotas that an edit has
+// set aside, because without them a revert would let the same tokens be spent again.
 func (s *Store) isStrict(b row, withAside bool) bool {
 	if l := s.holder(b); l != nil {
 		return l.Strict && !l.Stale(&b.Bucket)
@@ -16,9 +17,8 @@ func (s *Store) isStrict(b row, withAside bool) bool {
 	return withAside && s.isReplicated(&r) && (l == nil || l.Strict)
 }
 
-// PackStrict returns a batch of at most size bytes with strict buckets from one part of the table, which is divided into parts. It starts at a
-// cursor. next is the
-// cursor for the rest, or 0.
+// PackStrict divides the table into the given number of parts, and returns a batch of at most size bytes with the strict buckets of one part. It starts at
+// cursor. The result next is the cursor for the rest of the part, or 0 at its end.
 func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	c, withAside := Collection{store: s}, s.allKnow(asideSince)
 	c.packer.Reset(s.InForce().Set.Edition)
@@ -45,15 +45,17 @@ func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
 	})
 }
 
-// followMark moves the clock of strict limits up to the mark of a bucket that this node receives, which would not refill before that.
+// followMark advances this node's clock of strict limits to the time up to which a received bucket was refilled. Otherwise that bucket would not refill
+// until the clock had caught up.
 func (s *Store) followMark(l *Limit, mark crdt.Instant) {
 	if l.Strict && l.Window == crdt.NoWindow {
-		s.cfg.Refill.SetSteady(mark - 2*crdt.Instant(l.Quota().Length())) // the marks of a short window are rounded up
+		s.cfg.Refill.SetSteady(mark - 2*crdt.Instant(l.Quota().Length())) // a window shorter than a minute rounds that time up
 	}
 }
 
-// refillTo returns the reading at which to merge a copy with this mark into mine, which may be nil. That is at, except for a strict limit: a node
-// that only stores its buckets must not refill them, as its clock may be ahead of the leader's, by a whole step for a short window.
+// refillTo returns the clock value up to which two copies are refilled before a merge. The parameter mine is the local copy or nil, and mark is the Mark
+// of the other. For an ordinary limit, the result is the parameter at. A strict token bucket is refilled only to the later of the two Marks, because this
+// node's clock may be ahead of the leader's, and only the leader may add tokens.
 func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 	switch {
 	case !l.Strict || l.Window != crdt.NoWindow:

@@ -33,8 +33,8 @@ type sweep struct {
 // Sweep visits the buckets of one shard. It evicts those that have expired or lapsed, reduces debts that are too large, and compacts buckets with
 // too many slots of ended processes.
 //
-// While a member is unreachable, no active bucket expires, because that member may have taken from it. The windows in which it went missing
-// stay too, because this node's time may be wrong.
+// While a member is unreachable, no active bucket expires, because that member may have taken from it. The buckets of the windows that were current when
+// it went missing are kept too, because this node's time of day may be wrong, and those windows may not have ended.
 func (s *Store) Sweep(i int, coordinates bool) {
 	if !s.CaughtUp() || !s.editing.TryLock() {
 		return // plans or limits are still changing
@@ -72,7 +72,7 @@ func (w *sweep) visit(b row) {
 // removes removes an active bucket that is no longer needed, and reports whether it did.
 func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()
-	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // until then, concurrent credits may still leave a surplus
+	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // wait, because concurrent credits on other nodes may still leave a surplus
 	switch {
 	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
 		w.erase(b)
@@ -80,8 +80,8 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
 	case isCrowded && isQuiet && w.mayDrop(l, &b.Bucket, r, 0):
-		// Unused buckets go before the limit is full, because makeRoom searches only one shard. They also leave the snapshot: after a restart,
-		// a stored copy might be refilled at a lower rate, and not be unused.
+		// Remove unused buckets before the limit is full, because makeRoom searches only one shard. Remove them from the snapshot too: after a restart, a
+		// stored copy might be refilled at a lower rate, and then show usage again.
 		w.erase(b)
 		b.shard.count(l, EvictedMemory)
 	default:
@@ -109,8 +109,8 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 	}
 }
 
-// cameToRest reports whether this is the first sweep after the takes from a bucket have stopped. Until then, nodes have sent only single slots.
-// Now the key's owner sends the whole bucket once, so that all copies become equal.
+// cameToRest reports whether this is the first sweep after the takes from a bucket have stopped. During the takes, nodes have sent only single slots. So
+// one node (see the function owner) now sends the whole bucket once, to make all copies equal.
 func (s *Store) cameToRest(untouched crdt.Instant) bool {
 	since := untouched - crdt.Instant(s.cfg.Quiet)
 	return since >= 0 && since <= crdt.Instant((Shards+1)*SweepEvery)
@@ -129,7 +129,7 @@ func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
 	healing := l.Policy == crdt.Open && partitionedAt != 0 && now-partitionedAt <= forgiveFor
 	switch {
 	case allSince == 0 || !healing && now-allSince < int64(s.cfg.Quiet):
-		return math.MaxInt64 // another node may know of a larger plan
+		return math.MaxInt64 // forgive nothing yet, because another node may know of a plan with a larger capacity
 	case !healing:
 		return l.MostUsed()
 	}

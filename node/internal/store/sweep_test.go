@@ -44,8 +44,8 @@ func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	theNextWaits(t, flooded, v, e)
 }
 
-// A new generation discards the takes that its node has not received. So a node starts one only after it has caught up, and has reached every
-// member for the last two leases.
+// Compacting a bucket discards the takes that the node has not received. So a node compacts only after it has caught up, and has reached every member for
+// the last two gossip leases.
 func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	t.Helper()
 	all, lease := &refill.Authority{Reachable: 1}, int64(n.cfg.Lease)
@@ -78,7 +78,7 @@ func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	}
 }
 
-// Serials are 32 bits for the life of a process: evictions in a flood must not use them up.
+// A node may need a new slot serial after an eviction. Serials have only 32 bits for the life of a process, so a flood of keys must not use them up.
 func TestAFloodDoesNotUseUpTheSerials(t *testing.T) {
 	n := quietNode(t, 100, "1000000", 256)
 	const strangers = 100_000

@@ -18,7 +18,7 @@ const (
 	localBits = 30 - shardBits // the bits of an ID below the shard's number
 	chunkSize = 256            // entries that are allocated at once
 	evictTry  = 16             // how many buckets of a full limit makeRoom considers for eviction
-	evictWalk = 512            // how many places it reads to find those, because they also hold other limits' buckets
+	evictWalk = 512            // how many entries makeRoom may read to find them, because a shard also holds other limits' buckets
 )
 
 // The table is a hash table in 64 shards. A place is the position of an entry in its shard, counted from 1. An ID has the shard's number in its
@@ -36,16 +36,16 @@ type shard struct {
 	index  []uint64 // tag<<32 | place; 0: free
 	chunks []*[chunkSize]entry
 
-	dirty  []uint32   // the places that this node has changed since the last Drain, without duplicates
+	dirty  []uint32   // the positions of the buckets that have changed since the last Drain, without duplicates
 	limits []perLimit // by Limit.Index
-	next   uint32     // the lowest place that has never been used
+	next   uint32     // the lowest position that has never been used
 	number uint32     // the index in table.shards
 	live   int
 
 	backup map[uint32]allowance
-	free   []uint32        // places to reuse
-	echoes map[uint32]bool // places whose buckets a peer lacks something of; see Store.echo
-	notes  map[uint32]note // the notes of the buckets that are set aside, by place
+	free   []uint32        // positions to reuse
+	echoes map[uint32]bool // positions of buckets to send because a peer's copy is incomplete; see Store.echo
+	notes  map[uint32]note // the notes of the buckets that are set aside, by position
 	newer  map[uint32]bool // see Store.noteNewer
 	_      [8]byte
 
@@ -111,10 +111,10 @@ func (s *Store) shard(hash uint64) *shard { return &s.shards[shardNumber(hash)] 
 
 func shardNumber(hash uint64) int { return int(hash >> (64 - shardBits)) }
 
-// at returns the entry at a place below s.next.
+// at returns the entry at a position in the shard, which must be below s.next.
 func (s *shard) at(place uint32) *entry { return &s.chunks[place/chunkSize][place%chunkSize] }
 
-// row returns the row at a place below s.next. Its entry may be free.
+// row returns the row at a position in the shard, which must be below s.next. Its entry may be free.
 func (s *shard) row(place uint32) row { return row{s.at(place), s, place} }
 
 // find returns the row of a key in a series. Caller holds the lock.
@@ -154,7 +154,7 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 		s.grow()
 	}
 	e := s.at(place)
-	from.dirty = e.dirty // the place may still be on the dirty list
+	from.dirty = e.dirty // the position may still be in s.dirty, and must not be added twice
 	*e = from
 	e.MoveInto(e.room[:])
 	s.link(tag(hash, e.series), place)
@@ -182,7 +182,7 @@ func (s *shard) grow() {
 	}
 }
 
-// remove forgets the bucket at a place. The entry keeps its dirty value, because the place may still be on the dirty list.
+// remove frees the entry at a position. The entry keeps its field dirty, because the position may still be in s.dirty, and must not be added twice.
 func (s *shard) remove(hash uint64, place uint32) {
 	e := s.at(place)
 	mask := uint32(len(s.index) - 1)
@@ -209,13 +209,13 @@ func (s *shard) remove(hash uint64, place uint32) {
 	s.live--
 }
 
-// stride is how many places a walk visits each time it locks a shard. They are so few that a waiting take spins instead of being put to sleep.
+// stride is how many entries a walk visits each time it locks a shard. They are so few that a waiting take spins instead of being put to sleep.
 const stride = 64
 
 // walk calls f for every bucket, under its shard's lock. It moves to the next shard after each stride, so a waiting take gets the lock long before
 // the walk returns. It may miss buckets that are created or evicted meanwhile.
 //
-// A walk always holds one of the 64 locks, so one take in 64 has to wait. If rests is true, it sleeps half of the time.
+// A walk always holds one of the 64 locks, so one take in 64 has to wait. If the parameter rests is true, it sleeps half of the time.
 func (s *Store) walk(rests bool, f func(b row)) {
 	began, strides := time.Now(), 0
 	s.walkStrides(f, func() bool {
@@ -241,7 +241,7 @@ func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 	}
 }
 
-// walk visits one stride of places, starting at from. It reports whether more places follow.
+// walk visits up to stride entries, starting at the given position. It reports whether more entries follow.
 func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +253,8 @@ func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	return from+stride < s.next
 }
 
-// scan visits the buckets in the order of their IDs, from the ID from up to the shard endShard, until visit returns false.
-// It returns that bucket's ID, or 0.
+// scan visits the buckets in the order of their IDs. It starts at the ID in the parameter from, and stops before the shard endShard. If visit returns
+// false, scan stops and returns that bucket's ID. Otherwise it returns 0.
 func (s *Store) scan(from, endShard uint32, visit func(b row) bool) (next uint32) {
 	for i, place := from>>localBits, from&placeMask; i < endShard && next == 0; i, place = i+1, 0 {
 		for more := true; more && next == 0; place += stride {

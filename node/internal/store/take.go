@@ -76,7 +76,7 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 	if b.customer.Blocked {
 		return 0, Blocked, clean
 	}
-	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() { // duplicate credits must not pay for this take
+	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() { // drop credits in excess of the usage, which would otherwise pay for this take
 		b.touch(dirtyBucket)
 	}
 	slots := len(b.Slots())
@@ -178,7 +178,7 @@ func (d *Draw) hasOwnBucket() bool {
 func (d *Draw) overflow() {
 	d.Shared = true
 	d.Key = limit.OverflowKey(d.Key)
-	if d.Limit.Sized() { // the key of an overflow bucket has no rate, so peers and stores refill it at the highest one
+	if d.Limit.Sized() { // drop the caller's rate: an overflow key cannot encode it, so peers refill the bucket at the limit's maximum rate
 		d.Limit = d.Limit.Clamped(limit.Size{Capacity: d.Limit.Capacity})
 	}
 }

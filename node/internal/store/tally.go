@@ -30,7 +30,7 @@ type Tally [outcomes]uint64
 // perLimit is kept in each shard, so that counting costs a take no shared cache line.
 type perLimit struct {
 	Tally
-	hand uint32 // the place at which makeRoom continues
+	hand uint32 // the position in the shard at which makeRoom continues its search
 }
 
 func (s *shard) of(index int) *perLimit {
@@ -72,7 +72,8 @@ func (s *shard) flush(index int) {
 	s.recent = recent{index: uint16(index)}
 }
 
-// collectRepeated moves the denials that were counted without a lock into a tally, as their series may be released.
+// collectRepeated moves the denials that were served from a shard's cache, without a lock, into the tallies. They are counted in the limits of f, so this
+// has to happen before those limits are discarded.
 func (s *Store) collectRepeated(f *limit.InForce) {
 	first := &s.shards[0]
 	first.mu.Lock()
@@ -105,7 +106,7 @@ func (s *Store) Tallies(f *limit.InForce) (all []Tally, invalid, noMemory uint64
 func (s *Store) Census() (since func(*Handle) int64) {
 	type count struct {
 		taken int64
-		tag   uint32 // distinguishes the bucket from a later one in the same place
+		tag   uint32 // distinguishes the bucket from a later one at the same position
 	}
 	countOf := func(b row) count {
 		c := count{tag: tag(s.hash(b.key()), b.series)}

@@ -23,7 +23,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Transport manages one node's stream connections. Peers are identified by their gossip writer IDs.
+// Transport manages one node's stream connections. A peer is identified by its gossip writer ID, which is new each time its process starts.
 type Transport struct {
 	cfg     Config
 	dials   atomic.Uint64 // numbers the connections that this node opens

@@ -91,7 +91,7 @@ func (s *Service) merge(e *entry) error {
 	return nil
 }
 
-// Skipped gives all waiters the outcome unknown, because their entries may be among those that Apply will not get.
+// Skipped tells all waiters that the outcome of their batch is unknown, because their entries may be among those that Apply will not get.
 func (m machine) Skipped() {
 	a := &m.applied
 	a.mu.Lock()

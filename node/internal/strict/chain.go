@@ -27,8 +27,9 @@ func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
 }
 
-// appendChains appends, for each ask: flags, the quota that renews first, capacity, top-ups, and four pairs of spent tokens and a warning.
-// The shares of former quotas follow as a list of the ask's position, a name and tokens.
+// appendChains encodes the spending chain's result for each ask: flags, the index of the quota that renews first, the capacity and the top-ups, and then
+// the spent tokens and the warning percentage of each of the four possible quotas. A list for the quotas that an edit has removed from a chain follows.
+// Each item has the index of its ask, the quota's name and the tokens spent from it.
 func appendChains(w codec.Writer, asks []limiter.Ask) codec.Writer {
 	for i := range asks {
 		c := &asks[i].Chain

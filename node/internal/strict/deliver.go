@@ -56,7 +56,8 @@ func (s *Service) deliver(b *batch, requests []*request) {
 }
 
 // deliverInTerm resends a batch until it is committed, or until the leader of b.term can no longer be reached. It watches this node's log across all
-// attempts: when a leader dies, a follower first tries a relay, and only its own log can then show that the batch was never committed.
+// attempts. When a leader dies, a follower first tries to reach it through another peer, which cannot know the outcome of the earlier attempts. Only the
+// follower's own log can then show that the batch was never committed.
 func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 	w := s.applied.watch(b)
 	if w == nil {
@@ -256,9 +257,9 @@ func (s *Service) answerDecide(request []byte) ([]byte, error) {
 	return v.encode(&received), nil
 }
 
-// recall returns the verdict to send for a relayed batch. It remembers for Deadline any verdict that is not a refusal, and returns it in place of a
-// later refusal. Gossip repeats a call whose response was lost. If the term has ended meanwhile, a refusal would make the sender resend a batch that
-// was already committed.
+// recall returns the verdict to send for a batch that this node has relayed. Gossip repeats a call whose response was lost. If the term has ended
+// meanwhile, the repeated call is refused, and the sender would resend a batch that was already committed. So recall remembers every other verdict for
+// Deadline, and returns it in place of a later refusal.
 func (s *Service) recall(b *batch, latest verdict) verdict {
 	key := struct {
 		batchID

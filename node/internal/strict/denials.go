@@ -108,8 +108,8 @@ func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
 	return true
 }
 
-// emptyFor returns how long the denial of asks stays valid if no tokens are given back. That cannot be predicted for a concurrency limit, so the
-// duration unknown is used for it.
+// emptyFor returns how long the denial of asks stays valid if no tokens are given back. That cannot be predicted for a concurrency limit, so it uses the
+// second parameter for such a limit.
 func emptyFor(asks []limiter.Ask, unknown time.Duration) (wait time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed && a.Limit.InFlight {

@@ -28,8 +28,8 @@ func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 	return operations, true
 }
 
-// resolve looks up the limits of an operation by name, and applies the plans and blocks that this node knows. It returns false if a limit is not in
-// set.
+// resolve looks up the limits of an operation by name, and applies the plans and blocks that this node knows. It returns false if one of the limits is not
+// among the active ones.
 func resolve(set *limit.InForce, op *operation) bool {
 	for i, name := range op.names {
 		l := set.Find(name.limit)
@@ -96,7 +96,8 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 		op.Allowed = true
 	case kind == limiter.OpShare:
 		r.Review(op.parts)
-		r.Takes.PackAsks(limiter.AppendFollowers(r.Takes, slices.Clip(op.Asks), op.Asks)) // reading the buckets puts them into the entry
+		// Only for the side effect: every bucket that is read goes into the log entry.
+		r.Takes.PackAsks(limiter.AppendFollowers(r.Takes, slices.Clip(op.Asks), op.Asks))
 		op.Allowed = true
 	}
 	if reserved.ID != "" {

@@ -15,8 +15,8 @@ import (
 const (
 	tickEvery = 50 * time.Millisecond // how often the leader looks for records that it has to apply to buckets
 	maxOwed   = 1000                  // maximum number of such records in one entry
-	// maxHorizonLag is the number of seconds after which the leader advances the horizon even if none of its own records is overdue. Other nodes may
-	// hold records that it lacks. See node/reserve/horizon.go.
+	// maxHorizonLag is the number of seconds after which the leader advances the horizon, the time before which reservation records are forgotten, even if
+	// none of its own records is due. Other nodes may hold records that it lacks. See node/reserve/horizon.go.
 	maxHorizonLag = 300
 )
 
@@ -36,7 +36,7 @@ type tenure struct {
 	edition  crdt.Edition       // version of the limits when draft was created
 	proposed uint64             // number of the last proposed entry
 	released uint64             // the edits up to this number have been released from draft
-	horizon  int64              // horizon in the last proposed entry, in Unix seconds
+	horizon  int64              // expiry time of reservation records in the last proposed entry, in Unix seconds
 	origins  map[uint64]*origin // by the sender's writer ID
 }
 
@@ -79,7 +79,8 @@ func (s *Service) lead(ctx context.Context) {
 	}
 }
 
-// follow discards the tenure when a leader of another term is known. If this node is that leader, it begins a new tenure and returns true.
+// follow discards the leader's state for its term (l.tenure) once a leader of another term is known. If this node is that leader, it begins a new tenure
+// and returns true.
 func (l *leader) follow(route group.Route) bool {
 	if route.Term == l.term || route.Way < group.Local {
 		return false
@@ -96,7 +97,7 @@ func (l *leader) follow(route group.Route) bool {
 // tick does the periodic work, and returns the time until the next tick.
 func (l *leader) tick() time.Duration {
 	way := l.way()
-	if way == group.Relayed || way == group.Legacy { // this node receives no entries, so it advances the horizon itself
+	if way == group.Relayed || way == group.Legacy { // this node receives no entries, so it advances the expiry time of reservation records itself
 		at, _ := l.state.NextHorizon()
 		l.records().RaiseHorizon(at)
 	}
@@ -191,8 +192,8 @@ func (l *leader) originOf(b *batch) *origin {
 	return o
 }
 
-// payOwed proposes an entry that refunds expired reservations, charges usage that has arrived by gossip, and advances the horizon. It does nothing if
-// none of these is due.
+// payOwed proposes an entry that refunds expired reservations, charges usage that has arrived by gossip, and advances the horizon, which is the time
+// before which reservation records are forgotten. It does nothing if none of these is due.
 func (l *leader) payOwed() {
 	if !l.prepare() {
 		return
@@ -210,7 +211,8 @@ func (l *leader) payOwed() {
 	}
 }
 
-// edit advances the refill clock, and calls change on the working copy. It returns the effects, and whether a record has changed.
+// edit advances the refill clock, and calls the function change on the leader's working copy. It returns the buckets and reservation records for the log
+// entry, and whether a record has changed.
 func (l *leader) edit(change func(*reserve.Reservations)) (e private.Effects, changed bool) {
 	l.Refill.SteadyNow()
 	l.number++

@@ -63,8 +63,8 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	return w
 }
 
-// takeTimes is the marker that precedes the TakenAt times in an encoded operation. It differs from the length prefix of an idempotency key's hash,
-// which would be in the same position.
+// takeTimes is a tag in an encoded operation, which says that the TakenAt time of each ask follows. An operation with an idempotency key has the length of
+// the key's hash in the same position, so the tag must differ from that length.
 const takeTimes = 1
 
 // encodeShare returns an operation that only merges buckets and records.

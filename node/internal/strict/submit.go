@@ -39,8 +39,8 @@ type request struct {
 // queue collects this node's requests into batches, and tracks the batches in flight.
 type queue struct {
 	next    []*request  // not sent yet
-	weight  int         // total weight of next
-	timer   *time.Timer // sends next after batchDelay
+	weight  int         // total estimated bytes of the queued requests
+	timer   *time.Timer // sends the queued requests after batchDelay
 	open    []uint64    // serials of the batches in flight, ascending
 	lastID  uint64      // serial of the last batch
 	waiting int         // number of requests that are queued or in flight

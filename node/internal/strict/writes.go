@@ -67,7 +67,8 @@ func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
 
 func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 	buckets, records := s.records().Pack(asks, parts)
-	// Tagged records get a batch of their own, so that a node that is rolled back to an older release can still read the plain ones.
+	// Records with fields that older releases cannot read (see Reservation.Tagged) get a batch of their own. A node that is rolled back can then still
+	// read the others.
 	var plain, tagged reservations.Packer
 	_ = reservations.Each(records, func(r *reservations.Reservation) { // cannot fail, because Pack has just encoded them
 		if r.Tagged() {

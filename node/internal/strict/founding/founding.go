@@ -11,7 +11,8 @@ package founding
 
 import "slices"
 
-// Status is the state that a node reports to its peers. It includes a seal only after the node's replica has stopped.
+// Status is the state that a node reports to its peers. It shows that the node has accepted a proposal for a new log (has sealed) only after the node's
+// replica of the old log has stopped.
 type Status struct {
 	Saved
 	Last    Position  // the replica's last entry; may be zero while Led is true
@@ -20,10 +21,10 @@ type Status struct {
 
 	Led      bool // the node's replica has a leader
 	Fit      bool // the node could found a log now; see View.IsFit
-	Founding bool // the node is the founder of the proposal in its last seal
-	Attends  bool // the node reaches the founder of its last seal, and that founding is still in progress
+	Founding bool // the node itself made the last proposal that it has accepted
+	Attends  bool // the node reaches the author of the last proposal that it accepted, who is still founding
 	Leaving  bool
-	Failing  bool // the node cannot write to its disk, so its seals may not survive a restart
+	Failing  bool // the node cannot write to its disk, so a restart may lose the proposals that it accepted
 }
 
 // Current returns the node's log with its present voters.
@@ -58,8 +59,8 @@ type View struct {
 	Left    []string // former members that stopped cleanly
 	Attempt uint64   // the number of copies started so far, so that a retry picks another source
 
-	Eligible bool // this node is established, and reaches a majority of the members that vote
-	Excused  bool // a majority is known to have all decisions from before the first log
+	Eligible bool // this node cannot have missed the cluster's data, and reaches a majority of the voting members
+	Excused  bool // a majority has all decisions of older releases, so the first log need not wait for everyone
 }
 
 // Action is a kind of step.
@@ -68,11 +69,11 @@ type Action uint8
 // The actions.
 const (
 	Rest    Action = iota
-	Propose        // as Seal, and set Status.Founding
+	Propose        // do the same as for Seal, and set Status.Founding
 	Seal           // stop the replica, and call Saved.Accept
 	Abandon        // clear Status.Founding
-	Merge          // have Latest apply their whole replicas, copy from Sources, sync, and call Saved.Join
-	Join           // copy from Sources, sync, and call Saved.Join
+	Merge          // make the members in Step.Latest apply all their entries, and then continue as for Join
+	Join           // copy the state of Step.Sources, sync it, and call Saved.Join
 )
 
 // Step is what a node does next. Saved.CanJoin must still hold when a Merge or a Join has finished copying.
@@ -111,7 +112,7 @@ func (v *View) IsFit() bool {
 	return s.needsNewLog() && s.isQuorum()
 }
 
-// Attends reports whether this node has sealed for the highest proposal of a reachable founder. It computes Status.Attends.
+// Attends computes Status.Attends. It reports whether this node has accepted the highest proposal for a new log that a reachable member is founding.
 func (v *View) Attends() bool {
 	proposal := v.highestProposal()
 	return proposal.Exists() && proposal.Ballot == v.Self.Status.Seal().Ballot
@@ -119,7 +120,7 @@ func (v *View) Attends() bool {
 
 func (m Member) isReachable() bool { return m.Status != nil }
 
-// canSeal reports whether a reachable member takes part in sealing. Only a non-voter without a log has nothing to seal.
+// canSeal reports whether a reachable member has to accept the proposal for a new log, and stop its replica. Only a non-voter without a log need not.
 func (m Member) canSeal() bool { return !m.NonVoter || m.Status.Log.Exists() }
 
 // canVote reports whether a member can be an initial voter.
@@ -139,8 +140,8 @@ func (v *View) highestProposal() (highest Log) {
 	return highest
 }
 
-// isFirst reports whether this node is the one to propose, which is the first fit member by name. It returns false while any reachable
-// member is still in contact with a founder, so that one broken link does not cause competing proposals.
+// isFirst reports whether this node is the one to propose a new log: the first member by name whose Status.Fit is set. It returns false while any
+// reachable member is still in contact with a founder, so that one broken link does not cause competing proposals.
 func (v *View) isFirst() bool {
 	if slices.ContainsFunc(v.Members, func(m Member) bool { return m.isReachable() && m.Status.Attends }) {
 		return false
@@ -205,8 +206,8 @@ func (v *View) proposal() Log {
 	return l
 }
 
-// continueFounding returns a founder's next step. The founder waits until a quorum and all proposed voters have sealed, and then merges
-// their state. It abandons the proposal if the reachable members no longer support it.
+// continueFounding returns the next step of a node that has proposed a new log. It waits until a quorum and all proposed voters have accepted the proposal
+// (sealed), and then merges their state. It abandons the proposal if the reachable members no longer support it.
 func (v *View) continueFounding() Step {
 	l := v.Self.Status.Seal()
 	reachable := v.survey(Member.isReachable)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// MaxOrigins is the maximum length of Log.Origins. Dropping an origin is safe: at worst, a node that has been away since then causes an
-// unnecessary founding when it returns.
+// MaxOrigins is the maximum length of Log.Origins. Dropping an origin is safe: at worst, a long-absent node that knows only that origin is taken for
+// another cluster when it returns, and a new log is created unnecessarily.
 const MaxOrigins = 16
 
 // Ballot orders attempts to found a log, and identifies the log that results.

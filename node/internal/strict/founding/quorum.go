@@ -2,8 +2,8 @@ package founding
 
 import "slices"
 
-// isQuorum reports whether the surveyed members are enough to found a log: their seals stop every earlier log, and their data includes every
-// decision that still exists.
+// isQuorum reports whether the surveyed members are enough to create a new log: no earlier log can commit once they have stopped their replicas, and their
+// data includes every decision that still exists.
 func (s *survey) isQuorum() bool {
 	voting := without(s.view.Members, func(m Member) bool { return !m.Votes })
 	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) {
@@ -13,7 +13,7 @@ func (s *survey) isQuorum() bool {
 	return knowsDecisions && s.hasMajority(s.configs) || s.hasEveryone()
 }
 
-// hasMajority reports whether more than half of each set of voters is intact.
+// hasMajority reports whether more than half of each set of voters still has its data and a working disk; see isIntact.
 func (s *survey) hasMajority(configs [][]Voter) bool {
 	return !slices.ContainsFunc(configs, func(voters []Voter) bool { return !isMajority(voters, s.isIntact) })
 }
@@ -37,9 +37,9 @@ func (s *survey) isDurable(name string) bool {
 // isIntact reports whether a voter can write to its disk and still has its Raft ID, which means that it has everything that it has acknowledged.
 func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.statuses[v.Name].Self == v }
 
-// needs reports whether a member may have decisions that no other member has. That is true of every member with a vote. Moving a vote does
-// not move data, so it is also true of a replaced member if a log still lists it as a voter, or if a majority may have added it and then
-// lost the record of that.
+// needs reports whether a member may have decisions that no other member has. That is true of every member with a vote. A member that lost its vote while
+// it was unreachable still has its data, so it is also needed if a log lists it as a voter, or if a majority may have added it as one and then lost the
+// record of that.
 func (s *survey) needs(m Member) bool {
 	if m.Votes {
 		return true
@@ -59,8 +59,8 @@ func (s *survey) missingMembers() (missing []string) {
 	return missing
 }
 
-// missingLeavers returns the absent voters of each configuration whose voters stopped together, unless a majority of them has returned. Each
-// of those voters may have seen the others leave, and must not restart as if it were the whole cluster.
+// missingLeavers returns the voters to wait for after several voters of a log were stopped together. Each of them may have seen the others leave the
+// cluster, and must not restart as if it were the whole cluster. So the absent voters are listed until a majority has returned.
 func (s *survey) missingLeavers() (missing []string) {
 	returned := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Left && !s.statuses[v.Name].Leaving }
 	left := func(v Voter) bool { return slices.Contains(s.view.Left, v.Name) }

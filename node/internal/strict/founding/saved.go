@@ -4,7 +4,8 @@ import "slices"
 
 // Saved is the state that a node syncs to its disk before it reports it to peers. Its slices are never changed in place.
 type Saved struct {
-	// Self has a random ID. A node keeps it only while it has every seal, vote and entry that it has acknowledged under it.
+	// Self is this node as a voter, with a random Raft ID. The node takes a new ID if it loses any proposal, vote or entry that it has acknowledged under
+	// the old one.
 	Self Voter
 	// Log is the log whose initial state this node has, with the voters at the time when it joined.
 	Log Log
@@ -36,7 +37,8 @@ func (s *Saved) ballot() Ballot {
 	return s.Log.Ballot
 }
 
-// Accept seals the replica for a proposal. A seal is final: the node never votes in a log with a lower ballot again.
+// Accept records that the node has accepted a proposal for a new log, which is called sealing. That is final: the node never votes in a log with a lower
+// ballot again.
 func (s *Saved) Accept(proposal Log) {
 	repeated := func(earlier Log) bool {
 		return proposal.Covers(earlier) && slices.Equal(earlier.Voters, proposal.Voters)

@@ -52,8 +52,8 @@ func (m Member) isAsRecentAs(o Member) bool {
 	return m.Status.Log.Covers(o.Status.Log)
 }
 
-// completes reports whether m has an intact prefix of the replica of latest, and that replica is retired. A retired replica may have lost
-// its first entries together with its snapshot, and m can supply them.
+// completes reports whether m can supply the first entries of another member's replica. That is needed if the other replica is retired, because it may
+// have lost those entries together with its snapshot. m must have an undamaged prefix of the same log.
 func (m Member) completes(latest Member) bool {
 	own, other := m.Status, latest.Status
 	isPrefix := own.Log.Ballot == other.Log.Ballot && own.Last.Term == other.Last.Term

@@ -17,7 +17,7 @@ const (
 
 var errSaveHung = errors.New("the disk does not respond")
 
-// disk tracks the writing of Group.saved, which the store keeps as the note of its log.
+// disk tracks the writing of Group.saved, which raftlog.Store keeps next to the log as Info.Note.
 type disk struct {
 	dirty   bool
 	origin  *raftlog.Origin // if not nil, the next write replaces the stored replica with a new one from this origin
@@ -45,7 +45,7 @@ func (g *Group) load(ctx context.Context) {
 	info := g.data.Store.Info()
 	var replayedTo uint64
 	if !g.upgrade.void.Load() {
-		replayedTo, _ = g.replay(ctx, info.Commit) // the replica retries the rest, and reports the error
+		replayedTo, _ = g.replay(ctx, info.Commit) // if this fails, the replica retries the remaining entries, and reports the error
 	}
 	saved, err := decodeSaved(info.Note)
 

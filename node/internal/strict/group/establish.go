@@ -26,7 +26,7 @@ var errStarting = errors.New("strict: this node has not loaded its data yet")
 // establishment tracks this node's progress toward being established.
 type establishment struct {
 	established bool
-	checked     bool            // established has been checked against whether the member list survived the restart
+	checked     bool            // the stored value of established was reset if the member list did not survive the restart
 	joined      bool            // this run has copied the state of a log
 	isNew       map[uint64]bool // by writer: whether the member has answered that it is new (not established)
 	asking      map[uint64]bool
@@ -51,7 +51,7 @@ func (g *Group) hasData() bool {
 	return e.joined || e.established && len(g.cfg.Unread(true)) == 0
 }
 
-// establish takes the next step toward being established. It returns what this node waits for, or "".
+// establish takes the next step toward making sure that this node has not missed the cluster's data. It returns what this node waits for, or "".
 func (g *Group) establish(ctx context.Context) (why string) {
 	if !g.data.Limiter.CaughtUp() {
 		return ""

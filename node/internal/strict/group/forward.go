@@ -18,8 +18,8 @@ const forwardTimeout = 5 * time.Second
 
 var errNotForwarded = errors.New("strict: only the calls of a copy are forwarded")
 
-// CallForCopy calls a peer for a state copy. It uses the same detour as Raft's messages, if there is one, so that a replica with a broken
-// link to the leader can catch up.
+// CallForCopy calls a peer for a copy of its state. If Raft's messages to that peer go through a third node, so does the call. That lets a replica with a
+// broken link to the leader catch up.
 func (g *Group) CallForCopy(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
 	writer, hasDetour := g.detours.find(to.Writer)
 	relay, isMember := g.member(writer)

@@ -65,7 +65,7 @@ type Config struct {
 	Round    time.Duration             // how long a denial may be reused for further requests
 	Log      *slog.Logger
 
-	SnapshotIntact func() bool // reports whether this run has loaded the whole snapshot on which the journal's mark depends
+	SnapshotIntact func() bool // reports whether this run has loaded the whole snapshot that the journal builds on
 }
 
 // Data is the state that the log changes.
@@ -184,8 +184,8 @@ func (g *Group) Counts() bool {
 	return g.route.Load().appliesLog() && g.replicaStatus().Voter
 }
 
-// CanGetVote reports whether Counts can be expected to become true, because this node reaches a leader directly, or takes part in a founding
-// or an upgrade.
+// CanGetVote reports whether Counts can be expected to become true, because this node reaches a leader directly, or takes part in creating a new log or in
+// a rolling upgrade.
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -32,7 +32,7 @@ func (g *Group) Retire() bool {
 		return false
 	}
 	g.mu.Lock()
-	if !g.running { // the store may hold a vote
+	if !g.running { // the stored log has not been loaded, so this node may be a voter without knowing it
 		g.mu.Unlock()
 		return g.cfg.NonVoter || !g.data.Limiter.HasStrict()
 	}

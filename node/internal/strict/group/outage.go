@@ -107,7 +107,7 @@ func (g *Group) missingVoters(o founding.Obstacles) string {
 	case len(o.Missing) > 0:
 		return fmt.Sprintf("they have no leader: it does not reach %s, which may have usage that the other voters lack; %s", names(o.Missing), g.startOrForget(o.Missing))
 	}
-	// The check of rolling upgrades matches the start of this text.
+	// The test of rolling upgrades matches the start of this text, so keep the wording.
 	return "they have no coordinator yet: the voters are still loading or copying their data"
 }
 

@@ -104,7 +104,8 @@ func (g *Group) sendStatuses(ctx context.Context) {
 	}
 }
 
-// watches reports whether this node polls a peer. In a settled cluster, each node polls only the next node on its route to the leader.
+// watches reports whether this node polls a peer for its status. While the parameter settled is true (see isSettled), a node polls only the next node on
+// its route to the leader.
 func (g *Group) watches(p *peer, settled bool) bool {
 	switch {
 	case p.NonVoter:

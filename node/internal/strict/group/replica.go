@@ -36,7 +36,8 @@ func (g *Group) replicaStatus() raftlog.Status {
 	return r.Status()
 }
 
-// Replayed reports whether the committed entries of the stored log have been applied, as far as they can be.
+// Replayed reports whether this node has finished applying the committed entries of its stored log after the start. It is also true if there is no log, if
+// the log had to be discarded, or if an entry failed to apply, which the replica then retries.
 func (g *Group) Replayed() bool {
 	select {
 	case <-g.data.Store.Loaded():

@@ -71,7 +71,7 @@ func (g *Group) setRoute(r Route) {
 }
 
 func (g *Group) findRoute() Route {
-	if len(g.saved.Met) == 0 { // otherwise the leader lacks the usage of another cluster
+	if len(g.saved.Met) == 0 { // while the log of another cluster has yet to be merged, the leader lacks that cluster's usage
 		if r, ok := g.replicaRoute(); ok {
 			return r
 		}
@@ -123,8 +123,8 @@ func (g *Group) relayedRoute() (Route, bool) {
 	return r, true
 }
 
-// canRelay reports whether requests may be relayed to the leader through p. It excludes a peer that is merely slower to notice that the
-// leader is gone, because a replica that waits for the new leader instead learns the outcome of its batches.
+// canRelay reports whether requests may be relayed to the leader through p. It excludes a peer that may merely be slower to notice that the leader has
+// failed. It is then better to wait for the next leader, whose entries show whether this node's pending batches were committed.
 func (g *Group) canRelay(p *peer) bool {
 	if !p.isReachable() || !p.status.route.appliesLog() {
 		return false
@@ -136,7 +136,8 @@ func (g *Group) canRelay(p *peer) bool {
 	if theirs.Term.Log == logID(g.saved.Log) && theirs.Term.Number < own.Term {
 		return false
 	}
-	if theirs.Way == Local && own.CaughtUp && own.Err == nil { // the stream is about to connect, or the leader has just failed
+	// Do not relay through the leader itself: the stream to it is about to connect, or it has failed.
+	if theirs.Way == Local && own.CaughtUp && own.Err == nil {
 		return false
 	}
 	return theirs.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)

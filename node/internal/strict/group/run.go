@@ -146,7 +146,7 @@ func (g *Group) showSaved() {
 	if info.Log != logID(own.Log) {
 		return
 	}
-	if !own.Led { // otherwise each entry would change the status
+	if !own.Led { // with a leader, omit the last position, or each new entry would change the status
 		own.Last = founding.Position{Term: info.LastTerm, Index: info.LastIndex}
 	}
 	for _, members := range [][]raftlog.Member{info.Members, info.LastMembers} {

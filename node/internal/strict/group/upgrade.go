@@ -13,7 +13,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// upgrade connects the group to the election of older releases.
+// upgrade connects the group to nodes of older releases, which have no Raft log and elect a coordinator of strict limits instead.
 type upgrade struct {
 	*legacy.Bridge
 	void    atomic.Bool // an older release has run on the data directory since the stored log was written
@@ -36,8 +36,8 @@ func (g *Group) newBridge() *legacy.Bridge {
 	})
 }
 
-// Open reads the file `term` at the path termFile. ranBefore is true if the data directory has a member list. Call Open once, before Run and
-// before gossip starts.
+// Open reads the file `term`, in which older releases keep the state of their election, from the path termFile. ranBefore is true if the data directory
+// has a member list. Call Open once, before Run and before gossip starts.
 func (g *Group) Open(termFile string, ranBefore bool) {
 	opened := g.upgrade.Open(termFile, ranBefore)
 	g.upgrade.void.Store(opened.Void)
@@ -63,7 +63,8 @@ func (g *Group) discardVoidLog(ctx context.Context) error {
 	return nil
 }
 
-// updateAdvice passes this node's state as of the last tick to the legacy bridge, and stores the bridge's advice.
+// updateAdvice passes this node's state as of the last tick to legacy.Bridge, which talks to nodes of older releases. It stores the result, which says
+// where to send requests and whether a log may be created.
 func (g *Group) updateAdvice(ctx context.Context) {
 	u := &g.upgrade
 	if !g.establishment.checked {

@@ -30,8 +30,8 @@ func (b *Bridge) answerStatus(request []byte) ([]byte, error) {
 	return b.encode(own), nil
 }
 
-// respond returns the status to send to a caller of an older release. If caller is nil, the request came from an upgraded node, which gets
-// the result of report.
+// respond returns the status to send to a caller of an older release. If caller is nil, the request came from an upgraded node, which gets this node's
+// real state from Bridge.report.
 func (b *Bridge) respond(caller *status) (status, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,7 +108,8 @@ func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	return ids
 }
 
-// succeeding returns h with its origins set so that the peer accepts h as the successor of all histories that it knows.
+// succeeding returns h with its origins set so that the peer takes it for the successor of every history that the peer knows, and not for another
+// cluster's.
 func (b *Bridge) succeeding(peer *status, h history) history {
 	h.origins, h.used = b.saved.allOrigins(), true
 	if peer.exists() {

@@ -29,7 +29,7 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 		s, stamped, err = decodeFile(content)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // early releases wrote no file unless they had strict limits
+	case errors.Is(err, fs.ErrNotExist): // the oldest releases wrote this file only if they had strict limits
 		s.established = true
 	case err != nil:
 		b.cfg.Log.Warn("cannot read the saved term of strict limits; continuing as a node without a disk", "file", path, "err", err)
@@ -42,12 +42,14 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 	b.saved, b.void = s, void
 	b.save()
 	b.mu.Unlock()
-	// The file has to exist before the member list does, or the next run would mistake this run for an early release.
+	// Write the file before gossip saves the member list. A member list without this file looks like the data directory of an old release, which the next
+	// run would trust to have the cluster's data.
 	_ = b.file.wait() // a failure is logged, and Step retries
 	return Opened{Established: s.established, Term: s.term.number, Void: void}
 }
 
-// Discarded records that the void log (see Opened.Void) has been discarded. A new log may be created once Discarded has returned nil.
+// Discarded records that the caller has discarded a log that was outdated by a rollback (see Opened.Void). A new log may be created once Discarded has
+// returned nil.
 func (b *Bridge) Discarded() error {
 	b.mu.Lock()
 	b.void = false
@@ -59,8 +61,8 @@ func (b *Bridge) Discarded() error {
 // Failure returns why the file `term` cannot be written, or nil.
 func (b *Bridge) Failure() error { return b.file.failure() }
 
-// SetMark sets the mark from the note that the previous run left in the journal. Call it only if all data on which the mark depends has been
-// loaded, and after gossip has joined the cluster.
+// SetMark decodes the mark that an older release has left in the journal: its statement that every decision that it confirmed is on disk. Call it only if
+// the snapshot and the journal have been loaded completely, and after gossip has joined the cluster.
 func (b *Bridge) SetMark(note []byte) {
 	m, err := decodeMark(note)
 	if err != nil || m.writer != b.cfg.Peers.View().Resumes {
@@ -71,8 +73,8 @@ func (b *Bridge) SetMark(note []byte) {
 	b.mark, b.rejoins = m, b.cfg.Peers.View().Rejoins
 }
 
-// synced returns the epoch of the mark. It returns the zero epoch if the mark is no longer valid, because this node has since been evicted
-// or has learned of another cluster's decisions.
+// synced returns the version of the voter list for which this node's previous run had all decisions on disk; see SetMark. It returns the zero epoch if
+// that no longer counts, because this node has since been removed from the cluster or has learned of another cluster's decisions.
 func (b *Bridge) synced() epoch {
 	isNew := func(origin uint64) bool { return !slices.Contains(b.mark.origins, origin) }
 	evicted := b.cfg.Peers.View().Rejoins != b.rejoins

@@ -111,13 +111,13 @@ type Bridge struct {
 	saved     saved
 	void      bool // see Opened
 	mark      mark
-	rejoins   int // the value of gossip.View.Rejoins when the mark was read
+	rejoins   int // the value of gossip.View.Rejoins when SetMark was called
 	serial    uint64
 	peers     map[uint64]*peer // by writer
-	waived    map[uint64]bool  // writers that were replaced while no limit was strict
+	waived    map[uint64]bool  // IDs of members that lost their vote while no limit was strict; see waiveReplaced
 	electedAt time.Time        // when the older nodes last had a coordinator or could elect one, or else when polling began
 	takeover  *takeover
-	presented history // see present
+	presented history // what older nodes are told about the log; see Bridge.present
 }
 
 // New returns a Bridge. The Bridge rejects all calls from peers until its first Step.

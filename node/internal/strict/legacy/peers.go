@@ -58,8 +58,8 @@ func (b *Bridge) survey() *survey {
 	return s
 }
 
-// waiveReplaced records the replaced voters that a takeover need not wait for. It is called while no limit is strict: there is then no
-// coordinator to remove them from the voters, and they have only the usage of ordinary limits.
+// waiveReplaced records the voters that have lost their vote while unreachable, so that a takeover does not wait for them. It is called only while no
+// limit is strict. They then hold no strict decisions, and there is no coordinator that would remove them from the list of voters.
 func (b *Bridge) waiveReplaced() {
 	clear(b.waived)
 	for _, m := range b.cfg.Peers.View().Members {
@@ -169,7 +169,8 @@ func (b *Bridge) findCoordinator(s *survey) Advice {
 			advice.Coordinator, advice.Via, advice.Term = highest.writer, m.Writer, highest.number
 		}
 	}
-	// Older nodes that reach every voter consider themselves fit, but no upgraded node accepts their term.
+	// An older node that reaches every voter claims that it can become the coordinator. Ignore that claim, because it needs the upgraded voters to accept
+	// its term, which they never do.
 	if advice.Coordinator == 0 && !s.olderCanElect() {
 		advice.Electing = false
 	}

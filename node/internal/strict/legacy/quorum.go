@@ -81,7 +81,8 @@ func (s *survey) hasInformedMajority() bool {
 	return s.self.isElected()
 }
 
-// needs reports whether a member may have decisions of an older coordinator. That includes a replaced voter, because moving a vote does not move data.
+// needs reports whether a member may have decisions of an older coordinator. That includes a voter that has lost its vote while unreachable, because it
+// still has its data.
 func (s *survey) needs(m *member) bool {
 	if !m.older && !s.self.isElected() {
 		return false
@@ -118,8 +119,8 @@ func (s *survey) obstacles() (missing, tooOld []string) {
 	return slices.Compact(missing), tooOld
 }
 
-// missingLeavers returns the absent voters that stopped together with a voter that has returned, unless a majority has returned. Each of
-// those voters may have seen the others leave, and must not restart as if it were the whole cluster.
+// missingLeavers returns the voters to wait for after several voters were stopped together. Each of them may have seen the others leave the cluster, and
+// must not restart as if it were the whole cluster. So the absent voters are listed until a majority has returned.
 func (s *survey) missingLeavers(h history) []string {
 	returned := func(id uint64) bool {
 		peer := s.statusOf(id)
@@ -142,7 +143,7 @@ func (s *survey) isQuorum() bool {
 	return len(missing)+len(tooOld) == 0
 }
 
-// sources returns the peers that a takeover fences and copies from.
+// sources returns the peers whose state a takeover copies, after it has made them stop deciding.
 func (s *survey) sources() []*member {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return m.id == s.self.id || !s.needs(m) || !s.isPresent(m.id) })
 }

@@ -22,7 +22,7 @@ const (
 
 // takeover is a founder's attempt to take over strict limits from the nodes of an older release.
 type takeover struct {
-	term        term // zero: there is no older node to fence
+	term        term // the term that stops the older nodes from deciding; zero if there are none
 	phase       phase
 	olderVoters int // the number of older voters when the takeover began
 	cancel      context.CancelFunc
@@ -93,7 +93,7 @@ func (b *Bridge) hasFailed(s *survey) bool {
 	overtaken := slices.ContainsFunc(s.reachableOlder(), func(m *member) bool { return m.status.term.compare(t.term) > 0 })
 	lost := func(m *member) bool { return !s.isPresent(m.id) || s.member(m.id).Writer != m.Writer }
 	switch {
-	case s.olderVoters() > t.olderVoters: // the founding protocol would not wait for the additional older voter
+	case s.olderVoters() > t.olderVoters: // another older node has become a voter, and this attempt would miss its decisions
 		return true
 	case t.phase == fencing:
 		return !b.own.Founder || overtaken || !s.isQuorum()

@@ -29,7 +29,7 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 func (a *attempt) compares() bool { return a.from.Version == 0 || a.from.Version >= comparesSince }
 
 func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
-	if !a.compares() { // such an old node has no horizon, and expires records by the wall clock
+	if !a.compares() { // such an old node expires reservation records by the wall clock, and sends no expiry time
 		return overview{horizon: uint64(a.Limiter.Now().Unix())}, nil
 	}
 	response, err := a.request(ctx, methodSummary, nil)
@@ -92,8 +92,8 @@ func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
 	return nil
 }
 
-// journalMatching journals this node's own state, because the peer does not send the items that already match. Copies that share an index do
-// this only once.
+// journalMatching writes this node's own state to the journal. A copy must make all of the peer's state durable, but the peer does not send the items that
+// this node already has in memory. Copies that share an index do this only once.
 func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 	if done := <-own.journaled; !done {
 		err = a.journalAll(ctx)

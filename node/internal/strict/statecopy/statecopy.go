@@ -82,7 +82,8 @@ func (c *Copier) Copy(ctx context.Context, from gossip.Member) error {
 	return c.run(ctx, &attempt{Copier: c, from: from, journals: true})
 }
 
-// Merge is like Copy, but journals nothing. A founder merges many peers and then calls Sync, because their copies could fill its journal.
+// Merge is like Copy, but journals nothing. A node that creates a new log merges many peers and then calls Sync once, because a copy of each peer could
+// fill its journal.
 func (c *Copier) Merge(ctx context.Context, from gossip.Member) error {
 	return c.run(ctx, &attempt{Copier: c, from: from})
 }
@@ -113,12 +114,13 @@ func (c *Copier) Sync(ctx context.Context) error {
 	return c.Journal.Sync(ctx)
 }
 
-// Clocks encodes the horizon and the strict clock, for which journals and snapshots have no field.
+// Clocks encodes two times for which journals and snapshots have no field: the refill clock of strict limits, and the horizon, before which reservation
+// records are forgotten.
 func (c *Copier) Clocks() []byte {
 	return codec.Writer{}.Int(c.records().Horizon()).Int(c.Refill.Steady.Load())
 }
 
-// RaiseClocks advances the horizon and the strict clock to the values in b, which is a result of Clocks. It ignores malformed input.
+// RaiseClocks advances the two times that Clocks has encoded in b, unless this node's are later. It ignores malformed input.
 func (c *Copier) RaiseClocks(b []byte) {
 	r := codec.NewReader(b)
 	horizon, clock := r.Int(), r.Int()

@@ -213,7 +213,8 @@ func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 	})
 }
 
-// The erasure precedes the second cluster's refill clock, so only the time of the backup shows that its bucket is erased.
+// The erasure happened before the second cluster's refill clock started, so that clock cannot date it. Only the backup's time of day shows that its bucket
+// is older than the erasure.
 func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
 	const other = "{name: other, key: org, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other

@@ -97,7 +97,7 @@ func TestTopUpsAddToTheCapacity(t *testing.T) {
 	harness.Story(t, 2, "limits: [{name: credits, key: org, capacity: 10, window: lifetime, warn_at: 50%}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
 		a.Want("POST /v1/topup/credits/ann?tokens=500", `"topped_up":500,"remaining":510,"capacity":10,.*"idempotent":false`)
-		if err := a.TopUp(a.Find("credits"), "bob", 500); err != nil { // as older nodes store it
+		if err := a.TopUp(a.Find("credits"), "bob", 500); err != nil { // this call stores the top-up inside the bucket, as older releases do
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -333,7 +333,7 @@ func TestErasureDiscardsReservationsOfAnAbsentLimit(t *testing.T) {
 func TestEvictionDoesNotHideASurplusOfCredits(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: day, max_buckets: 1}]", func(_ *memnet.Network, nodes []*harness.Operator) {
-		for i := range 8 { // each node sweeps the bucket at another time
+		for i := range 8 { // repeat, because the background sweep reaches the bucket at a different time on each node
 			nodes[0].OK("POST /v1/take/quota/ann?cost=10")
 			time.Sleep(time.Second)
 			nodes[1].WantUsage("org=ann", 10, 0)

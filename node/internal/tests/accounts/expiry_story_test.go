@@ -162,8 +162,8 @@ func TestWaitsConsiderTheEndOfAnOverride(t *testing.T) {
 		a.Want("POST /v1/take/daily/paused", `^429 .*"retry_after_ms":(29|30)\d{3}\b`)
 		a.Want("POST /v1/take/exact/paused", `^429 .*"retry_after_ms":(29|30)\d{3}\b`)
 		a.Want("GET /v1/usage?org=paused", "its override ends at 2000-01-01 00:00:40 UTC")
-		a.Want("GET /v1/buckets/daily/spent", `"retry_after_ms":863\d{5}}`) // the default is used up, too
-		a.Want("GET /v1/buckets/burst/fast", `"retry_after_ms":18\d{5}}`)   // half of the token comes at 1/h
+		a.Want("GET /v1/buckets/daily/spent", `"retry_after_ms":863\d{5}}`) // the default quota is used up too, so the wait lasts until midnight
+		a.Want("GET /v1/buckets/burst/fast", `"retry_after_ms":18\d{5}}`)   // the override refills half a token before it ends, and the rest comes at 1/h
 	})
 }
 
@@ -224,7 +224,8 @@ func TestAnExpiryAddsNoAllocationsToATake(t *testing.T) {
 	})
 }
 
-// The refill clock of a node that starts or is cut off stands still, but it has run since the override ended.
+// A debt from after the end of an override must not be forgiven as if it were from before. That must also hold when a restart or a partition later stops
+// the refill clock, which makes it harder to tell when the override ended.
 func TestADebtFromAfterAnOverrideIsKeptWhenTheClockStops(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, restart := range []bool{true, false} {
@@ -288,7 +289,7 @@ func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 	})
 }
 
-// A restart during a short window must not bring back what the expiry of an override has canceled.
+// A restart during a window shorter than a minute must not bring back the usage that was forgiven when an override expired.
 func TestARestartMakesNoDebtOfAnEndedOverride(t *testing.T) {
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]

@@ -163,7 +163,7 @@ func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
 	})
 }
 
-// The hash of the first customer is the secret of the second.
+// The second customer's API key equals the hash of the first customer's key. An erasure by hash must cover only one of them.
 func TestAnErasureByHashCoversOneCustomer(t *testing.T) {
 	seeds.SkipSlow(t)
 	hashes := []string{hashOf("ann"), hashOf(hashOf("ann"))}

@@ -19,8 +19,8 @@ const (
 	otherQuota  = "limits: [{name: other, key: org, capacity: 100, window: lifetime}]"
 )
 
-// withStrictClockAhead runs a test on four of five nodes, after a minute without a majority. The quorum clock cannot catch up with the strict clock
-// without the fifth node.
+// withStrictClockAhead runs a test on four of five nodes, after a minute without a majority. The clock of strict limits has kept running in that minute,
+// while the ordinary refill clock has stood still, and cannot catch up until the fifth node returns.
 func withStrictClockAhead(t *testing.T, yaml string, play func(isolateLast func(bool), nodes []*harness.Operator)) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 5, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
@@ -151,7 +151,7 @@ func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
 			nodes[writer].OK("PUT /-/plans/" + key + "=" + secret + ` {"overrides":{"quota":300}}`)
 			harness.Partition(net, false, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(15 * time.Second)
-			nodes[0].Reload(3, plain) // responses now show the stored name
+			nodes[0].Reload(3, plain) // without hashing in the config, responses show the customer's name as it is stored
 			time.Sleep(time.Second)
 			for _, o := range nodes {
 				if got := o.Want("GET /-/plans", "300"); strings.Contains(got, secret) || strings.Contains(got, "unpaid") {
@@ -186,7 +186,8 @@ func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
 	})
 }
 
-// A store has no reading of the strict clock, so a cluster that recovers from one can be behind its tombstones.
+// Snapshots do not include the clock of strict limits, so after a recovery that clock can be behind the time of a stored erasure. New usage must still
+// count, although it seems to precede the erasure.
 func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {

@@ -18,7 +18,8 @@ const (
 	largeClients = "{ip: true, ipv4_prefix: 24, ipv6_prefix: 48}"
 )
 
-// prefixCase is a client under smallClients, the client under largeClients that contains it, and addresses in and around them.
+// prefixCase has the network that counts as one client with the setting smallClients, and the wider one with largeClients. Its three addresses are inside
+// both networks, only inside the wider one, and outside both.
 type prefixCase struct{ small, large, inside, neighbor, outside string }
 
 var prefixCases = []prefixCase{
@@ -26,7 +27,7 @@ var prefixCases = []prefixCase{
 	{"203.0.113.7", "203.0.113.0/24", "203.0.113.7", "203.0.113.8", "203.0.114.7"},
 }
 
-// prefixStory is a node whose key net is edited.
+// prefixStory is a node on which a test edits the prefix lengths of the key named net.
 type prefixStory struct {
 	*harness.Operator
 	prefixCase
@@ -151,7 +152,7 @@ func TestRemovingAnOldBlockLeavesTheWiderNetworkAlone(t *testing.T) {
 			s.Want("PUT "+entry(s.large)+"?blocked=", `"plan":"pro"`)
 			s.want(s.inside, "^200 ")
 
-			// Without the old entry, an address names its whole client.
+			// The entry for the small network is gone now, so an address in a request stands for the whole wider network.
 			time.Sleep(time.Second)
 			s.Want("PUT "+entry(s.inside)+"?blocked=new", `"customer":"net=`+s.large)
 			s.want(s.neighbor, "^403 ")

@@ -82,7 +82,7 @@ func TestRedisRepliesHaveAppliedOnlyOnRequest(t *testing.T) {
 	harness.Story(t, 1, quotas, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for _, c := range [][2]string{
 			{"CHARGE meter ann cost=7", `\*5( :\S+){5}`},
-			{"TAKE meter WITHAPPLIED", `\*5 :0 :1000 :999( :\S+){2}`}, // a customer's key
+			{"TAKE meter WITHAPPLIED", `\*5 :0 :1000 :999( :\S+){2}`}, // after the limit's name, WITHAPPLIED is the key and not an option
 			{"TAKE WITHAPPLIED meter bob", `\*6 :0( :\S+){4} :-1`},
 			{"CHARGE WITHAPPLIED plain ann cost=7", `\*6( :\S+){5} :-1`},
 			{"RESERVE WITHAPPLIED meter ann cost=7", `\*7 \$\d+ \S+ :0( :\S+){4} :-1`},

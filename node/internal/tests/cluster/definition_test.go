@@ -14,8 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// Any node rejects a config file whose version is too old, with an error that names the version to use. An operator can also recover from a version
-// that is too high to exceed, after which versions are compared as usual.
+// Any node rejects a config file whose version is too old, with an error that names the version to use. If an operator sets the highest possible version
+// by mistake, a forced reload can lower it again, after which versions are compared as usual.
 func TestAnOldFileIsRefused(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b := harness.NewMachine(t, net, 0, nodetest.Disk(t)), harness.NewMachine(t, net, 1, nodetest.Disk(t))

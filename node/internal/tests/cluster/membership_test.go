@@ -72,7 +72,8 @@ func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 	})
 }
 
-// With the earlier voters, the two nodes would refill at half the rate, or report no_majority although strict limits decide.
+// Nodes rejoin the cluster, all nodes crash at once, and two of the three restart. They must remember that the rejoined nodes vote. Otherwise they would
+// refill at half the rate, or report no_majority although strict limits work.
 func TestACrashRightAfterARejoinKeepsTheVotes(t *testing.T) {
 	seeds.SkipSlow(t)
 	const yaml = "limits: [{name: offer, capacity: 1, window: lifetime, strict: true}, {name: rate, capacity: 10, refill_rate: 1}]"

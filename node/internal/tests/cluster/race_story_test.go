@@ -81,7 +81,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		}
 		time.Sleep(untilQuiet)
 		for i := range 30 {
-			for _, m := range ms { // the node that takes last gossips its state of the bucket
+			for _, m := range ms { // take on every node, so that each gossips its copy of the bucket
 				m.MustTake("hot", fmt.Sprint("key-", i), 1)
 			}
 		}
