@@ -28,7 +28,7 @@ type request struct {
 type head struct {
 	lines  []line // lines[:used] belong to the current request
 	used   int
-	joined bool // fields has a repeated name, whose values are a copy
+	joined bool // a header name is repeated, so the fields map holds a copy of its values and cannot be updated in place
 	fields http.Header
 	host   string
 	length int64

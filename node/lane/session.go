@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// session is a connection on the fast path. Its run method reads from the connection, and calls take after each read.
+// session is a connection on the fast path. Its run method reads from the connection, and calls the take method after each read.
 type session struct {
 	*Listener
 	conn     net.Conn // the accepted connection
@@ -22,7 +22,7 @@ type session struct {
 	out      *answer
 	deadline deadline
 	rest     []byte    // received bytes to hand to net/http with the connection; nil if there is no handover
-	clock    time.Time // see now
+	clock    time.Time // the last reading of the wall clock; see session.now
 }
 
 func newSession(l *Listener, c net.Conn) *session {

@@ -166,7 +166,7 @@ func TestAStalledHandshakeIsClosed(t *testing.T) {
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(20 * time.Second))
 		if timeout == time.Hour {
-			s.said(t, take, 0) // connections are accepted in order
+			s.said(t, take, 0) // connections are accepted in order, so after this response c has been accepted too
 			if err := s.Shutdown(t.Context()); err != nil {
 				t.Error(err)
 			}

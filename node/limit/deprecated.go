@@ -88,7 +88,8 @@ func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) 
 	return g.AddRemovedWindow(f, d, int(d.Policy))
 }
 
-// AddRemovedWindow is AddRemoved for buckets of a quota. It returns no limit if i is 3 or more.
+// AddRemovedWindow is like AddRemoved, for the buckets of one window of a quota. i selects one of the three IDs that a limit name has for its windows.
+// It returns no limit if i is 3 or more.
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {

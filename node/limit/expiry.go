@@ -8,9 +8,9 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// When a customer is downgraded, the node that handles the change adjusts the customer's token buckets. An override expires without any write, so
-// there is no such node. Instead, every node adjusts each copy of a bucket that has not been refilled since the expiry. The adjustment raises Filled,
-// which merges by its maximum, so it counts only once.
+// When a customer is downgraded, the node that handles the change adjusts the customer's token buckets. An override expires without any write, so there
+// is no such node. Instead, every node adjusts each copy of a bucket that has not been refilled since the expiry. The adjustment raises Bucket.Filled,
+// the bucket's total refill. Merging keeps the larger value of that field, so the adjustment counts only once.
 
 const (
 	// expiryMargin is how long after an expiry some node may still have used the override.
@@ -20,8 +20,8 @@ const (
 	sweptWithin = 20 * time.Second
 )
 
-// EndOverrides adjusts a token bucket for the overrides of its key that have expired since the bucket's Mark. It refills the bucket at the override's
-// rate up to the expiry, and then forgives usage so that the change of capacity does not increase the debt. now is the current reading of the
+// EndOverrides adjusts a token bucket for the overrides of its key that have expired since the bucket was last refilled. It refills the bucket at the
+// override's rate up to the expiry, and then forgives usage so that the change of capacity does not increase the debt. now is the current reading of the
 // bucket's refill clock. EndOverrides reports whether it forgave any usage. It is for use within this module.
 func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
 	return l.endOverrides(key, b, now, false)
@@ -53,7 +53,7 @@ func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapt
 		next := base.with(l.overrideAt(parts, end), topUps{})
 		b.Advance(&was.Definition, at)
 		forgave = CarryDebt(next, b, was.Capacity) || forgave
-		b.Advance(&next.Definition, min(now, at+2*margin)) // move the mark past the margin, so that the bucket is not adjusted again
+		b.Advance(&next.Definition, min(now, at+2*margin)) // move b.Mark past the margin, so that the bucket is not adjusted again
 	}
 	return forgave
 }
@@ -74,7 +74,7 @@ func (l *Limit) nextEnded(parts []string, after crdt.Stamp) (first crdt.Stamp) {
 func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.Instant) {
 	elapsed := max(0, l.plans.customers.Now().Sub(past.Time()))
 	slack := expiryMargin
-	if elapsed < sweptWithin && !l.Strict { // a partition slows the clock down
+	if elapsed < sweptWithin && !l.Strict { // allow for a partition that has slowed the refill clock since then
 		elapsed -= l.plans.withheld(l.Policy, elapsed)
 	}
 	if l.step != nil { // a step clock advances by whole windows

@@ -63,7 +63,7 @@ type Limit struct {
 	AsGiven bool     // keys in URL paths are used verbatim, without normalization
 	span             // the current window, if the limit is a quota
 
-	Offered crdt.Milli   // the total refill that this node had offered to a bucket at Since, for statistics
+	Offered crdt.Milli   // for statistics: the most refill that a bucket could have received on this node up to the reading in Since
 	Since   crdt.Instant // the refill-clock reading at which this Limit was created
 
 	derived *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands

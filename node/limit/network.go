@@ -66,9 +66,9 @@ func (l *Limit) CountedValue(part int, value string) (string, error) {
 	return l.countedNetwork(part, network)
 }
 
-// A block keeps its addresses when the prefix length of its key is edited, so it can be larger or smaller than a client of the limit. A
-// larger block covers whole buckets, which cache it: see networkBlock. A smaller one covers only some of a bucket's requests, so each request
-// is checked against it: see AddressBlock. Neither takes a lock unless such a block exists.
+// A blocked network keeps covering the same addresses when the prefix length of its key is edited, so it can be larger or smaller than the prefix that
+// the limit counts as one client. A larger block covers whole buckets, which cache that they are blocked: see networkBlock. A smaller one covers only
+// some of a bucket's requests, so each request is checked against it: see AddressBlock. Neither check takes a lock unless such a block exists.
 
 // clientSize is a prefix length that some limit counts as one client of a key.
 type clientSize struct {
@@ -122,7 +122,8 @@ func (l *Limit) largerBlock(own clientSize, value string) crdt.Customer {
 		return crdt.Customer{}
 	}
 	return l.plans.customers.SmallestBlock(own.key, key.ParseNetwork(value), func(bits int, isNetwork bool) bool {
-		// Blocking an address writes one entry for each size of client. Those of other limits must not widen the block in this one.
+		// Blocking a single address writes one entry for each prefix length that some limit counts as a client. Ignore the entries that were written for
+		// other limits, or they would block more addresses in this one.
 		isOfAnotherLimit := func(s clientSize) bool {
 			return s.bits == bits && s.isIPv6 == own.isIPv6 && strings.EqualFold(s.key, own.key)
 		}

@@ -281,8 +281,8 @@ func (l *Limit) differs(was *Limit) bool {
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
 		b.Advance(&was.Definition, l.Reading())
-		// The step clock of a short window runs ahead of the refill clock, and the refill up to its current step is due. Forgive that amount
-		// directly, because advancing the bucket's mark to the step would stall its refill.
+		// A short window refills a whole window in advance (see stepClock), and the bucket is owed that refill. Forgive the amount directly. Advancing
+		// b.Mark to the step instead would put it ahead of the refill clock, and stop the refill until that clock has caught up.
 		if was.Steps() {
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
@@ -296,8 +296,8 @@ func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
 	return carryDebt(l, b, former, b.HasCells() && former != l.Capacity)
 }
 
-// carryDebt is CarryDebt. If the cells of a sliding window hold the takes, its token bucket keeps only the debt. Otherwise it would go on denying
-// at the new rate after those takes have left the window.
+// carryDebt implements CarryDebt. cellsHoldTakes means that the usage is also recorded in a sliding window's log of takes. If l is a sliding window too,
+// its token bucket then keeps only the debt. Otherwise the token bucket would go on denying at the new rate after those takes have left the window.
 func carryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli, cellsHoldTakes bool) bool {
 	kept := max(0, b.Used()-former)
 	if l.Sliding == 0 || !cellsHoldTakes {

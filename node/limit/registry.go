@@ -23,8 +23,8 @@ type Registry struct {
 	Time      *timeofday.Clock
 	Customers *plan.Customers // the customers' plans; nil if there are no plans
 
-	// NewSlots makes this node use new slots in all buckets. It is called when a bucket generation may recur, for example after the clock was
-	// corrected. The node has forgotten what it took in that generation, so it would write too low a value to its old slot.
+	// NewSlots makes this node use new slots in all buckets. It is called when a quota may return to a window that has already ended, for example after
+	// the clock was corrected. The node has forgotten what it took in that window, so it would write too low a value to its old slot.
 	NewSlots func()
 
 	// SeriesOf returns the Series and the Counts of a new limit l. If l is a hidden lockout limit, owner is the limit that it belongs to, and

@@ -26,7 +26,7 @@ type Size struct {
 type sizes struct {
 	most Size // the largest capacity and rate that a caller may supply
 	mu   sync.RWMutex
-	by   map[Size]*Limit // a nil value keeps a rate from before a reload known to Rates
+	by   map[Size]*Limit // an entry with a nil value is a size from before a reload, kept so that Rates still returns its rate
 
 	overflowed atomic.Bool // the map was cleared at some point, so buckets may have rates that it lacks
 }

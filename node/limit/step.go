@@ -27,7 +27,7 @@ type stepClock struct {
 
 	mu       sync.Mutex // serializes writes to shown and end, and guards what follows
 	nearEnd  bool       // a peer may have started the next window
-	anchor   stepAnchor // the anchor of the current window; until resumed is set, that of the previous run
+	anchor   stepAnchor // relates the current step to wall-clock time; until the resumed field is set, it is from before the restart
 	fromFile bool       // RestoreSteps has found an anchor
 	resumed  bool       // see ResumeSteps
 }
@@ -69,7 +69,7 @@ func (c *stepClock) advance(now time.Time) {
 	case moved.Abs() > 2*c.window.Length(): // the first call, or the time was set
 	case moved == c.window.Length() && due.Reading > held && due.Reading < held+length+restartError:
 		due.Step = held + length
-	case moved > 0 && due.Reading > held-length/2: // jitter must not round down, which would skip a reset
+	case moved > 0 && due.Reading > held-length/2: // jitter must not round the step down, or a window would get no refill
 		due.Step = max(due.Step, held+length)
 	case moved <= 0 && due.Step <= held+length: // the same window, and the refill clock has not jumped
 		c.nearEnd = last.Sub(now) < c.window.Length()/4
@@ -78,13 +78,14 @@ func (c *stepClock) advance(now time.Time) {
 	c.show(due, end)
 }
 
-// due returns the anchor for the window that begins at start, with the step computed from the refill clock. The caller must hold mu.
+// due computes from the refill clock the step of the window that begins at start, and returns it with the times that it is based on. The caller must
+// hold mu.
 func (c *stepClock) due(now, start time.Time) stepAnchor {
 	length := int64(c.window.Length())
 	reading := c.refill.Load() - int64(now.Sub(start))
 	step := (reading + length - 1) / length * length
 	if exact, ok := c.anchor.at(start); ok && !c.resumed && reading < exact.Reading+stepJitter {
-		step = min(step, exact.Step) // jitter must not round up, which would add a reset
+		step = min(step, exact.Step) // jitter must not round the step up, or a window would be refilled twice
 	}
 	return stepAnchor{start.Unix(), step, reading}
 }
@@ -92,7 +93,7 @@ func (c *stepClock) due(now, start time.Time) stepAnchor {
 // show advances the clock to due.Step, unless it is already further, and keeps it there until end. The caller must hold mu.
 func (c *stepClock) show(due stepAnchor, end time.Time) {
 	due.Step = max(due.Step, c.shown.Load())
-	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down during shutdown, which would skew the anchor
+	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down during shutdown, so keep the earlier anchor for the restart
 		c.anchor = due
 	}
 	c.nearEnd = false
@@ -100,8 +101,9 @@ func (c *stepClock) show(due stepAnchor, end time.Time) {
 	c.end.Store(end.Unix())
 }
 
-// mergeAt returns the reading at which to merge a peer's bucket with the given mark. Nodes whose refill clocks differ slightly can round to different
-// steps. A node that is one step behind catches up here, because its peers would otherwise treat its takes as already refilled.
+// mergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which the peer has refilled that bucket. Nodes whose refill
+// clocks differ slightly can round to different steps. A node that is one step behind catches up here, because its peers would otherwise treat its takes
+// as already refilled.
 func (c *stepClock) mergeAt(mark int64) int64 {
 	length := int64(c.window.Length())
 	held := c.shown.Load()
@@ -119,7 +121,7 @@ func (c *stepClock) mergeAt(mark int64) int64 {
 	return mark
 }
 
-// MergeAt returns the reading at which to merge a peer's bucket with this mark. See crdt.MergeAt.
+// MergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which the peer has refilled it. See crdt.MergeAt.
 func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	if l.step != nil {
 		return crdt.Instant(l.step.mergeAt(int64(mark)))
@@ -127,9 +129,9 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	return crdt.MergeAt(l.Reading(), mark, maxAhead)
 }
 
-// ErasedBefore returns the reading before which the limit's buckets count as erased by e. For a short window, the result is one window earlier,
-// because a step can lag the refill clock by that much, and usage after the erasure must still count. As a result, a copy from the window of the
-// erasure is discarded only while the erasure is in progress.
+// ErasedBefore returns the reading before which the limit's buckets count as erased by e. For a short window, the result is one window earlier, because
+// a step can lag the refill clock by that much, and usage after the erasure must still count. As a result, a bucket that was used in the same window as
+// the erasure is discarded only if the node has it while the erasure is in progress.
 func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 	before := e.Clock[l.Policy]
 	if l.Strict {

@@ -37,7 +37,8 @@ func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
 	return k
 }
 
-// Block makes the next decision a denial because of a block, which the bucket's key alone does not reveal.
+// Block makes k.Next a denial because of a block. It is for a blocked address that shares its bucket with other addresses, so that the bucket's key does
+// not reveal the block.
 func (k *Key) Block() {
 	was := &k.Next
 	k.Next = limiter.Ask{Key: was.Key, Decision: limiter.Decision{

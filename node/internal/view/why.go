@@ -54,7 +54,8 @@ func blocks(customers []api.Customer) (sentences []string) {
 	return sentences
 }
 
-// isPartlyBlocked reports whether c.BlockedBy is smaller than the customer, as after an edit of the key's prefix length.
+// isPartlyBlocked reports whether the blocked network in c.BlockedBy is only a part of the customer's network. That can happen after an edit of the
+// key's prefix length.
 func isPartlyBlocked(c *api.Customer) bool {
 	_, block, _ := strings.Cut(c.BlockedBy, "=")
 	_, client, _ := strings.Cut(c.Customer, "=")

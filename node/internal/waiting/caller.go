@@ -24,11 +24,11 @@ type caller struct {
 	request           *request // never modified in place; rejoin replaces the pointer
 	arrived, deadline time.Time
 	serial            uint64
-	lateSerial        uint64   // the serial of the join that requested a late grant again; see isOutdated
+	lateSerial        uint64   // the serial of the kindJoin message that asked to repeat a late grant; see isOutdated
 	owners            []uint64 // the writer IDs of the queue owners that the caller has joined; the current one is last
 	joined            time.Time
 	last              bool // the caller's deadline has passed
-	busy              bool // see kindBusy
+	busy              bool // the deadline has passed, but the owner is still executing the request
 	seat              seat
 	policies          []crdt.Policy // see prepared.policies
 
@@ -92,7 +92,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 
 func newCaller(req *decision.Request, p *prepared, o Options) *caller {
 	r := &request{Call: decision.Detach(req), Queue: p.queue, Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
-	if r.Generated { // with a key, grants by two owners count only once, and a grant can be undone
+	if r.Generated { // add an idempotency key, so that grants by two owners count only once, and a grant can be undone
 		r.Call.IdempotencyKey = rand.Text()
 	}
 	now := time.Now()
@@ -167,7 +167,8 @@ func (s *Service) await(ctx context.Context, c *caller) {
 	}
 }
 
-// leave unregisters a caller, and tells every owner that it has joined whether it received a grant, and whose. It returns ctx.Err().
+// leave unregisters a caller. It tells each queue owner that the caller has joined whether the caller got that owner's grant, another owner's, or none.
+// It returns ctx.Err().
 func (s *Service) leave(ctx context.Context, c *caller) error {
 	defer s.waits.Done()
 	s.mu.Lock()

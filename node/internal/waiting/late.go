@@ -47,8 +47,8 @@ func (s *Service) postponeIfLate(j *job, now time.Time) {
 	s.undelivered[j.id] = now.Add(wait)
 }
 
-// isOutdated reports whether the grant in m arrived too late, so that the caller has to request it again. Only the first grant is checked
-// for its age, so that a slow link can still deliver one.
+// isOutdated reports whether the grant in m arrived too late, so that the caller has to request it again. Only a caller's first late grant is rejected
+// for its age. Otherwise a slow link could never deliver a grant.
 func (s *Service) isOutdated(c *caller, m *message) bool {
 	if m.Due == 0 || c.last {
 		return false

@@ -18,8 +18,8 @@ const gatherFor = 300 * time.Millisecond
 type queue struct {
 	fair.Queue[*job]
 	bucket    bucket
-	head      head     // the first job, as prepared by the last call of look
-	listed    []bucket // see Service.list
+	head      head     // the first job, as prepared by the last call of Service.look
+	listed    []bucket // the buckets under which Service.claimants lists this queue
 	executing int
 	due       time.Time // when the first job is checked next
 	heldUntil time.Time

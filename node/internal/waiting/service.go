@@ -67,10 +67,10 @@ type Service struct {
 	closed     bool
 	ticking    bool
 	ticked     time.Time
-	resumed    time.Time // see mayGrant
+	resumed    time.Time // when this process was last found to have been suspended; see mayGrant
 	pauses     pauses
 	local      []message        // pending messages from this node to itself
-	links      map[uint64]*link // by writer
+	links      map[uint64]*link // by the other member's writer ID
 
 	callers   map[uint64]*caller
 	lastID    uint64
@@ -82,10 +82,10 @@ type Service struct {
 	jobs     map[jobID]*job
 	tickets  map[ticketID]*ticket
 	underWay map[bucket]int64     // the total cost of the requests that are waiting for the coordinator of strict limits
-	epochs   map[uint64]time.Time // see arrival
+	epochs   map[uint64]time.Time // for each sender, the local time at which its clock read zero; see arrival
 	swept    time.Time
 
-	claimants   map[bucket]map[*queue]bool // see rivals.go
+	claimants   map[bucket]map[*queue]bool // for each bucket, the queues whose first job needs it; see rivals.go
 	undelivered map[jobID]time.Time        // the times of grants whose delivery is unconfirmed; see late.go
 }
 

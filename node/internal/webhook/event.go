@@ -11,17 +11,18 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// event is a webhook event that is derived from a bucket's usage. It counts as delivered once the bucket's marker has reached mark.
+// event is a webhook event that is derived from a bucket's usage. A bucket records delivered events in markers, which are replicated numbers that only
+// rise. The event counts as delivered once its marker has reached the value of the mark field.
 type event struct {
 	marker crdt.Marker
 	// mark is the lowest usage, in tokens, that causes the event. For warn_below and denials it is the result of grossCapacity, and for
 	// MarkClosed it is the window's end in Unix seconds.
 	mark    int64
 	percent uint8 // the threshold of a warn_at event, in percent
-	bought  int64 // see grossCapacity
+	bought  int64 // the tokens from top-ups, including revoked ones; see grossCapacity
 }
 
-// unmarked is the marker of quota.denied, which buckets do not record.
+// unmarked stands for quota.denied, the one event type whose delivery is not recorded in a bucket's markers.
 const unmarked crdt.Marker = 0
 
 var eventTypes = map[crdt.Marker]string{
@@ -49,7 +50,8 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 		if threshold == 0 || used <= threshold || e.mark <= b.Marked(e.marker) {
 			return
 		}
-		if last := len(events) - 1; last >= first && events[last].mark == e.mark { // one token passes both thresholds of a small quota
+		// In a small quota, one token can pass two thresholds; keep only the later event.
+		if last := len(events) - 1; last >= first && events[last].mark == e.mark {
 			events = events[:last]
 		}
 		events = append(events, e)
@@ -70,9 +72,9 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 	return events
 }
 
-// grossCapacity returns the mark for warn_below and quota.denied events. gross is the capacity in tokens including revoked top-ups, so every
-// purchase raises it and no revocation changes it. bought is the part of gross that comes from top-ups. It reveals a purchase that is
-// smaller than an earlier reduction of the capacity.
+// grossCapacity returns the values that decide whether a warn_below or quota.denied event is sent again: it is if either has risen. gross is the
+// capacity in tokens including revoked top-ups, so every purchase raises it and no revocation changes it. bought is the part of gross that comes from
+// top-ups. It is needed because after the capacity was lowered, a small purchase may leave gross below its earlier value.
 func (s *Sender) grossCapacity(l *limit.Limit, key string) (gross, bought int64) {
 	revoked := plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
 	gross = (l.Effective() + revoked).Whole() + 1 // add 1, so that a capacity of 0 also exceeds an unset marker

@@ -96,7 +96,7 @@ func (r *round) selectEvents(id bucketID, d *due) (events []epochEvent) {
 	return events
 }
 
-// acquire is throttle.acquire, and also returns nil if the receiver has been replaced.
+// acquire waits until a request may start, like throttle.acquire. It also returns nil if a config change has replaced the receiver.
 func (r *round) acquire(ctx context.Context) (release func()) {
 	if release = r.pace.acquire(ctx); release != nil && r.receiver.Load() != r.to {
 		release()

@@ -12,7 +12,7 @@ import (
 // bucketID names a bucket across config edits and window changes.
 type bucketID struct {
 	limit, key string
-	window     uint32 // the first generation of the bucket's window
+	window     uint32 // identifies the bucket's window, by the first bucket generation number in it
 	denied     bool   // the ID refers to the bucket's denials, which are tracked separately from its other events
 }
 
@@ -100,8 +100,8 @@ func (q queues) batch(size int) (batch []candidate) {
 	return batch[:min(size, len(batch))]
 }
 
-// windows returns two sets of series IDs: the current windows of limits that send events, and the previous windows for which quota.closed
-// may be sent now.
+// windows returns two sets of Limit.Series values, each of which identifies the buckets of one window. present has the current windows of limits that
+// send events, and closed has the previous windows for which quota.closed may be sent now.
 func (s *Sender) windows() (present, closed map[uint32]bool) {
 	present, closed = map[uint32]bool{}, map[uint32]bool{}
 	for _, l := range s.cfg.Limiter.InForce().All {
@@ -229,9 +229,9 @@ func (d *due) describe(e event) usage {
 	return u
 }
 
-// markAfter returns the value of the marker after event i has been delivered. For the last warn_at event of a lifetime quota, the marker
-// covers all usage so far. Otherwise each purchase would raise the threshold to a value that the existing usage already exceeds, and cause
-// another warning.
+// markAfter returns the value that the bucket's marker, its record of delivered events, gets after event i has been delivered. For the last warn_at
+// event of a lifetime quota, that value covers all usage so far. Otherwise each purchase would raise the threshold to a value that the existing usage
+// already exceeds, and cause another warning.
 func (d *due) markAfter(i int) int64 {
 	e := d.events[i]
 	if isLast := i+1 == len(d.events) || d.events[i+1].percent == 0; isLast && e.percent > 0 && d.window.Window == crdt.Lifetime {

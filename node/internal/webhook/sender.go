@@ -62,9 +62,9 @@ type Sender struct {
 	lastErr  atomic.Pointer[error] // the last delivery error since the last call of report
 
 	// Run's goroutine owns the rest.
-	senders     []string // see findSenders
+	senders     []string // the names of the nodes that send webhooks; see findSenders
 	activeSince time.Time
-	completeAt  time.Time // see noteCompleteness
+	completeAt  time.Time // when this node last had the usage of all members; see noteCompleteness
 	loggedAt    time.Time // when a failure was last logged; zero while delivery works
 }
 

@@ -60,7 +60,7 @@ var (
 	varying   = regexp.MustCompile(`(peer=127.0.0.1):\d+|(made|blocked_until)=\S+`)
 )
 
-// lines returns the audit lines since the last call, from their action on, without ports and times.
+// lines returns the audit lines that were logged since the last call. Each is cut to the text after "action=", without port numbers and times.
 func (a *audited) lines() (lines []string) {
 	text := a.log.String()
 	for _, m := range auditLine.FindAllStringSubmatch(text[a.seen:], -1) {

@@ -53,7 +53,8 @@ func TestTakeFromTheFirstQuotaOfAChainAllocatesNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkChainAgainstGroup alternates between the two, and compares their fastest rounds. The ratio must not exceed 1.
+// BenchmarkChainAgainstGroup alternates between takes from a spending chain and from a group, and compares the fastest round of each. The chain must not
+// be slower than the group.
 func BenchmarkChainAgainstGroup(b *testing.B) {
 	const round = 200
 	for _, quotas := range []int{2, crdt.MaxChain} {

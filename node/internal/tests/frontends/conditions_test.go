@@ -207,7 +207,7 @@ func TestMiddlewareNeedsOnlyTheKeysOfLimitsThatApply(t *testing.T) {
 			"GET a.example /": "200 anonymous",
 			"GET a.example /|X-User-ID: 1|X-Account: Bo": "200 members",
 			"GET a.example /|X-User-ID: 1":               "400 ",
-			"GET a.api.example /?api_key=k":              "400 ", // the function does not return this key
+			"GET a.api.example /?api_key=k":              "400 ", // the Keys function does not return api_key
 		} {
 			status := 0
 			if got := f.counted(func() { status = send(fixture.SiteRequest(request)) }); fmt.Sprint(status, " ", got) != want {
@@ -256,7 +256,7 @@ groups: {both: [posts, budget]}
 	}
 }
 
-// descriptionLog records the descriptions that a client sends.
+// descriptionLog is an HTTP transport that records the api.HeaderRequest header, in which a client's middleware describes an incoming request.
 type descriptionLog []string
 
 func (l *descriptionLog) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -82,7 +82,7 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 	wantNoSecret(t, f.Config.DataDir)
 }
 
-// The previous release stored such keys without hashing them.
+// The previous release stored the secret keys of a caller-sized limit without hashing them. A node must hash such a key when it loads the bucket.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
 	n, _, stop := nodetest.Start(t, c, node.New)

@@ -103,7 +103,8 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 		{name: "no amount, and nothing left", take: sameTake{limit: "amounts"}, charged: 1000, want: "error", used: 1000, skip: "Node.Take",
 			except: map[string]outcome{"check": "rate_limited", "embedded": "rate_limited", "client": "rate_limited", "envoy": "rate_limited"}},
 		{name: "warning", take: sameTake{limit: "warns", cost: 6}, want: "allowed warns=50%", used: 6, counted: "allowed"},
-		{name: "one key for two parts", take: sameTake{limit: "pair"}, want: "error", // for Envoy, this mistake is a warning about the config
+		// The Envoy front end allows the request, and only warns about its config.
+		{name: "one key for two parts", take: sameTake{limit: "pair"}, want: "error",
 			except: map[string]outcome{"envoy": "allowed", "Node.Take": "allowed", "Node.Decide": "allowed", "embedded": "allowed"}},
 	} {
 		for column, way := range ways {

@@ -61,7 +61,7 @@ envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
 		ways[way] = func(address string) {
 			r := fixture.SiteRequest("GET a.example /")
 			r.Header.Set("X-Forwarded-For", address)
-			r.RemoteAddr = net.JoinHostPort(address, "1234") // middleware without conditions reads the peer
+			r.RemoteAddr = net.JoinHostPort(address, "1234") // without conditions, the middleware uses RemoteAddr and not the header
 			if status := send(r); status != http.StatusOK {
 				t.Errorf("%s, from %s: status %d", way, address, status)
 			}

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A limit without room for a bucket gives the same denial as one without a coordinator, and needs no second node.
+// The test provokes an "undecided" denial with a strict limit that has reached max_buckets. A cluster without a leader gives the same denial, but would
+// need a second node.
 func TestEveryFrontEndEnforcesAStrictLimit(t *testing.T) {
 	seeds.SkipSlow(t)
 	f := startFrontEnds(t, `
@@ -37,7 +38,7 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 			}
 		}
 		want := "undecided"
-		if name == "TAKE" || name == "Node.Take" { // these helpers see no reason
+		if name == "TAKE" || name == "Node.Take" { // these two do not report the reason for a denial
 			want = "rate_limited"
 		}
 		if got := send(sameTake{limit: "full", key: name}); got != want {
@@ -51,7 +52,8 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 	}
 }
 
-// Package agreement rejects a tagged set until all members support it.
+// A strict limit must put the set of limits into the newer, tagged wire format. Package agreement rejects such a set until all members support that
+// format.
 func TestAStrictLimitNeedsUpgradedMembers(t *testing.T) {
 	limits := fixture.WithFile(t, fixture.Config(t), "limits: [{name: once, key: ip, capacity: 1, window: day, strict: true}]").Limits
 	if set, err := crdt.NewSet(0, 1, limits); err != nil || !set.Tagged() {

@@ -91,7 +91,7 @@ var (
 	// Values for a key with one part.
 	texts = []string{
 		"alice", "", "Alice", "ÄİẞΣ", " a b ", "a|b", "a%b", "a%7Cb", "a/b?c=d&e+f", ".", "..", "a\xffb", "\x00", overflow, "\xffab",
-		long(255), long(256), long(1000), strings.Repeat("Ⱥ", 100), // its lower case has 300 bytes
+		long(255), long(256), long(1000), strings.Repeat("Ⱥ", 100), // 200 bytes, but 300 when converted to lower case
 		"x", hashOfX, strings.ToUpper(hashOfX), "0123456789abcdef0123456789abcdef", "Bearer x",
 	}
 	bearers   = []string{"bearer x", "BEARER X", "Bearer   x", "Bearer\tx", " Bearer x ", "Bearer", "Bearer ", "Basic a b", "Bearer " + hashOfX, "Bearer " + long(255)}
@@ -103,7 +103,8 @@ var (
 		"/", "/v1", "/v1/users", "/v1/users/", "/V1/Users/7", "/v1/users?a=b", "/v1#top", "//v1//users", "/v1/./a/../users", "/../..", "v1/users",
 		"/v1%2Fusers/7", "/v1/%75sers", "/v1/%2575", "/v1/%zz", "/v1/%ff", "/a|b", "http://example.com/v1/users/7", "*", "/" + long(254), "/" + long(255),
 	}
-	sizedTexts = []string{"alice", "", "a|b", "..", "a\x001/1", overflow, long(213), long(214), long(255), long(256)} // 213 bytes leave room for the rate
+	// 213 bytes is the longest key that leaves room for the rate suffix.
+	sizedTexts = []string{"alice", "", "a|b", "..", "a\x001/1", overflow, long(213), long(214), long(255), long(256)}
 
 	// Values for one part of a composite key.
 	textParts    = []string{"", "Ann", "a|b", "a%b", "a%7Cb", "..", "a\xffb", long(256), hashOfX, "Bearer x"}
@@ -173,7 +174,7 @@ func compositeInputs(places []string) [][]string {
 		[]string{""}, []string{"Bearer X"}, []string{ipv6}, []string{hashOfX}, []string{overflow}, []string{long(256)})
 }
 
-// source splits a place such as header=X-User,hash.
+// source returns the kind and the name in a key source. For header=X-User,hash they are "header" and "X-User".
 func source(place string) (kind, name string) {
 	place, _, _ = strings.Cut(place, ",")
 	kind, name, _ = strings.Cut(place, "=")

@@ -30,9 +30,9 @@ const (
 	capacity = 10000
 )
 
-// Results other than keys and statuses.
+// These are the results that a call can have, apart from bucket keys and HTTP statuses.
 const (
-	accepted = "" // the call has succeeded, and observe determines its bucket
+	accepted = "" // the call has succeeded; fixture.observe then finds out which bucket it used
 	blocked  = "blocked"
 	none     = "none"
 	unsent   = "unsent"
@@ -53,7 +53,8 @@ type fixture struct {
 	redis      *redis.Client
 	envoy      ratelimitv3.RateLimitServiceClient
 
-	// marks is the usage of each bucket between calls. No two are equal, so a call that only reads reveals its bucket too.
+	// marks holds the usage that each bucket is given between calls. No two buckets have the same, so the usage that a read-only call returns shows
+	// which bucket it has read.
 	marks map[string]int64
 }
 
@@ -106,7 +107,7 @@ func (f *fixture) must(err error) {
 	}
 }
 
-// observe completes the result of a call with the keys of the buckets that it has changed, and restores their marks.
+// observe adds to a call's result the keys of the buckets that the call has changed. It then resets their usage to the values in f.marks.
 func (f *fixture) observe(result string) string {
 	var changed []string
 	keys, _ := f.node.BucketKeys(f.limit, 0, math.MaxInt)
@@ -115,7 +116,7 @@ func (f *fixture) observe(result string) string {
 		if used == f.marks[key] {
 			continue
 		}
-		if f.marks[key] == 0 && !f.limit.Exempts(key) { // Adjust only refunds to an exempt address
+		if f.marks[key] == 0 && !f.limit.Exempts(key) { // Adjust cannot add usage to an exempt address, so its bucket stays at 0
 			f.marks[key] = 2 * int64(len(f.marks)+1)
 		}
 		f.node.Adjust(name, key, f.marks[key]-used)
@@ -139,7 +140,7 @@ func (f *fixture) used(key string) int64 {
 	return int64(math.Round(f.node.LookAt(f.limit.For(key), key).Used.Tokens()))
 }
 
-// marked returns the quoted key of the bucket whose mark equals used, which identifies the bucket that a call has read.
+// marked identifies the bucket that a call has read, given the usage that the call returned. It returns the quoted key with that usage in f.marks.
 func (f *fixture) marked(used float64) string {
 	for key, mark := range f.marks {
 		if mark != 0 && mark == int64(math.Round(used)) {

@@ -87,10 +87,10 @@ func (f *fixture) keyCalls() []call {
 		call{"Stored-size", func(v []string) string { return quote(f.limit.Stored(join(v) + "\x001/3600000000")) }})
 }
 
-// namedCalls pass each part by its name.
+// namedCalls returns the calls that pass each part of the key by its name.
 //
-// Usage and top-ups also accept a value as responses show it, depending on which bucket is in use. So they run twice: first when only keyCalls
-// have used a bucket, which is the shown one, and again when the calls by name have used theirs.
+// /v1/usage and top-ups accept both a raw value and the form in which responses show it, such as a hash, and choose by which bucket is in use. So they
+// run twice: first when only keyCalls have used a bucket, that of the form in responses, and again after the calls by name have used theirs.
 func (f *fixture) namedCalls() []call {
 	query := func(v []string) string {
 		q := url.Values{}
@@ -160,7 +160,8 @@ func (f *fixture) requestCalls() []call {
 	}
 }
 
-// partsCalls are the functions that return no key. A list of one part is written like a key, so that it is grouped with an equal key.
+// partsCalls returns the functions that split or check a key instead of building one. A result with a single part is formatted like a key, so that the
+// golden file groups it with the calls that return the same key.
 func (f *fixture) partsCalls() []call {
 	list := func(parts []string) string {
 		if len(parts) == 1 {

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// rekeyed is a limit whose key is edited. The key X-Org has the source of org, so an edit between the two is a rename.
+// rekeyed is a limit whose key setting the test edits. The keys X-Org and org read the same header, so an edit from one to the other is only a rename.
 type rekeyed struct {
 	name, settings string
 	use            []string // requests that make bob's next take fail
@@ -45,7 +45,8 @@ func (k rekeyed) exhaust(o *harness.Operator) {
 	time.Sleep(2 * time.Second)
 }
 
-// want checks on every node whether bob's usage or lockout is there. It waits until the limit with a lockout has refilled.
+// want checks on every node whether bob's usage or lockout still exists. It first waits for the limit named lockout to refill, so that only its lockout
+// can deny the take.
 func (k rekeyed) want(isKept bool, nodes []*harness.Operator) {
 	k.awaitLeader()
 	time.Sleep(3 * time.Second)

@@ -127,7 +127,7 @@ func TestPeersCountAReservationThatFollowsAnEdit(t *testing.T) {
 
 func TestAnEditOfAShortWindowKeepsItsLastReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(20 * time.Second) // the window's clock is ahead of the refill clock by this much
+		time.Sleep(20 * time.Second) // puts the steps of the 30 s window 20 s ahead of the refill clock, which starts with the node
 		nodes, machines := harness.Operators(t, memnet.New(1), 1, limitA("capacity: 10, window: 30s"))
 		defer harness.StopAll(machines...)
 		nodes[0].OK("POST /v1/take/a/ann?cost=10")
@@ -141,7 +141,7 @@ func TestAnEditOfAShortWindowKeepsItsLastReset(t *testing.T) {
 
 func TestAReservationOfATokenBucketHoldsNoSlotAfterAnEdit(t *testing.T) {
 	withEdits(t, "capacity: 2, refill_rate: 1/h, shadow: true", func(e *editor) {
-		e.OK("POST /v1/take/a/ann?cost=2", "POST /v1/reserve/a/ann?cost=2&ttl=10m") // allowed, and taken from no bucket
+		e.OK("POST /v1/take/a/ann?cost=2", "POST /v1/reserve/a/ann?cost=2&ttl=10m") // shadow mode allows the reservation, but takes no tokens for it
 		e.edit("capacity: 2, in_flight: true")
 		e.Want("GET /v1/buckets/a/ann", `"used":0,`)
 	})
@@ -165,7 +165,8 @@ func TestARestoredReservationIsSettledWithThePresentAmount(t *testing.T) {
 	})
 }
 
-// Usage continues in a window that starts in the same minute, so the estimates in it have to be refunded.
+// The 90s window and the minute window start within the same minute, so the edit carries the usage over. The reservation's estimate must then be
+// refunded in the new window.
 func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 100, window: 90s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
@@ -182,7 +183,8 @@ func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) 
 	})
 }
 
-// A node that has just started has not swept its buckets yet.
+// A removed limit's usage is kept for 30 days, in case the edit is reverted. After that a backup must omit it, even on a node that has just started and
+// has not yet deleted expired buckets.
 func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
 	const settings = "capacity: 100, window: lifetime"
 	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {

@@ -23,7 +23,7 @@ func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
 		{"window: lifetime", "refill_rate: 1/d", 860, 970},
 		{"window: day, strict: true", "window: lifetime, strict: true", 860, 970},
 		{"window: day", "window: week", 860, 970},
-		{"window: day", "window: month", 830, 830}, // both began at the same moment
+		{"window: day", "window: month", 830, 830}, // the test starts on 1 January, so both windows began at the same moment
 	} {
 		t.Run(c.before+" to "+c.after, func(t *testing.T) {
 			before, after := limitA("capacity: 1000, "+c.before), limitA("capacity: 1000, "+c.after)
@@ -169,7 +169,7 @@ func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {
 					n := &editor{Operator: nodes[1]}
 					n.OK("POST /v1/take/a/" + ann + "?cost=7")
 					settled := n.idOf("POST /v1/reserve/a/" + ann + "?cost=100&ttl=30s")
-					n.idOf("POST /v1/reserve/a/" + bob + "?cost=200&ttl=30s") // its expiry leaves nothing used
+					n.idOf("POST /v1/reserve/a/" + bob + "?cost=200&ttl=30s") // this reservation expires, which leaves bob without usage
 					cleared := n.idOf("POST /v1/reserve/a/" + eve + "?cost=300&ttl=30s")
 					time.Sleep(time.Second)
 					n.OK("POST /v1/reset/a/"+eve, "POST /v1/take/a/"+eve+"?cost=50")
@@ -178,7 +178,7 @@ func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {
 					time.Sleep(time.Second)
 					nodes[2].OK("POST /v1/settle/"+settled+"?used=30", "POST /v1/settle/"+cleared+"?used=0")
 					time.Sleep(time.Minute)
-					if edit == "removed" { // a reservation waits for a missing limit
+					if edit == "removed" { // an expired reservation is kept for a while in case its limit returns
 						time.Sleep(6 * time.Minute)
 					}
 					for _, o := range nodes {

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// In its last minute, a window also accepts the buckets of the next one. Those of a shorter window began between the two.
+// In its last minute, a window also accepts buckets that belong to the next window. The bucket of the one-minute window began after the current 2m
+// window, but must not be mistaken for one of the next.
 func TestARevertInTheLastMinuteOfAWindowKeepsItsUsage(t *testing.T) {
 	withEdits(t, "capacity: 100, window: 2m", func(e *editor) {
 		time.Sleep(time.Until(time.Now().Truncate(2 * time.Minute).Add(time.Minute + time.Second)))
@@ -80,7 +81,8 @@ func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
 	})
 }
 
-// A quota without a previous window reuses its bucket in the next one, before a sweep can see the old usage.
+// A quota that does not keep its previous window reuses the bucket for the next one, before the periodic sweep of buckets can see the old usage. When
+// the edit to a daily window makes the top-up valid again, the usage that it paid for must return too.
 func TestALongerWindowBringsBackTheUsageOfAnEndedTopUp(t *testing.T) {
 	withEdits(t, "capacity: 100, window: minute", func(e *editor) {
 		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=1050")
@@ -121,7 +123,7 @@ func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
 				e.idOf("POST /v1/reserve/a/Ann?cost=15&ttl=30s")
 				e.edit(mistake)
 				e.OK("POST /v1/settle/"+settled+"?used=5", "POST /v1/settle/"+cleared+"?used=0")
-				time.Sleep(35 * time.Second) // two expire
+				time.Sleep(35 * time.Second) // the two reservations with a ttl of 30s expire
 				e.OK("POST /v1/settle/" + late + "?used=7")
 				e.edit(prepaid)
 				e.wantLeft("Ann", 100-10-5-7)

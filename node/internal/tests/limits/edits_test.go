@@ -99,7 +99,7 @@ func TestARevertBringsBackUsageAndTopUpsTogether(t *testing.T) {
 				e.idle(31 * day)
 				e.edit(mistake)
 				e.Send("POST /v1/charge/a/ann?cost=3")
-				e.idle(40 * day) // usage stays for as long as its top-up
+				e.idle(40 * day) // usage is normally kept for 30 days after an edit, but here for as long as the top-up that paid for it
 				e.edit("capacity: 0")
 				e.wantLeft("ann", 100)
 			})

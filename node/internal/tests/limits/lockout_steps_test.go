@@ -46,7 +46,7 @@ func TestLockoutsGetLongerOnAllNodesAndAcrossRestarts(t *testing.T) {
 			if strict {
 				sitOut("ann", 5, nodes[0])
 			} else {
-				sitOut("ann", 5, nodes...) // simultaneous lockouts on all nodes count as one step
+				sitOut("ann", 5, nodes...) // simultaneous lockouts on all nodes escalate only once
 			}
 			nodes[2].Want("GET /v1/buckets/login/ann", `"lockout_step":1,"next_lockout_ms":10000`)
 			nodes[2].Want("GET /v1/top", `"locked":0`)
@@ -82,7 +82,7 @@ func TestLockoutsOnBothSidesOfAPartitionAreOneStep(t *testing.T) {
 		sitOut("ann", 5, c)
 		sitOut("bob", 5, a)
 		sitOut("bob", 10, b)
-		sitOut("bob", 5, c) // the later lockout has the lower count
+		sitOut("bob", 5, c) // c is cut off, so it treats bob's third lockout as his first
 		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(30 * time.Second)
 		lockOut("ann", 10, b)
@@ -100,7 +100,7 @@ func TestStepsSurviveEditsOfTheList(t *testing.T) {
 		}
 		sitOut("ann", 5, a)
 		edit(escalating("lockout: 7s"))
-		sitOut("ann", 7, a) // a lockout of fixed length does not count as a step
+		sitOut("ann", 7, a) // a lockout of fixed length does not count toward escalation
 		for _, interim := range []string{escalating("shadow: false"), strings.Replace(escalating(threeSteps), "login", "renamed", 1)} {
 			edit(interim)
 			a.Restart()

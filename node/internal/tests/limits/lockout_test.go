@@ -69,7 +69,7 @@ func TestResetClearsUsageAndLockoutOnce(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 3, loginLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		nodes[0].OK("POST /v1/topup/daily/ann?tokens=7")
-		for range 100 { // more resets than a window has generations
+		for range 100 { // a window has fewer than 100 bucket generations, so a reset must not use one up
 			nodes[0].OK("POST /v1/take/site/ann?cost=5")
 			nodes[0].Want("POST /v1/take/site/ann", `"locked":true`)
 			time.Sleep(time.Second)

@@ -39,14 +39,14 @@ func TestReservationRefundsNothingAfterAReset(t *testing.T) {
 		want(800)
 		nodes[1].OK("POST /v1/reset/tokens/acme", "POST /v1/take/tokens/acme?cost=600")
 		want(600)
-		a.Want("GET /v1/buckets/tokens/acme", `^[^?]*"used":600,"reserved":0,[^?]*$`) // the time of the reset is not among the slots
+		a.Want("GET /v1/buckets/tokens/acme", `^[^?]*"used":600,"reserved":0,[^?]*$`) // no "?": the reset's time must not be listed as an unknown node's slot
 		nodes[2].OK("POST /v1/settle/"+below+"?used=50", "POST /v1/settle/"+above+"?used=230")
 		want(630)
 		renewed = reservation(nodes[2], "POST /v1/renew/"+renewed+"?used=20&ttl=5m")
 		want(810)
 		a.OK("POST /v1/settle/" + renewed + "?used=10")
 		want(640)
-		time.Sleep(30 * time.Second) // the fourth expires
+		time.Sleep(30 * time.Second) // the reservation with a ttl of 20s expires
 		want(640)
 	})
 }
@@ -95,7 +95,7 @@ func TestReservationRefundsOnlyUnderItsOwnDefinition(t *testing.T) {
 		a.WantUsage("org=acme", 200, 0)
 		a.Reload(3, fmt.Sprintf(limits, "quorum"))
 		a.OK("POST /v1/settle/" + late + "?used=0")
-		a.WantUsage("org=acme", 200, 0) // the first was refunded while its bucket was set aside
+		a.WantUsage("org=acme", 200, 0) // the reservation named first was refunded while the edit had made its bucket inactive
 		a.OK("POST /v1/settle/" + second + "?used=0")
 		a.WantUsage("org=acme", 0, 0)
 	})
@@ -125,6 +125,6 @@ func TestAResetOutlastsTheTTLOfItsBucketWhileAReservationIsOpen(t *testing.T) {
 		e.edit("capacity: 10, refill_rate: 10/h, ttl: 10s")
 		e.OK("POST /v1/take/a/ann?cost=8", "POST /v1/settle/"+id+"?used=0")
 		e.wantLeft("ann", 2)
-		e.Want("GET /v1/buckets/a/ann", `^[^?]*$`) // the notes are not among the slots
+		e.Want("GET /v1/buckets/a/ann", `^[^?]*$`) // no "?": the bucket's metadata must not be listed as slots of an unknown node
 	})
 }

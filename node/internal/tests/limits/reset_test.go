@@ -51,7 +51,8 @@ func TestLockoutOnlyResetKeepsTheUsage(t *testing.T) {
 	})
 }
 
-// Each node evicts an idle bucket at another time. A reset on a node that still has it sends it to those that have begun a new one.
+// Simultaneous credits on two nodes give back more than was used. Each node then evicts the idle bucket at a different time. A reset on the node that
+// still has the old bucket gossips it to the node that has started a new one, where the surplus must not cancel new takes.
 func TestAResetDoesNotReviveASurplusOfCredits(t *testing.T) {
 	harness.Story(t, 2, limitA("capacity: 10, refill_rate: 1/h, ttl: 20s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		forAllKeys := func(n *harness.Operator, request string) {
@@ -64,7 +65,7 @@ func TestAResetDoesNotReviveASurplusOfCredits(t *testing.T) {
 		for _, n := range nodes {
 			forAllKeys(n, "POST /v1/credit/a/%d?tokens=5")
 		}
-		time.Sleep(26 * time.Second) // the ttl, and half a sweep
+		time.Sleep(26 * time.Second) // the ttl plus half of the periodic eviction sweep, so that only some buckets are evicted
 		forAllKeys(nodes[0], "POST /v1/reset/a/%d")
 		forAllKeys(nodes[1], "POST /v1/take/a/%d?cost=3")
 		time.Sleep(time.Second)

@@ -49,7 +49,7 @@ func TestAnEvictionKeepsTheRecordOfAReset(t *testing.T) {
 func TestALockedKeyNoticesTheEndOfItsOverride(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 10, refill_rate: 1/m, lockout: 10s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
-		for i := range 4 { // use several customers, because a sweep could happen to reach one in time
+		for i := range 4 { // use several customers, because the periodic sweep of buckets could end one override by chance and hide the bug
 			n.Do(fmt.Sprint("PUT /-/plans/org=", i), `{"overrides":{"a":{"capacity":1000,"for":"5s"}}}`)
 			n.OK(fmt.Sprintf("POST /v1/take/a/%d?cost=1000", i))
 			n.Want(fmt.Sprint("POST /v1/take/a/", i), "^429 ")
@@ -85,7 +85,8 @@ func TestRefillContinuesAfterAShortWindowIsShortened(t *testing.T) {
 	}
 }
 
-// The second minute has the same generation as the second window of 90 s, which starts in its middle.
+// A bucket's generation number records only the minute in which its window starts. So the one-minute window that starts at 60 s and the 90s window that
+// starts at 90 s have the same number, but must not share usage.
 func TestAnEditBetweenAMinuteAnd90sMovesNoUsage(t *testing.T) {
 	withEdits(t, "capacity: 100, window: minute", func(e *editor) {
 		sleepUntilInto(3*time.Minute, 61*time.Second)

@@ -71,7 +71,8 @@ func TestShortWindowsWorkWithOtherSettings(t *testing.T) {
 	})
 }
 
-// Three nodes 80 ms apart are offered three times the limit for a minute. The phases cover refill clocks that round to different steps.
+// Three nodes 80 ms apart receive three times the limit for a minute. The test starts them at several offsets within a second, because a short window
+// rounds each node's refill clock to whole windows, and at some offsets the nodes round differently.
 func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for phase := time.Duration(0); phase < time.Second; phase += 125 * time.Millisecond {
@@ -110,7 +111,7 @@ func TestWindowsOfAnyLengthReset(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 3, "limits: [{name: a, key: org, capacity: 100, window: 15m}, {name: b, key: org, capacity: 3, window: 90s}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		for limit, length := range map[string]time.Duration{"a": 15 * time.Minute, "b": 90 * time.Second} {
-			sleepUntil(length, time.Second) // the epoch of windows is a multiple of both
+			sleepUntil(length, time.Second) // time.Truncate finds the window boundaries, because windows count from a multiple of both lengths
 			used := drain(nodes[0], limit, "acme")
 			nodes[1].Restart()
 			sleepUntil(length, -time.Second)

@@ -87,8 +87,8 @@ const oneCall = 5 * roundTrip
 // The single takes go to the coordinator, so that no result depends on when gossip arrives.
 func TestABatchEqualsItsTakesInOrder(t *testing.T) {
 	seeds.SkipSlow(t)
-	// Waits have a random part, which also selects the limit that a denied group names first. The level beside a cost above the capacity
-	// is read when the batch is validated.
+	// The comparison ignores what may differ between a batch and single takes. Retry delays have a random part, which also decides which limit a denied
+	// group names first. For a cost above the capacity, a batch reports the tokens that remained before its first take.
 	ignored := regexp.MustCompile(`"retry_after_ms":\d+|batch-|single-`)
 	tightest := regexp.MustCompile(`^{"allowed":false,.*("reason":"\w+").*("limits":)`)
 	level := regexp.MustCompile(`"remaining":\d+`)
@@ -132,7 +132,7 @@ func TestABatchNeedsFewCalls(t *testing.T) {
 	batchStory(t, func(_ *memnet.Network, coordinator, a, b *harness.Operator) {
 		for _, c := range []struct{ keyLength, calls int }{{4, 1}, {255, 2}} {
 			var takes []string
-			for i := range 1000 { // each key once in each quarter
+			for i := range 1000 { // 250 keys, each taken from four times
 				takes = append(takes, takeOf("locking", fmt.Sprintf("%0*d", c.keyLength, i%250)))
 			}
 			results, took := sendBatch(a, takes...)
@@ -187,7 +187,7 @@ func TestABatchDoesNotExceedALimitWhenTheCoordinatorCrashes(t *testing.T) {
 	for _, after := range []time.Duration{roundTrip / 4, roundTrip, 2 * roundTrip, 3 * roundTrip} {
 		batchStory(t, func(_ *memnet.Network, coordinator, a, b *harness.Operator) {
 			takes, killed := slices.Repeat([]string{takeOf("strict", "ann")}, 100), make(chan struct{})
-			time.AfterFunc(after+333*time.Microsecond, func() { // not at an instant when the node writes files
+			time.AfterFunc(after+333*time.Microsecond, func() { // the odd offset avoids instants at which the node writes files
 				harness.Kill(coordinator.Machine)
 				close(killed)
 			})
@@ -212,10 +212,10 @@ func TestEnvoySendsStrictChargesAndCreditsTogether(t *testing.T) {
 			}
 			began := time.Now()
 			a.OK(`POST /json {"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + "]}")
-			if took := time.Since(began); took > 2*oneCall { // a charge also asks whether anything was left
+			if took := time.Since(began); took > 2*oneCall { // two calls, because for a charge the node also asks the leader whether any tokens were left
 				t.Errorf("%s took %v", c.hits, took)
 			}
-			time.Sleep(roundTrip) // a follower applies an entry before the leader does
+			time.Sleep(roundTrip) // the leader applies a log entry later than the follower that responded
 			coordinator.Want("GET /v1/buckets/strict/u0", `"used":`+c.used+",")
 			coordinator.Want("GET /v1/buckets/strict/u29", `"used":`+c.used+",")
 		}

@@ -114,7 +114,7 @@ func TestChargeOfExemptBlockedAddressMatchesModel(t *testing.T) {
 	h.steps = []step{{run: func(w *world, _ *generator) {
 		w.change(address, model.Change{Blocked: new(true)})
 		w.decodeOK(w.send("POST", "/v1/charge/a/"+address.Value+"?cost=4", ""), new(any))
-		w.model.Lookup(h.config.Limits[1], model.Keys{address.Name: address.Value}) // the final audit expects it to be unused
+		w.model.Lookup(h.config.Limits[1], model.Keys{address.Name: address.Value}) // adds b's bucket to the model, so the final audit checks it is unused
 	}}}
 	if _, report := h.play(t); report != "" {
 		t.Error(report)

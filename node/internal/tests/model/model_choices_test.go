@@ -66,7 +66,7 @@ func (w *world) locate(m *member, b *model.Bucket) (l *limit.Limit, key string) 
 	return l, key
 }
 
-// holds implements model.Model.Holds.
+// holds reports whether the current node has a bucket in memory. It is the callback for model.Model.Holds.
 func (w *world) holds(b *model.Bucket) bool {
 	l, key := w.locate(w.node(), b)
 	keys, _ := w.node().Limiter.BucketKeys(l, 0, math.MaxInt)

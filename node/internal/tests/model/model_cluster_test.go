@@ -65,7 +65,7 @@ func (c *cluster) configure(yaml string) (err error) {
 	return err
 }
 
-// found starts a new cluster.
+// found founds a new cluster, and starts its nodes.
 func (c *cluster) found() error {
 	if err := c.launch(c.members[0], nil); err != nil {
 		return err

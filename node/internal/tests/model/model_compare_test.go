@@ -101,7 +101,8 @@ func (w *world) compare(got response, want *model.Decision) {
 func (w *world) compareWait(source string, got time.Duration, want model.Wait, d *model.Decision) {
 	denying := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v model.Verdict) bool { return !v.Denies() && (!v.Unsure || v.Limit.Shadow) })
 	hasQuota := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Window != "" })
-	hasSliding := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Sliding > 0 }) // its wait may lack a bound
+	// The model may have no upper bound for a sliding window's wait.
+	hasSliding := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Sliding > 0 })
 	if hasQuota && !hasSliding {
 		w.precision.quotaWaits.add(want.Most == model.Never && want.Least != model.Never)
 	}

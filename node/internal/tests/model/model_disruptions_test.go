@@ -65,7 +65,7 @@ func (w *world) startAllAfter(down time.Duration) {
 func (w *world) awaitSnapshot() {
 	if len(w.cluster.members) == 1 {
 		w.logf("wait for a snapshot")
-		for again := true; again; { // a crash may lose a strict limit's refund, rather than give it twice
+		for again := true; again; { // wait again if a strict limit's reservation expires meanwhile, because a crash could lose its refund
 			again = w.model.Config.HasStrict() && w.expiresWithin(w.cluster.config.Persist.SnapshotEvery+5*time.Second)
 			w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
 			w.settleDown()
@@ -116,14 +116,14 @@ func crashNode(w *world, g *generator) {
 		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) && w.model.Tolerates(model.CrashLoss) {
 			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 		}
-		if b.Previous != without.Previous { // its window has ended meanwhile, with or without the take
+		if b.Previous != without.Previous { // the window has ended meanwhile, and it is unknown whether it includes the take
 			w.model.Forget(b, model.CrashLoss)
 		}
 	}
 }
 
-// followLostTake tells the model whether a crash has lost the last take of a sliding window. without is the bucket in a model that lacks the take,
-// and visible is its usage there.
+// followLostTake tells the model whether a crash has lost the last take of a sliding window. The parameter named without is the same bucket in a model
+// that lacks the take, and the parameter named visible is the usage that a read of that bucket would show.
 func (w *world) followLostTake(b, without *model.Bucket, visible model.Bucket) {
 	got, _ := w.readBucket(b)
 	kept := w.model.Visible(b)

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/model"
 )
 
-// misspelled is what renaming adds to the name of a limit, or removes from it.
+// misspelled is the suffix that a renaming edit adds to the name of a limit, or removes from it.
 const misspelled = "x"
 
 // editLimit changes any one setting of a limit, or its name.

@@ -105,7 +105,7 @@ func refundAfterReset(w *world, g *generator) {
 func refundWithoutKey(w *world, g *generator) {
 	if c, ok := w.callFor(g, func(_ string, limits []model.Limit) bool { return limits[0].Then != "" && limits[0].Exempt == nil }); ok {
 		for name := range c.Amounts {
-			c.Amounts[name]++ // a refund of nothing needs no key
+			c.Amounts[name]++ // avoid an amount of 0, whose refund is accepted without an idempotency key
 		}
 		w.expectStatus(w.send("POST", c.url("refund"), ""), http.StatusBadRequest)
 	}

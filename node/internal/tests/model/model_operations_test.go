@@ -105,13 +105,15 @@ func forMiddleware(g *generator, c *call) {
 	}
 }
 
-// forClient is forMiddleware for node/client, which gives takes from strict limits an idempotency key.
+// forClient adapts a call to the middleware of node/client. It is like forMiddleware, but that client adds an idempotency key to takes from strict
+// limits.
 func forClient(g *generator, c *call) {
 	forMiddleware(g, c)
 	c.Keyed = true
 }
 
-// forGo restores a part of the key that a mistake has removed. Go calls accept such a key, but no other front end can read its bucket.
+// forGo adapts a call to the Go API: it restores a part of the key that addMistake has removed. Go calls accept an incomplete key, but no other front
+// end can read its bucket.
 func forGo(g *generator, c *call) {
 	for _, name := range keyNames(c.limits) {
 		if c.Keys[name] == "" && len(c.limits) == 1 {

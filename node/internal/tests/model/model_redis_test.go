@@ -117,7 +117,8 @@ func (w *world) fromNumbers(reply any, r model.Request) (got response) {
 
 func (w *world) redisTake(c call) response {
 	args := c.words()
-	if cost, ok := c.Amounts[model.Cost]; ok && c.key != "" && len(c.params()) == 1 && cost != 2 { // 2 keeps the form cost=N covered
+	// A cost of 2 is still sent as cost=2, to test that form too.
+	if cost, ok := c.Amounts[model.Cost]; ok && c.key != "" && len(c.params()) == 1 && cost != 2 {
 		args = []string{c.Target, c.key, fmt.Sprint(cost)}
 	}
 	return w.fromNumbers(w.redis("TAKE", args...), c.Request)

@@ -104,7 +104,7 @@ func exhaust(w *world, g *generator) {
 		return
 	}
 	w.exhaust(c)
-	if i := slices.IndexFunc(c.limits, func(l model.Limit) bool { return len(l.LockoutMore) > 0 }); i >= 0 { // go on to the next step
+	if i := slices.IndexFunc(c.limits, func(l model.Limit) bool { return len(l.LockoutMore) > 0 }); i >= 0 { // also provoke the second, longer lockout
 		w.logf("wait for the end of a first lockout")
 		w.sleep(c.limits[i].Lockout + 2*time.Second)
 		w.betweenOperations()

@@ -113,7 +113,7 @@ type step struct {
 func newHistory(seed uint64, nodes int) history {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes))), nodes: nodes}
 	g.config, g.callers = g.newConfig(), g.newCallers()
-	// A month and a week end on 1 February 2027: at these hours in UTC, Berlin and Tokyo.
+	// 1 February 2027 is a Monday, so both a month and a week end at its midnight. The hours 0, -1 and -9 are that midnight in UTC, Berlin and Tokyo.
 	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
 	h := history{nodes: nodes, generator: *g, config: g.config, start: boundary.Add(-time.Duration(10+g.IntN(80)) * time.Second)}
 	weighted := byWeight(operations)

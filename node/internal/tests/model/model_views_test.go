@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// checkViews runs after each step. It checks one bucket in turn, and in a long run all buckets and the totals.
+// checkViews runs after each step. It normally checks one bucket, a different one each time. With OPENCLAW_LONG set, it checks all buckets and the
+// totals.
 func (w *world) checkViews(step int) {
 	buckets := w.model.Buckets()
 	if seeds.Long() {

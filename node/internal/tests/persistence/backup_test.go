@@ -121,7 +121,7 @@ func TestRestoreKeepsWhatHappenedSinceTheBackup(t *testing.T) {
 		o.Do("POST /v1/settle/"+reserved.ID+"?used=600", "")
 		o.Do("PUT /-/plans/org=acme", `{"blocked":""}`)
 		o.Do("POST /-/erase/org=gone", "")
-		harness.RestartAfter(3*time.Hour, m) // the reservation is forgotten
+		harness.RestartAfter(3*time.Hour, m) // long enough for the node to delete its record of the reservation
 		o = harness.NewOperator(m)
 		state := func() string { return o.Do("GET /v1/usage?org=acme", "") + o.Do("GET /v1/usage?org=gone", "") }
 		want := state()
@@ -162,7 +162,7 @@ func TestErasureAlsoHoldsInAYoungerCluster(t *testing.T) {
 		o.Do("POST /v1/charge/daily/gone?cost=9", "")
 		o.Do("POST /v1/charge/daily/back?cost=9", "")
 		old := o.Do("GET /-/backup", "")
-		time.Sleep(10 * time.Minute) // the erasures' readings are ahead of the target's clock
+		time.Sleep(10 * time.Minute) // so that the erasures have refill-clock times that the restoring cluster has not reached
 		o.Do("POST /-/erase/org=gone", "")
 		o.Do("POST /-/erase/org=back", "")
 		time.Sleep(time.Minute)
@@ -230,7 +230,7 @@ func TestABadBackupChangesNothing(t *testing.T) {
 func TestRestoreReportsWhatItCannotUse(t *testing.T) {
 	c := fixture.Config(t)
 	fixture.WithBillingLimits(t, &c)
-	c.WallAhead = 400 * 24 * time.Hour // the target drops its reservation
+	c.WallAhead = 400 * 24 * time.Hour // the reservation is then dated far in the future, so the restoring node drops it
 	source := harness.StartNode(t, c)
 	source.Call(t, "POST", "/v1/charge/hourly/ann?cost=30", "")
 	source.Call(t, "POST", "/v1/reserve/daily/acme?cost=30", "")

@@ -135,7 +135,7 @@ func (c nonVoterStop) run(t *testing.T, net *memnet.Network) {
 	}
 }
 
-// Between regions, a call to the voter can overtake the changes, which wait for the next round.
+// A stopping non-voter asks a voter to save its data. Between regions, that call can arrive before the data, which waits for the next gossip round.
 func TestPartitionDuringTheStopOfANonVoterLosesNothing(t *testing.T) {
 	seeds.SkipSlow(t)
 	for cut := 25 * time.Millisecond; cut < 500*time.Millisecond; cut += 50 * time.Millisecond {
@@ -145,7 +145,7 @@ func TestPartitionDuringTheStopOfANonVoterLosesNothing(t *testing.T) {
 			voter, sidecar, next := newStoreUser(t, net, 0, shared), newStoreUser(t, net, 1, shared), newStoreUser(t, net, 2, shared)
 			sidecar.Config.NoVote, sidecar.Config.Join, sidecar.Config.Region = true, []string{voter.Addr}, "far"
 			harness.StartAll(voter.Machine, sidecar.Machine)
-			for range 100 { // so that a round is never overdue
+			for range 100 { // keep gossip busy, so that the take below has to wait for the next scheduled round
 				sidecar.MustTake("slow", "busy", 1)
 				time.Sleep(50 * time.Millisecond)
 			}

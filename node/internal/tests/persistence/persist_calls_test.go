@@ -159,7 +159,7 @@ func countUnrestored(ms []*lagging, keys int, want int64) (lost int) {
 	return lost
 }
 
-// Hears is true for the latest run of another member, even during a partition, and false for all other writers.
+// Parts.Hears is true for the process that another member is currently running, even during a partition. It is false for all other writer IDs.
 func TestWhoIsHeard(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
@@ -185,8 +185,8 @@ func TestWhoIsHeard(t *testing.T) {
 	})
 }
 
-// A node that is cut off keeps reading the shared store for two minutes after its start. The store also holds the refill time that the other side has
-// used, which the node must not add to its own share.
+// A node that is cut off keeps reading the shared store for two minutes after its start. The store also holds the refill clock of the other side. The
+// node must not adopt that clock's progress, or it would refill more than its own share.
 func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

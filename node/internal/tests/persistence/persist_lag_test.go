@@ -22,7 +22,7 @@ import (
 
 const (
 	kvShows = 60 * time.Second // how long KV serves stale data in these tests, also for keys that were absent
-	// reads is how long after a start it takes until KV shows all earlier writes, and the node has read it again.
+	// The constant reads is the time from a node's start until KV shows all earlier writes and the node has read KV again.
 	reads = kvShows + 15*time.Second + 10*time.Second
 )
 
@@ -143,7 +143,7 @@ func restartWithinLag(t *testing.T, net *memnet.Network, wiped bool, lives int) 
 	if got := m.taken("alice"); got != total {
 		t.Errorf("%d taken after the reconciles, %d were stored", got, total)
 	}
-	if keys := len(server.Dump()); keys > 2*3 { // the limits and one segment, of this run and of the previous one
+	if keys := len(server.Dump()); keys > 2*3 { // only the limits and one segment of buckets may remain, from this start of the node and the previous one
 		t.Errorf("%d keys in KV", keys)
 	}
 	m.Stop()

@@ -53,7 +53,7 @@ func TestRestoreAddsTheQuotasOfAnotherCluster(t *testing.T) {
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
-		corrected := func(o *harness.Operator, key string) { // begins a new generation
+		corrected := func(o *harness.Operator, key string) { // a credit this large starts a new generation of the bucket's slots
 			o.OK("POST /v1/charge/api/"+key+"?cost=5000", "POST /v1/credit/api/"+key+"?tokens=5000")
 		}
 		old.OK("POST /v1/take/api/reset?cost=900", "POST /v1/reset/api/reset", "POST /v1/take/api/theirs?cost=100",
@@ -111,7 +111,7 @@ func TestARestoredReservationIsRefundedOnce(t *testing.T) {
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.OK("POST /v1/take/api/ann?cost=600", "POST /v1/reset/api/ann", "POST /v1/take/api/ann?cost=70")
-		time.Sleep(2 * time.Second) // a later reset would cancel the refund
+		time.Sleep(2 * time.Second) // keep this reset earlier than the reservation below, or it would cancel that refund
 		old.OK("POST /v1/take/api/ann?cost=900", "POST /v1/reset/api/ann", "POST /v1/reserve/api/ann?cost=500&ttl=20s")
 		restore(old.Do("GET /-/backup", ""), a)
 		a.WantUsage("org=ann", 570, 0)

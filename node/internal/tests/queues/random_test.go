@@ -153,7 +153,7 @@ groups: {llm: [model, account]}`, modelCapacity, modelRate, accountCapacity, acc
 
 func (w *workload) check(models int, faults bool) {
 	capacities, urgentWithin, batchWithin, leastUse := 1.0, 2*time.Second, 20*time.Second, 0.95
-	if faults { // each side of a partition can spend what the bucket held, and the refill that it has withheld follows
+	if faults { // looser bounds: each side of a partition can spend a full bucket, and the missed refill is added when it heals
 		capacities, urgentWithin, batchWithin, leastUse = 2, 10*time.Second, 30*time.Second, 0.8
 	}
 	for name, m := range w.buckets {

@@ -47,7 +47,7 @@ func TestAQueueThatWaitsForSomethingElseHoldsUpNoRival(t *testing.T) {
 			calls = append(calls, c.ask(i, "other", 10, "Priority: low"))
 		}
 		calls[8].want("^200").after(7.4, 8.2)
-		paused.want("^200").after(9.9, 10.2) // the account has been kept full for that moment
+		paused.want("^200").after(9.9, 10.2) // the other queue has left the account enough tokens for the end of the pause
 		c.wantOrder(calls...)
 	})
 }

@@ -17,10 +17,10 @@ func TestErasingAUserKeepsTheReservationOfTheOrganization(t *testing.T) {
   - {name: per-user, key: user, capacity: 1000, window: month, counts: tokens}
   - {name: calls, key: user, capacity: 1, in_flight: true}
 groups: {chat: [per-org, per-minute, per-user, calls]}`, func(_ *memnet.Network, nodes []*harness.Operator) {
-		time.Sleep(5 * time.Second) // a reservation from the start of a node expects no further parts anyway
+		time.Sleep(5 * time.Second) // for a reservation made at its start, a node would not wait for the erased part in any case
 		id := fixture.IDOf(nodes[0].Do("POST /v1/reserve/chat?org=acme&user=ann&tokens=100&ttl=5m", ""))
 		nodes[1].OK("POST /-/erase/user=ann")
-		for _, o := range nodes { // the last renewal follows one in a later window
+		for _, o := range nodes { // renew once a minute, so that the renewals fall into different windows of per-minute
 			id = fixture.IDOf(o.Do("POST /v1/renew/"+id+"?tokens=10&ttl=5m", ""))
 			time.Sleep(time.Minute)
 		}

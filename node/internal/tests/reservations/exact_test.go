@@ -44,7 +44,7 @@ func TestARenewalCanBeRepeatedAsLongAsItLasts(t *testing.T) {
 
 func TestADuplicateRenewalHoldsNothing(t *testing.T) {
 	seeds.SkipSlow(t)
-	for _, apart := range []time.Duration{0, 6 * time.Second} { // simultaneous requests get the same ID, and later ones another deadline
+	for _, apart := range []time.Duration{0, 6 * time.Second} { // simultaneous renewals get the same ID; later ones get a different deadline
 		for settled := range 2 {
 			harness.Story(t, 2, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 				a, b := nodes[0], nodes[1]
@@ -137,7 +137,7 @@ func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost i
 func TestDuplicateKeyedRequestsCountOnceDespiteTraffic(t *testing.T) {
 	seeds.SkipSlow(t)
 	for kind, want := range map[limiter.OpKind]float64{limiter.OpCredit: 0, limiter.OpReset: 0, limiter.OpCharge: 10_000, limiter.OpTake: 10_000} {
-		for _, apart := range []time.Duration{0, time.Second} { // simultaneous requests get the same ID, and later ones another
+		for _, apart := range []time.Duration{0, time.Second} { // simultaneous duplicates get the same record ID; later ones get different IDs
 			harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 				a, b, c := nodes[0], nodes[1], nodes[2]
 				a.OK("POST /v1/take/quota/ann?cost=5000")

@@ -266,7 +266,7 @@ groups: {chat: [calls, quota]}`
 
 func TestDuplicateReservationsCountOnce(t *testing.T) {
 	harness.Story(t, 3, requestsAndTokens, func(_ *memnet.Network, nodes []*harness.Operator) {
-		for i, o := range nodes { // two have the same ID
+		for i, o := range nodes { // the first two use the same ttl, and so get the same reservation ID
 			o.OK("POST /v1/settle/" + newID(o, fmt.Sprintf("POST /v1/reserve/chat/ann?tokens=100&idempotency_key=k&ttl=%ds", 10+i/2)) + "?tokens=40")
 		}
 		time.Sleep(5 * time.Second)
@@ -291,7 +291,7 @@ func TestCallsContinueInAClusterWithAnotherName(t *testing.T) {
 		})[0])
 		time.Sleep(5 * time.Second)
 		defer o.Stop()
-		o.OK(credit) // before the restore, it finds nothing to give back
+		o.OK(credit) // sent before the restore, so this credit finds no usage to give back
 		o.Do("POST /-/restore", file)
 		o.OK("POST /v1/settle/" + id + "?tokens=4")
 		time.Sleep(5 * time.Second)

@@ -33,7 +33,7 @@ type twoCalls struct {
 	used  float64 // of the limit tokens, in the end
 }
 
-// timeOfLast makes the first call on a node that has just been cut off, and returns how long a follower takes for the last.
+// timeOfLast runs c.first on a node that has just been cut off, and returns how long c.last then takes on a follower.
 func (c twoCalls) timeOfLast(t *testing.T, yaml string, cutsLeader bool) (took time.Duration) {
 	harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
 		net.Default(memnet.Link{Delay: 10 * time.Millisecond})
@@ -135,7 +135,7 @@ func TestMistypedIDOfAnOrdinaryReservationIsRejected(t *testing.T) {
 				accepted++
 			}
 		}
-		if accepted > 1 { // one in 65,536 passes by chance
+		if accepted > 1 { // a mistyped ID passes the ID's check by chance once in 65,536 times
 			t.Errorf("%d mistyped IDs were not rejected with 404", accepted)
 		}
 	})

@@ -17,7 +17,7 @@ func TestDoubleRefundsAreCorrectedDespiteAnOlderSurplus(t *testing.T) {
 		a.OK("POST /v1/take/quota/ann?cost=100")
 		time.Sleep(2 * time.Second)
 		a.OK("POST /v1/credit/quota/ann?tokens=100")
-		b.OK("POST /v1/credit/quota/ann?tokens=100") // the older surplus
+		b.OK("POST /v1/credit/quota/ann?tokens=100") // creates the surplus: the two credits give back more than was used
 		time.Sleep(2 * time.Second)
 		a.OK("POST /v1/take/quota/ann?cost=20", "POST /v1/reserve/quota/ann?cost=20&ttl=20s", "POST /v1/reserve/quota/ann?cost=20&ttl=20s")
 		time.Sleep(2 * time.Second)

@@ -29,7 +29,7 @@ func withUnreplicated(t *testing.T, play func(t *testing.T, u unreplicated)) {
 	fixture.SkipIfShort(t)
 	for limit, usage := range map[string]string{"a-tokens": "used=30", "chat": "tokens=30"} {
 		t.Run(limit, func(t *testing.T) {
-			// A periodic snapshot would save the reservation in some runs.
+			// Snapshots are turned off, because in some test runs a periodic one would save the reservation.
 			withLimits := func(c *config.Config) { *c = fixture.WithFile(t, *c, harness.AccountsFile(1, unreplicatedLimits)) }
 			harness.WithoutSnapshots(t, 3, withLimits, func(t *testing.T, ms []*harness.Machine) {
 				u := unreplicated{first: harness.NewOperator(ms[0]), second: harness.NewOperator(ms[1]), owner: harness.NewOperator(ms[2])}

@@ -23,7 +23,8 @@ groups: {both: [api, once]}
 plans: {pro: {api: 20}, small: {api: 4}}
 `
 
-// margin is more than the ticks of the refill clock, and less than a cell of the limit api.
+// margin is the tolerance for times. It is longer than a few ticks of the refill clock, and shorter than the resolution of the sliding window named api,
+// which is a 32nd of a minute.
 const margin = 300 * time.Millisecond
 
 // story is a cluster whose requests go to each node in turn.
@@ -100,7 +101,7 @@ func post(server http.Handler, target, header, value string) *httptest.ResponseR
 	return w
 }
 
-// refund undoes a take by its age.
+// refund undoes the take that was made at takenAt. The request identifies that take by its age.
 func (s *story) refund(cost int, takenAt time.Duration) {
 	s.Helper()
 	server := s.next().Server()

@@ -82,7 +82,7 @@ type run struct {
 	total        int // allowed requests
 	mostInMinute int
 	denied       int
-	deniedEarly  int // denied although the key had less than the capacity in the last 33/32 minutes
+	deniedEarly  int // denied although the key had used less than its capacity in the last 61.875 s (the window plus a 32nd)
 }
 
 func (u *run) record(r request, allowed bool) {
@@ -98,7 +98,8 @@ func (u *run) record(r request, allowed bool) {
 	}
 }
 
-// rule is a limiter under test. It gets the whole trace, and under other keys only the requests that an exact log allows.
+// rule is a rate-limiting algorithm under test. It is measured twice: on the whole trace (the field all), and, under separate keys, on only those
+// requests that an exact sliding log allows (the field lawful).
 type rule struct {
 	name        string
 	allows      func(request) bool

@@ -82,7 +82,7 @@ func TestAFailingReceiverGetsFewRequestsAndLosesNothing(t *testing.T) {
 			n := w.nodes[0]
 			w.respond(func(string) int { return status })
 			want := warnMany(n, "a", 500)
-			if _, requests := w.take(2 * time.Minute); requests == 0 || requests > 2*len(want)+250 { // only trying an event shows that it fails too
+			if _, requests := w.take(2 * time.Minute); requests == 0 || requests > 2*len(want)+250 { // each event must be tried at least once
 				t.Errorf("status %d: %d requests in two minutes", status, requests)
 			}
 			if page, log := n.Server().Page(), n.Log.String(); !strings.Contains(page, "\nopenclaw_webhook_backlog 500\n") ||

@@ -57,7 +57,7 @@ func TestThresholdsFollowAnIdempotentReset(t *testing.T) {
 			for _, invoice := range []string{"1", "2", "3"} {
 				reset := "POST /v1/reset/quota/acme?idempotency_key=" + invoice
 				n.OK("POST /v1/credit/quota/acme?tokens=50")
-				reserve(n, "quota/acme", 50, "1s") // its refund must survive the reset
+				reserve(n, "quota/acme", 50, "1s") // this reservation is still open at the reset below, and its refund must survive that reset
 				n.OK(reset, "POST /v1/charge/quota/acme?cost=100")
 				w.expect("a new period", "warning acme 100/100 0.8", "warning acme 100/100 0.95", "exhausted acme 100/100")
 				n.OK(reset)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	gossipTime = 700 * time.Millisecond // between a customer's requests, so that ordinary quotas are exact too
+	gossipTime = 700 * time.Millisecond // the pause between a customer's requests; gossip converges in it, so ordinary quotas are exact too
 	faultAfter = 40 * time.Millisecond  // the time from the start of a step to its fault
 )
 

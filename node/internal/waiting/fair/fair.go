@@ -108,8 +108,8 @@ func (q *Queue[T]) Compare(rival *Queue[T]) int {
 	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(q.Lead(), rival.Lead()), cmp.Compare(a.Arrival, b.Arrival))
 }
 
-// Advance records that a competing queue has served an item with the given priority and lead. This gives the tenants of all competing queues
-// equal shares.
+// Advance records that a competing queue has served an item with the given priority. lead is what that queue's Lead method returned for the item. This
+// gives the tenants of all competing queues equal shares.
 func (q *Queue[T]) Advance(priority int, lead int64) {
 	if it := q.First(); it != nil && it.Priority == priority {
 		q.levels[priority].counter += min(lead, q.Lead()) // capped, so that a queue that cannot use its turn does not accumulate credit
