@@ -9,7 +9,7 @@ import (
 // slidingSince is the first gossip version with sliding windows.
 const slidingSince = 9
 
-// slidingKindOf returns the kind under which stores and backups hold the buckets of sliding windows.
+// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storedOnly{limiter.SlidingBuckets(l)},
@@ -17,14 +17,15 @@ func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	}
 }
 
-// storedOnly is a collection of buckets that has no items for gossip, because another kind sends them.
+// storedOnly is a collection of buckets that is saved to stores but offers nothing to gossip, because gossip sends these buckets as part of another
+// replica.Kind.
 type storedOnly struct{ *limiter.Buckets }
 
 func (storedOnly) Drain(ids []uint32, _ bool) []uint32                   { return ids }
 func (storedOnly) Scan(_ uint32, ids []uint32, _ int) ([]uint32, uint32) { return ids, 0 }
 func (storedOnly) Sums(crdt.Readings, func(uint32, uint64, uint64))      {}
 
-// bucketsOf returns the buckets behind a kind, or nil if it has other items.
+// bucketsOf returns the collection of a replica.Kind if it holds buckets, and otherwise nil.
 func bucketsOf(kind replica.Kind) *limiter.Buckets {
 	switch c := kind.Collection.(type) {
 	case *limiter.Buckets:

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// refillLoop runs tick periodically until ctx ends. It closes ticks when the node can serve takes: after the first tick or, if the node has no seeds to
-// join, once it has formed a cluster of its own.
+// refillLoop calls n.tick periodically until ctx ends. It closes the channel ticks when the node can serve takes: after the first tick or, if the node has
+// no seeds to join, once it has formed a cluster of its own.
 func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
 	select {
 	case <-n.gossip.Started():
@@ -88,7 +88,9 @@ func (n *Node) tick(now time.Time) {
 		n.refill.StartSteady(n.Now())
 	}
 	if restored && n.HasStrict() {
-		n.refill.FollowSteady() // must precede Resume, or the remaining downtime would refill tokens that are taken after the start
+		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the
+		// start.
+		n.refill.FollowSteady()
 	}
 	if restored {
 		n.refill.Resume(n.Now())
@@ -107,14 +109,18 @@ func (n *Node) tick(now time.Time) {
 	n.saveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
-		// After a clock jump or during startup, more buckets may turn out to predate the expiry of an override; see limit.Limit.EndOverrides.
+		// After a clock jump or during startup, more buckets may turn out to predate the expiry of an override (see limit.Limit.EndOverrides).
+		// Discard the cached customer lookups, so that those buckets are checked again.
 		n.customers.Invalidate()
 	}
 	n.Reservations.Tick()
-	if loaded || !n.isolated() { // until its first tick, the limiter does not know the time, and so allows no quota that may have been spent already
+	// The limiter denies all quotas until its first Tick. An isolated node delays that Tick until it has loaded its data, or it would allow quota that was
+	// spent before the restart.
+	if loaded || !n.isolated() {
 		n.Limiter.Tick(n.restoredAll())
 	}
-	if n.voteWait.over.Load() || n.voteWait.blocked.Load() { // the node has caught up, and leads its strict limits if it can
+	// The node has caught up, and its wait for a vote has ended or is blocked. Release the calls that were waiting for the start.
+	if n.voteWait.over.Load() || n.voteWait.blocked.Load() {
 		n.start.Open()
 	}
 }

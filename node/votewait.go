@@ -14,7 +14,7 @@ type voteWait struct {
 	over    atomic.Bool
 	blocked atomic.Bool // there is no majority, so the node is not ready anyway; the wait continues when there is one
 
-	// Only tick uses these.
+	// Only Node.tick uses the following fields.
 	began      time.Time // the start of the wait; zero until it starts, and set again when blocked is cleared
 	possibleAt time.Time // the last time at which this node could still get a vote
 }
@@ -32,7 +32,8 @@ func (n *Node) followVoteWait(now time.Time) {
 		w.began, w.possibleAt = now, now
 	}
 	votes := a.Majority && a.HasVote(n.cfg.Node)
-	// The version of a dead member is known only if a peer reports it. If no peer does, its vote cannot be taken over.
+	// A dead member's vote can be taken over only if its gossip version is known, and only a peer can report that version. After three leases without a
+	// report, stop waiting for one.
 	versionKnown := func(m gossip.Member) bool { return now.Sub(w.began) > 3*n.cfg.Lease || n.gossip.VersionKnown(m) }
 	if votes && n.strict.CanGetVote() || !votes && a.CanGrantVotes(versionKnown) {
 		w.possibleAt = now

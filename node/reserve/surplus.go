@@ -13,9 +13,11 @@ import (
 // on two nodes, or a reset and a refund. Nothing undoes those, so their surplus must be discarded before it pays for new takes.
 
 const (
-	// watchSeconds is how long a bucket is watched, because a record can arrive before its change to the bucket.
+	// watchSeconds is how long a bucket is checked for a surplus after a record gives tokens back to it. One check is not enough, because gossip can
+	// deliver the record before the change to the bucket.
 	watchSeconds = 120
-	// doubtSeconds is how long a surplus must stay unexplained before it is discarded, because a peer's change can arrive before its record.
+	// doubtSeconds is how long a surplus that no known record accounts for is kept before it is discarded. Gossip can deliver a peer's change to the bucket
+	// before the record that explains it.
 	doubtSeconds = 3
 	// watchedAtOnce is the number of watched buckets that are checked under one lock.
 	watchedAtOnce = 16
@@ -72,7 +74,8 @@ func (r *Reservations) checkSurplus(name bucketName) bool {
 	return isKept
 }
 
-// readSurplus reports whether a bucket currently keeps surpluses, and whether it has one that the pending changes of its records will not remove.
+// readSurplus inspects a bucket. isKept reports whether the bucket currently keeps any surplus instead of discarding it. unexplained reports whether its
+// usage would still be negative after the pending changes of its records were applied.
 func (r *Reservations) readSurplus(name bucketName) (isKept, unexplained bool) {
 	l := r.Takes.Find(name.limit)
 	if l == nil || l.Window == crdt.NoWindow {

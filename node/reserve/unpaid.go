@@ -13,10 +13,11 @@ import (
 // bucket. The record is journaled and gossiped. The leader later charges the bucket for it, unless another attempt of the same request has already
 // counted. In this file, callers hold mu.
 
-// leaderStamp marks the attempts that a leader has made. They outrank all others except refunds: see compareAttempts.
+// leaderStamp is the stamp of the attempts that a leader has made. A stamp is a number in the ID of an attempt, which ranks the attempts of a retried
+// request so that only one counts. Only a refund has a higher stamp: see compareAttempts.
 const leaderStamp = math.MaxUint32 - 1
 
-// ownStamp returns the stamp of the attempts that this table makes.
+// ownStamp returns the stamp for the attempts that this table records: leaderStamp in the leader's working copy, and 0 elsewhere.
 func (r *Reservations) ownStamp() uint64 {
 	if r.draft != nil {
 		return leaderStamp
@@ -24,7 +25,7 @@ func (r *Reservations) ownStamp() uint64 {
 	return 0
 }
 
-// leavesUnpaid reports whether an ask needs a bucket that only the leader may change.
+// leavesUnpaid reports whether this table must record the limiter.Ask as unpaid, because it needs a strict bucket, which only the leader may change.
 func (r *Reservations) leavesUnpaid(a *limiter.Ask) bool {
 	if r.draft != nil || a.Exempt {
 		return false
@@ -32,12 +33,12 @@ func (r *Reservations) leavesUnpaid(a *limiter.Ask) bool {
 	return a.Limit.Strict || a.IsChain() && a.Chain.ReachesStrict
 }
 
-// isUnpaidTake reports whether an ask of a take or a reservation is for an unlimited customer, and has to be left for the leader to charge.
+// isUnpaidTake reports whether one limit's part of a take or a reservation is for an unlimited customer, and has to be left for the leader to charge.
 func (r *Reservations) isUnpaidTake(a *limiter.Ask) bool {
 	return a.Limit.Unlimited && !a.Limit.InFlight && r.leavesUnpaid(a)
 }
 
-// draw is like limiter.Limiter.DrawHere, but takes nothing for the asks that stay unpaid.
+// draw is like limiter.Limiter.DrawHere, but takes no tokens for the elements of asks that are left for the leader to charge (see isUnpaidTake).
 func (r *Reservations) draw(asks []limiter.Ask) bool {
 	costs := make([]int64, 0, usualParts)
 	for i := range asks {
@@ -73,8 +74,9 @@ func (rec *reservation) isUnpaid() bool {
 	return rec.stamp() == 0 && rec.Net() == 0 && !rec.isLink() && !rec.isFinal()
 }
 
-// adopt voids an unpaid record, and creates a copy with the leader's stamp, unless a stamped attempt exists already. It returns the record to review.
-// Without the stamp, an unpaid attempt that arrives later could void the one that has been paid.
+// adopt lets the leader take over an unpaid record. It voids the record and, unless an attempt of the same request already has a stamp, creates a copy with
+// leaderStamp. It returns that copy, or else the voided record. Without the stamp, an unpaid attempt that arrives later could outrank and void the one that
+// has been paid.
 func (r *Reservations) adopt(unpaid *reservation, now int64) *reservation {
 	hasCounted := slices.ContainsFunc(r.attempts(unpaid.ID), func(rec *reservation) bool { return rec.stamp() != 0 })
 	rec := unpaid

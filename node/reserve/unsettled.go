@@ -7,10 +7,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Confirmed returns the usage of a key in the window of l without estimates. It leaves out open reservations, and also refunds that their owner
-// has yet to make, which Reserved does not count. final is false while a settlement could still change the usage.
+// Confirmed returns the usage of a key in the current window of the limit l, without the estimates of open reservations. Unlike Reserved, it also accounts
+// for tokens that a reservation's owner has yet to give back to the bucket. final is false while a settlement could still change the usage.
 func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
-	r.mu.Lock() // so that the bucket and the records' accounts are consistent
+	r.mu.Lock() // so that the bucket matches what the records say they have taken from it
 	defer r.mu.Unlock()
 	return r.confirmedUsage(l, key)
 }
@@ -49,7 +49,8 @@ func (s *shares) firstUnsettled(limit, key string) *reservation {
 	return nil
 }
 
-// listUnsettled adds a reservation to its key's list of records that are not final, or removes it if listed is false. Caller holds Reservations.mu.
+// listUnsettled adds a reservation to its key's list of records that are not final. If the parameter listed is false, it removes the reservation instead.
+// Caller holds Reservations.mu.
 func (rec *reservation) listUnsettled(listed bool) {
 	k := rec.share
 	if k == nil || listed == (k.unsettled == rec || rec.prevUnsettled != nil) {

@@ -9,14 +9,16 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// A settlement that got status 202 waits in a placeholder for its reservation. If the caller repeats it and the reservation is lost, the node
-// withdraws the settlement and returns 410, so that the caller charges the usage instead. The withdrawal is a separate record, which is replicated
-// and stored. If the reservation arrives after all, the withdrawal voids it.
+// A settlement that arrives before its reservation gets status 202, and waits in a placeholder record. If the caller repeats the settlement and the
+// reservation is lost, the node withdraws the settlement and returns 410, so that the caller charges the usage instead. The withdrawal is a separate
+// record, which is replicated and stored. If the reservation arrives after all, the withdrawal voids it.
 
-// reconfirmWithin replaces confirmWithin for a repeated settlement. It is below the clients' timeout, or they would skip a healthy node.
+// reconfirmWithin is how long members have to confirm that they lack the reservation of a repeated settlement. It is shorter than the clients' timeout,
+// because a client that times out would treat this healthy node as failed.
 const reconfirmWithin = 150 * time.Millisecond
 
-// withdrawalID returns the ID of a part's withdrawal. Its deadline is after the part's, and as late as every release accepts.
+// withdrawalID returns the ID of the record that withdraws a part's settlement. An ID contains a deadline, which determines how long its record is kept.
+// The withdrawal must outlive the part, so it gets a later deadline: the latest one that every release accepts.
 func withdrawalID(id Part) Part {
 	sum := sha256.Sum256(append([]byte("withdrawn "), id[:]...))
 	made, _ := id.Made()
@@ -62,8 +64,8 @@ func (r *Reservations) isLost(id string) bool {
 	return state.Majority || 2*state.Reachable == state.Members
 }
 
-// isOverdue reports whether a settlement has waited for its reservation for at least a lease, which is the time that it takes to notice a crashed
-// member. It also returns the placeholder's lastChance, in Unix seconds.
+// isOverdue reports whether a settlement has waited for its reservation for at least a lease, which is the time that it takes to notice a crashed member.
+// lastChance is the Unix time, in seconds, one minute before the waiting settlement is forgotten.
 func (r *Reservations) isOverdue(id string) (lastChance int64, overdue bool) {
 	now := r.Wall().Unix()
 	r.mu.Lock()

@@ -24,12 +24,12 @@ type Clock struct {
 	Config
 	known  atomic.Bool
 	offset atomic.Int64 // agreed Unix time minus Refill.Local, in nanoseconds
-	shift  atomic.Int64 // ahead, for readers on other goroutines
+	shift  atomic.Int64 // a copy of the field ahead, for readers on other goroutines
 
 	own         int64         // this node's wall clock minus Refill.Local at the last Tick, in nanoseconds
 	ahead       time.Duration // how far the median clock is ahead of this node's wall clock
 	looked      time.Time     // wall time at which the median was last computed
-	met         bool          // ahead is based on the clocks of a majority
+	met         bool          // whether the field ahead was computed from the clocks of a majority
 	unknown     int64         // value of Refill.Local when the time became unknown
 	corrections int
 }
@@ -44,7 +44,7 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 	own := wall.UnixNano() - local
 	if c.own != 0 && time.Duration(own-c.own).Abs() > time.Second { // somebody has set our clock, or the machine was asleep
 		c.known.Store(false)
-		c.unknown, c.looked = local, wall // the measured skews predate the jump, so wait for new ones
+		c.unknown, c.looked = local, wall // the peers' clock offsets were measured before the jump, so wait for new ones
 	}
 	c.own = own
 	if passed := wall.Sub(c.looked); passed < 0 || passed >= lookEvery {

@@ -26,8 +26,8 @@ func Split[T any](items []T, size func(T) int, count, limit int) [][]T {
 	return batches
 }
 
-// Call calls do for each batch, and returns the error that persist.Store promises for the call as a whole. do returns the keys that
-// failed, or the error of the whole batch. failed has the keys that failed before, and may be nil.
+// Call calls the function do for each batch, and combines the results into one error, as persist.Store specifies it. The function do returns either the
+// keys that failed, or an error for the whole batch. The map failed holds keys that have already failed, and may be nil.
 //
 // If a batch is Rejected, a single key may be the cause, so Call halves the batch and tries each half, up to splits times in total. After any other
 // error for a whole batch, the remaining batches are not tried.

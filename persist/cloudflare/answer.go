@@ -43,7 +43,7 @@ const (
 	checkIDs   = "check account_id, namespace_id and base_url"
 )
 
-// read decodes the response to a request. short reports whether a failure is probably transient.
+// read decodes the response to a request. The result named short is true if a failure is probably transient.
 func (s *Store) read(r request, res *http.Response, body []byte) (cursor string, _ *persist.Error, short bool) {
 	a, tooLarge := answer{Result: r.result}, len(body) > maxAnswerBytes
 	err := error(nil)
@@ -64,7 +64,8 @@ func (s *Store) read(r request, res *http.Response, body []byte) (cursor string,
 	return a.cursor(), nil, false
 }
 
-// failure classifies an error response by its HTTP status and Cloudflare's error codes. short reports whether the failure is probably transient.
+// failure classifies an error response by its HTTP status and Cloudflare's error codes. The result named short is true if the failure is probably
+// transient.
 //
 //	10048                      Throttled until midnight UTC
 //	429 + 10022                Throttled for a second
@@ -176,8 +177,7 @@ func (a *answer) cursor() string {
 	return info.Cursor
 }
 
-// parseRetryAfter parses a Retry-After header, which holds seconds or a date. If it is missing or invalid, named is false and wait is
-// defaultRetryAfter.
+// parseRetryAfter parses a Retry-After header, which holds seconds or a date. If the header is missing or invalid, it returns defaultRetryAfter and false.
 func parseRetryAfter(header string, now time.Time) (wait time.Duration, named bool) {
 	header = strings.TrimSpace(header)
 	if seconds, err := strconv.ParseFloat(header, 64); err == nil && seconds >= 0 {

@@ -32,7 +32,7 @@ const (
 // start would be too generous: 20 calls every two seconds are three times the budget.
 type budget struct {
 	members func() int    // returns the number of members, or 0 if it is not known yet
-	file    string        // path of the budget file (see saved), or "" for none
+	file    string        // path of the budget file, or "" for none; the type saved describes its content
 	writing chan struct{} // semaphore that serializes writes of the file, so that the newest write wins
 
 	fresh time.Time // until this time, the budget grows by at most freshPerSecond
@@ -43,7 +43,7 @@ type budget struct {
 	limiter *rate.Limiter
 }
 
-// saved is the content of the file, in JSON:
+// saved is the content of the budget file, in JSON:
 //
 //	{"calls_left":12.5,"at_ms":1795341600000,"stopped":true}
 //

@@ -106,7 +106,8 @@ func names(keys []persist.Entry) []string {
 	return names
 }
 
-// write performs a bulk put or delete, and returns the keys for which it failed. A response without counts means that it succeeded for all keys.
+// write performs a bulk put or delete, and returns the keys for which it failed. If the response does not say how many keys succeeded, all of them count as
+// successful.
 func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map[string]*persist.Error, error) {
 	var result struct {
 		Count        *int     `json:"successful_key_count"`

@@ -94,7 +94,8 @@ func TestEveryFaultHasItsMeaning(t *testing.T) {
 	}
 }
 
-// checkUntil checks that e.Until is until after began. An until of 0 expects the zero time, and a negative one the next midnight UTC.
+// checkUntil checks that e.Until equals began.Add(until). If the parameter until is 0 it expects the zero time, and if it is negative, the next midnight
+// UTC.
 func checkUntil(t *testing.T, e *persist.Error, began time.Time, until time.Duration) {
 	t.Helper()
 	want := began.Add(until)

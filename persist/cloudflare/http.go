@@ -63,7 +63,7 @@ func (s *Store) call(ctx context.Context, r request) (cursor string, err *persis
 	}
 }
 
-// send makes one HTTP request. short reports whether a failure is probably transient.
+// send makes one HTTP request. The result named short is true if a failure is probably transient.
 func (s *Store) send(ctx context.Context, r request) (cursor string, _ *persist.Error, short bool) {
 	limit := timeout + time.Duration((len(r.body)+r.expected)>>20)*time.Second
 	timed, cancel := context.WithTimeout(ctx, limit)
@@ -107,7 +107,8 @@ func shortErrors(req *http.Request, next option.MiddlewareNext) (*http.Response,
 	return res, err
 }
 
-// noAnswer classifies the error of a request that got no response, or an incomplete one. short reports whether the failure is probably transient.
+// noAnswer classifies the error of a request that got no response, or an incomplete one. The result named short is true if the failure is probably
+// transient.
 func noAnswer(err error, limit time.Duration) (kind persist.Kind, _ error, short bool) {
 	var (
 		at      *url.Error // unwrapped below, because its message includes the URL, which may be long

@@ -82,7 +82,7 @@ func makeDir(dir string, sync func(*os.File) error) error {
 	}
 	err := syncDir(parent, sync)
 	if err != nil {
-		os.Remove(dir) // otherwise the next call would assume that it is synced
+		os.Remove(dir) // the next call would otherwise find the directory, and skip the sync that has just failed
 	}
 	return err
 }

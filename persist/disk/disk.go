@@ -93,8 +93,9 @@ func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 	return nil
 }
 
-// Get calls each for the keys that exist. If a file is damaged or has an unknown format, its whole content is passed as the value, because the caller
-// verifies a checksum of its own. If a file cannot be read at all, Get reads the others first and then returns that error. each may call the store.
+// Get calls the function each for every key that exists. If a file is damaged or has an unknown format, its whole content is passed as the value, because
+// the caller verifies a checksum of its own. If a file cannot be read at all, Get reads the others first and then returns that error. The callback may call
+// the store.
 func (d *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	var unread error
 	for _, k := range keys {
@@ -147,8 +148,8 @@ func (d *Store) Look(ctx context.Context, keys []string) (found []persist.Entry,
 	return slices.DeleteFunc(found, func(e persist.Entry) bool { return e.Version == 0 }), nil // omit truncated or unreadable files
 }
 
-// find appends the entry for key to found, if its file exists. An unreadable file gets version 0, so that it does not hide the other files. Get
-// reports its error later.
+// find appends the entry for key to the slice found, if the key's file exists. An unreadable file is listed with version 0 instead of failing the whole
+// listing. Get reports its error later.
 func (d *Store) find(found []persist.Entry, key string) []persist.Entry {
 	version, size, err := readHead(d.path(key))
 	if errors.Is(err, fs.ErrNotExist) {

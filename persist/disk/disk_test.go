@@ -76,7 +76,7 @@ func TestADirectoryThatCannotBeUsedSaysWhatToDo(t *testing.T) {
 	_, itself := Open("disk", file)
 	_, inTheWay := Open("disk", filepath.Join(file, "snapshots"))
 	for what, err := range map[string]error{
-		// Simulated, because root may write anywhere.
+		// The permission error is simulated, because the test may run as root, who can write anywhere.
 		"a file itself": itself, "a file in the way": inTheWay, "not writable": d.fail("open", fs.ErrPermission),
 	} {
 		var e *persist.Error
@@ -120,7 +120,7 @@ func TestAFileOfAnotherLayoutIsHandedOnAndStays(t *testing.T) {
 	}
 }
 
-// checkDamagedFileIsReturned checks that all five keys are listed, and that reading a:3 returns the damaged content bad unchanged.
+// checkDamagedFileIsReturned checks that all five keys are listed, and that reading the key a:3 returns exactly the damaged bytes in the parameter bad.
 func checkDamagedFileIsReturned(t *testing.T, d *Store, bad []byte) {
 	t.Helper()
 	entries, err := d.List(t.Context(), "a:")
@@ -135,7 +135,7 @@ func checkDamagedFileIsReturned(t *testing.T, d *Store, bad []byte) {
 		t.Errorf("%d values, %d bytes of the damaged one", len(seen), len(seen["a:3"].Data))
 	}
 	for _, e := range entries {
-		if e.Version != seen[e.Key].Version { // else it would be read again and again
+		if e.Version != seen[e.Key].Version { // if List and Get disagreed on the version, a node would reread the file forever
 			t.Errorf("%s is listed with version %d, and has %d", e.Key, e.Version, seen[e.Key].Version)
 		}
 	}
@@ -176,7 +176,7 @@ func TestOneUnreadableFileHidesNoOther(t *testing.T) {
 	}
 }
 
-// After a power cut, a value that was only written may be gone.
+// Put must fail if it cannot sync the file, because a power cut could lose a value that is written but not synced.
 func TestAValueThatCannotBeSyncedIsNotStored(t *testing.T) {
 	d := openDisk(t, t.TempDir())
 	if err := os.Symlink("/dev/null", d.path("a")+datafile.Unfinished); err != nil { // accepts all writes, but cannot be synced

@@ -77,7 +77,7 @@ func (r *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	}, nil)
 }
 
-// Get reads the keys in pipelines of up to batchBytes, and calls each for the keys that exist.
+// Get reads the keys in pipelines of up to batchBytes, and calls the function each for every key that exists.
 func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	sized := slices.Clone(keys)
 	for i := range sized {
@@ -135,7 +135,7 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 	}
 	to, err := r.route(ctx, nil)
 	if c, ok := to.client.(*goredis.ClusterClient); err == nil && ok {
-		// This reloads the slot map first.
+		// ForEachMaster first reloads the map from Redis Cluster's hash slots to servers, so it visits the current masters.
 		err = c.ForEachMaster(ctx, func(ctx context.Context, node *goredis.Client) error { return walk(ctx, node) })
 	} else if err == nil {
 		if err = walk(ctx, to.client); suggestsFailover(err) {
@@ -149,7 +149,7 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 
 var globEscape = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// each sends one command for each key, in pipelines, and passes the replies to read unless that is nil. The Size of each entry must be the number of
+// each sends one command per key, in pipelines, and passes the replies to the callback read, if there is one. The Size of an entry must be the number of
 // bytes sent or expected, which determines the batches and their timeouts.
 func (r *Store) each(ctx context.Context, op string, keys []persist.Entry, failed map[string]*persist.Error,
 	command func(persist.Entry) []any, read func(key string, reply any) error) error {

@@ -62,8 +62,8 @@ func segments(version uint64) (values []persist.Value, keys []string) {
 	return values, keys
 }
 
-// connectCallers returns a function that makes one call of each kind. Each has its own Store, so that it is the first call after what
-// happened in between.
+// connectCallers returns a function that calls Put, Look and List. Each of them uses its own Store, so each is the first call of its Store after the
+// failover, and has to find the new master itself.
 func connectCallers(t *testing.T, url string, cluster bool) (call func()) {
 	t.Helper()
 	values, keys := segments(1)

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/stores"
 )
 
-// Each reconciliation lists the keys of all nodes.
+// List must not send one command per key, because every reconcile of the snapshots lists the keys of all nodes.
 func TestListSendsOneScriptForManyKeys(t *testing.T) {
 	s := startRedis(t, redis.Options{})
 	r := openRedis(t, s.URL(), false)

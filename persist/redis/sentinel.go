@@ -29,8 +29,9 @@ type sentinels struct {
 	closed bool
 }
 
-// locate returns a client for the current master, or for the last known one if no sentinel names a master. A non-nil failed is a master that does not
-// work. locate then asks all sentinels for a different one, because some of them may be cut off together with it.
+// locate returns a client for the current master, or for the last known one if no sentinel names a master. If the parameter failed is not nil, it is the
+// client of a master that has just failed. locate then asks all sentinels for a different master, because some sentinels may be cut off together with the
+// failed one, and still name it.
 func (s *sentinels) locate(ctx context.Context, failed goredis.UniversalClient) (*goredis.Client, error) {
 	s.mu.Lock()
 	addrs, known, closed := slices.Clone(s.addrs), s.master, s.closed
@@ -124,15 +125,15 @@ func (s *sentinels) use(addr string) (*goredis.Client, error) {
 	return s.master, nil
 }
 
-// options returns the options for one server, without those that login applies.
+// options returns the client options for one server. It clears the credentials and the database number, because the login function sends those.
 func (s *sentinels) options(addr string) *goredis.Options {
 	o := s.opts.Simple()
 	o.Addr, o.Username, o.Password, o.DB = addr, "", "", 0
 	return o
 }
 
-// login returns a function that authenticates a new connection and selects a database. A server may reject the credentials if it requires
-// none: a URL does not say whether they are meant for the sentinels, the master or both.
+// login returns a function that authenticates a new connection and selects a database. It ignores rejected credentials if the server works without them,
+// because a URL does not say whether they are meant for the sentinels, the master or both.
 func login(user, password string, db int) func(context.Context, *goredis.Conn) error {
 	return func(ctx context.Context, conn *goredis.Conn) error {
 		var err error

@@ -66,7 +66,8 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	o.MaxActiveConns, o.MaxConcurrentDials = maxConns, 4
-	// After PoolSize failed dials, go-redis keeps dialing in the background, even after Close. A large PoolSize puts that off.
+	// Once PoolSize dials have failed, go-redis keeps dialing in the background, even after Close. A large PoolSize delays that, and MaxActiveConns still
+	// limits the connections.
 	o.PoolSize = 4096
 	o.PoolTimeout = o.ReadTimeout
 	return o, nil

@@ -61,7 +61,7 @@ type Segment struct {
 	Part     int    // part number, starting at 0; a segment that is too large for one value has several parts
 	Cluster  string // 1 to 128 letters, digits, '.', '_' or '-'
 	Node     string // same characters and length as Cluster
-	Writer   uint64 // ID of the run of the node that wrote the segment; it changes with each start
+	Writer   uint64 // ID of the process that wrote the segment; a node gets a new one with each start
 	Sequence uint64 // grows with each segment that the writer writes
 	Time     time.Time
 	Clock    []byte

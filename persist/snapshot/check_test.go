@@ -29,7 +29,7 @@ func (l looking) Look(ctx context.Context, keys []string) (found []persist.Entry
 	return found, nil
 }
 
-// Only fallback has the snapshot. Each round checks that it still does, before it counts as saved.
+// KV fails, so only the fallback store has the snapshot. Each round must check that the fallback store still has it before reporting it as saved.
 func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -112,7 +112,8 @@ func TestACopyIsLostIfAPartIsMissing(t *testing.T) {
 	}
 }
 
-// Not every store lists versions. What another node has stored of the segment does not count.
+// When findLost checks a listing, a key without a version counts as present, because not every store lists versions. An older version, or another node's
+// key for the same segment, does not.
 func TestOnlyOwnKeysAreLookedFor(t *testing.T) {
 	h := mustNew(t, toyConfig(fullToy(), newMemory("kv", 0), nil, nil))
 	if err := h.Snapshot(t.Context()); err != nil {
@@ -141,7 +142,7 @@ func TestOnlyOwnKeysAreLookedFor(t *testing.T) {
 type large struct {
 	*toy
 	count, size int
-	other       int   // added to the segment's number
+	other       int   // added to the segment number that Pack emits, to simulate a faulty State
 	asked       []int // how many segments each Pack was for
 }
 

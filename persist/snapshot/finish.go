@@ -32,7 +32,9 @@ func (m *Manager) Finish(ctx context.Context) error {
 	m.readChanges()
 	for i := range m.segments {
 		s := &m.segments[i]
-		s.owned = s.owned || s.mayHoldErased // no later round will replace the value, so a failure must be retried and reported
+		// Treat a segment whose stored copy may hold erased data as owned, so that a failure to rewrite it is retried and reported. No later round will
+		// replace that copy.
+		s.owned = s.owned || s.mayHoldErased
 	}
 	for fewest, progress := math.MaxInt, begin; ; {
 		m.finishing = new([roles]bool)

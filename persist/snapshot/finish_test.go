@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// slow is a store that delays its writes. Unless heeds is set, it ignores the context meanwhile, as the disk does.
+// slow is a store that delays its writes. During the delay it ignores the context, as the disk does, unless the field heeds is set.
 type slow struct {
 	*memory
 	each  time.Duration
@@ -110,7 +110,7 @@ func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 	})
 }
 
-// Somebody has deleted files, and nothing has changed since.
+// Somebody has deleted snapshot files, and the state has not changed since. Finish must still notice the loss and write them again.
 func TestAStopNoticesALoss(t *testing.T) {
 	disk, y := newMemory("disk", 0), fullToy()
 	cfg := toyConfig(y, newMemory("kv", 0), nil, nil)
@@ -125,7 +125,7 @@ func TestAStopNoticesALoss(t *testing.T) {
 	}
 }
 
-// KV has everything, too. So it does not matter whether the disk still has it.
+// A disk that cannot be checked does not make Finish fail, because KV also has all segments.
 func TestADiskThatCannotBeCheckedIsNoLoss(t *testing.T) {
 	disk := newMemory("disk", 0)
 	cfg := toyConfig(fullToy(), newMemory("kv", 0), nil, nil)

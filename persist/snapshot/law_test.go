@@ -120,7 +120,7 @@ func (w *world) harvest() {
 
 // weather returns a randomly chosen fault function for a store.
 func (w *world) weather(m *memory) func(string, int) fault {
-	kind, r := w.random.IntN(9), rand.New(rand.NewPCG(w.random.Uint64(), 5)) // m's lock guards it
+	kind, r := w.random.IntN(9), rand.New(rand.NewPCG(w.random.Uint64(), 5)) // the lock of the store m guards r
 	return func(op string, _ int) fault {
 		e := m.down(persist.Failed)
 		switch {
@@ -153,7 +153,7 @@ func (w *world) weather(m *memory) func(string, int) fault {
 func chaos(t *testing.T, seed uint64) {
 	w := &world{kv: newMemory("kv", 60*time.Second), redis: newMemory("redis", 0), acked: content{}}
 	w.random = rand.New(rand.NewPCG(seed, 3))
-	random := rand.New(rand.NewPCG(seed, 4)) // kv's lock guards it
+	random := rand.New(rand.NewPCG(seed, 4)) // the lock of w.kv guards this random source
 	w.kv.stale = func(string) time.Duration { return time.Duration(random.Int64N(int64(w.kv.lag))) }
 	for _, name := range []string{"a", "b", "c"}[:1+seed%3] {
 		w.nodes = append(w.nodes, &worldNode{name: name, disk: newMemory("disk", 0)})

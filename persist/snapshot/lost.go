@@ -18,9 +18,9 @@ type keyChecker interface {
 	Look(ctx context.Context, keys []string) ([]persist.Entry, error)
 }
 
-// checkStores verifies that the stores still have what they acknowledged in earlier rounds. Redis may have restarted empty, or files may have been
-// deleted. Stores that are not keyCheckers are left to the next reconcile. lost reports whether something must be written again. unsure is non-nil if
-// the check was not possible, in which case the snapshot must not count as saved.
+// checkStores verifies that the stores still have what they acknowledged in earlier rounds. Redis may have restarted empty, or files may have been deleted.
+// Stores that are not keyCheckers are left to the next reconcile. It returns true if something must be written again. It returns an error if the check was
+// not possible, in which case the snapshot must not count as saved.
 func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time, asked bool) (lost bool, unsure error) {
 	for _, r := range which {
 		t := m.targets[r]
@@ -52,8 +52,8 @@ func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time
 	return lost, nil
 }
 
-// onlyCopies returns the keys of this process that must be checked in a store. For fallback, these are the parts that primary does not have. It
-// returns nil if all of them were written since begin.
+// onlyCopies returns the keys of this process whose existence must be checked in store r. For the fallback store, these are the parts that the primary
+// store does not have. It returns nil if all of them were written after the time begin, because such fresh writes need no check.
 func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	older := false
 	for i := range m.segments {
@@ -77,8 +77,8 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	return keys
 }
 
-// findLost reports whether listed lacks values that this process has stored, and marks them to be rewritten in the next round. begin is when the
-// listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
+// findLost reports whether a store's listing lacks values that this process has stored, and marks them to be rewritten in the next round. The parameter
+// begin is when the listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
 func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (lost bool) {
 	there := map[[2]int]uint64{} // versions by segment and part
 	for _, e := range listed {
@@ -107,8 +107,8 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 	return count > 0
 }
 
-// forgetLost discards the record of the copy in store r if the store no longer has all of it, and reports whether it did. version returns the version
-// of a part in the store, or 0. A copy stored after upTo is kept, because it may not be visible yet.
+// forgetLost discards the record of the copy in store r if the store no longer has all of it, and reports whether it did. The callback version returns the
+// version of a part in the store, or 0. A copy stored after upTo is kept, because it may not be visible yet.
 func (s *segmentState) forgetLost(r role, upTo time.Time, version func(part int) uint64) bool {
 	if r == fallback {
 		for part, sequence := range s.copies[fallback].inFallback {

@@ -112,7 +112,7 @@ func TestALossIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// A value that was deleted from fallback because primary has it does not count as lost.
+// A value that was deleted from the fallback store because the primary store has it does not count as lost.
 func TestWhatWentHomeIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// A manager has stored segment 00 under sequence 10. It has part 0.
+// In every case, the Manager has already stored segment 00 as a single part, number 0, with sequence number 10.
 func TestIsObsolete(t *testing.T) {
 	const lag = time.Minute
 	now := time.Now()
@@ -124,7 +124,7 @@ func TestWhatIsTakenOver(t *testing.T) {
 	}
 }
 
-// The next round writes a segment again if something of another writer was joined after the newest copy was made.
+// The next round writes a segment again if another writer's value was merged into the State after the segment was last stored.
 func TestTakeOver(t *testing.T) {
 	now := time.Now()
 	joined := foreignKey{version: 5, joinedAt: 10, gone: now}
@@ -160,7 +160,8 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
-// A Put that got no answer has succeeded after all.
+// If a listing shows a newer value of this process in the fallback store, a Put that got no answer has succeeded after all. The segment must then be
+// written to the primary store.
 func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	h := mustNew(t, toyConfig(newToy(toySegments), newMemory("kv", 0), newMemory("redis", 0), nil))
 	listed := []persist.Entry{{Key: "rating_bucket:00:a:0000000000000001", Version: 9}}

@@ -145,8 +145,8 @@ func (s *stage) reconcile(a *actor) {
 	}
 }
 
-// play runs the actors, following choices and then always taking the first option. It returns the option taken at each step, and the number of options
-// there were.
+// play runs the actors once. At each step it takes the option that the slice choices prescribes, or the first option once that slice is used up. It returns
+// the option taken at each step, and the number of options there were.
 func (s *stage) play(choices []int) (taken, widths []int) {
 	for _, a := range s.actors {
 		go func() { a.script(a); a.over.Store(true) }()
@@ -258,7 +258,7 @@ var scenes = []struct {
 	name string
 	play func(*stage)
 }{
-	// A dead node's values are adopted while its last write to fallback is still on the way.
+	// Another node takes over a dead node's values while the dead node's last write to the fallback store is still in transit.
 	{"adoption beside a late write of the dead", func(s *stage) {
 		s.left("b", 7, 1, s.redis, 1)
 		s.adopter("a", 4)
@@ -287,7 +287,7 @@ var scenes = []struct {
 			return a
 		}
 	}},
-	// A node cleans up after itself, is killed anywhere, and KV still shows the old value.
+	// A node deletes its own obsolete keys, and may be killed at any step, while KV still shows the old value.
 	{"own reconcile", func(s *stage) {
 		s.add("a", 7, func(a *actor) {
 			a.y.raise(0, "a", 1)
@@ -309,7 +309,7 @@ var scenes = []struct {
 		})
 		s.kills, s.ticks = 1, 1
 	}},
-	// A reader starts at any moment of an adoption.
+	// A node starts to restore at any moment while another node takes over a dead node's values.
 	{"restore beside an adoption", func(s *stage) {
 		s.left("b", 7, 1, s.redis, 1)
 		s.left("b", 7, 2, s.kv, 2)
@@ -330,7 +330,7 @@ var scenes = []struct {
 		})
 		c.y.owns = func(int) bool { return false }
 	}},
-	// A fast reader that starts at any moment of an adoption gets what fallback held, without a second read.
+	// As above, but the restore is fast. It must get what the fallback store held without reading the stores a second time.
 	{"quick restore beside an adoption", func(s *stage) {
 		s.left("b", 7, 1, s.redis, 1)
 		s.nap = 10 * time.Second

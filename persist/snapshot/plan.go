@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	groupBytes    = 48 << 20  // limit on the previous sizes of segments that are packed together; memory holds several copies of a group
+	groupBytes    = 48 << 20  // most bytes of segments to pack together, estimated from their last sizes; memory holds several copies of a group
 	maxGroupBytes = 64 << 20  // a group that turns out to be larger than this is split in half
 	unknownSize   = 512 << 10 // assumed size of a segment that was never packed
 )
@@ -50,8 +50,8 @@ func (m *Manager) fallbackWorks() bool {
 	return f != nil && f.lastErr == nil
 }
 
-// plan returns a job for each segment that needs saving. asked means that a caller is waiting for the snapshot. Failed stores are then retried without
-// waiting for their backoff, except for primary while fallback works.
+// plan returns a job for each segment that needs saving. If the parameter asked is true, a caller is waiting for the snapshot, so failed stores are retried
+// without waiting for their backoff. The exception is the primary store, which keeps its backoff while the fallback store works.
 func (m *Manager) plan(now time.Time, asked bool) []*job {
 	var jobs []*job
 	fallbackWorks := m.fallbackWorks()
@@ -62,7 +62,8 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 			return m.targets[r].ready(now, asked && !(r == primary && fallbackWorks)) && !s.isRefused(r)
 		}
 		j.wanted[disk] = ready(disk) && s.isOutdated(disk)
-		// If this node has something in fallback, only this node can bring it to primary, even if it does not own the segment any more.
+		// A value that this node has put into the fallback store (isPending) must be rewritten to the primary store even if this node no longer owns the
+		// segment. No other node takes over the values of a running writer.
 		if (s.owned || s.mayHoldErased) && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
 			j.wanted[fallback] = ready(fallback) && !s.isSaved()

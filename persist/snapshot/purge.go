@@ -9,9 +9,9 @@ import (
 // calls are rate limited.
 const purgeAfter = 20 * time.Second
 
-// noteErasures checks Config.Erasures, and must run before readChanges. Erased data can remain in two kinds of values that normal rounds do not
-// replace. The first is this node's copies of segments that it no longer owns, which are marked for the next round to rewrite. The second is obsolete
-// keys, which purge deletes.
+// noteErasures checks whether data was erased since the last round (see Config.Erasures). Call it before readChanges, so that the changes which the round
+// saves include the erasure. Erased data can remain in two kinds of values that normal rounds do not replace. The first is this node's copies of segments
+// that it no longer owns, which noteErasures flags for rewriting. The second is obsolete keys, which the purge method deletes.
 func (m *Manager) noteErasures() {
 	if m.cfg.Erasures == nil {
 		return

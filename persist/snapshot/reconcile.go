@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// reconcile takes over the values left in the stores by nodes that are gone and by earlier runs of this node, and this node's own values in fallback.
-// It copies nothing from store to store. It joins the values into the State, the next round writes the result under this node's keys, and a later
-// reconcile deletes the old keys. changed reports whether a round has something to write.
+// reconcile takes over the values left in the stores by nodes that are gone and by earlier processes of this node, and this node's own values in the
+// fallback store. It copies nothing from store to store. It merges the values into the State, the next round writes the result under this node's keys, and
+// a later reconcile deletes the old keys. It reports whether the next round has something to write.
 func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 	m.readChanges()
 	result := persist.ReconcileOK
@@ -52,7 +52,7 @@ func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err
 	return changed, m.deleteObsolete(ctx, r, listed, begin)
 }
 
-// forgetDeleted forgets foreign keys that the store does not have any more.
+// forgetDeleted drops what the Manager remembers about other writers' keys that are no longer in the store's listing.
 func (m *Manager) forgetDeleted(r role, listed []persist.Entry) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -63,7 +63,7 @@ func (m *Manager) forgetDeleted(r role, listed []persist.Entry) {
 	maps.DeleteFunc(m.targets[r].foreign, func(key string, _ *foreignKey) bool { return !there[key] })
 }
 
-// toRead returns the keys that this node has to take over and has not joined yet.
+// toRead returns the listed keys that this node has to take over, and whose values it has not merged into the State yet.
 func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []persist.Entry) {
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
@@ -85,7 +85,7 @@ func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []
 // isResponsible reports whether this node must take over the values of segment i in store r.
 func (m *Manager) isResponsible(r role, i int) bool { return m.isLocal(r) || m.segments[i].owned }
 
-// isGone reports whether the writer of a key will never write again, and records since when that is known.
+// isGone reports whether the writer of a key will never write again. It also records the time at which this was first noticed.
 func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool {
 	gone := k.Node == m.cfg.Node || !m.cfg.Current(k.Node, k.Writer)
 	m.stateMu.Lock()
@@ -100,8 +100,8 @@ func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool 
 	return gone
 }
 
-// takeOver marks segments for rewriting if data of a writer that is gone was joined after their newest copy was made. It reports whether it marked
-// any.
+// takeOver flags a segment for rewriting if a departed writer's value was merged into the State after the segment was last stored. The new copy will
+// contain that value, so the old key can be deleted. It reports whether it flagged any segment.
 func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -125,7 +125,7 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 // isAdoptable reports whether the key is known, its writer is gone, and its value was not found to be unusable. f may be nil.
 func (f *foreignKey) isAdoptable() bool { return f != nil && !f.gone.IsZero() && !f.unusable }
 
-// destination returns the store that has to have a copy before a key is deleted from r.
+// destination returns the store that must hold a copy of a value before the value may be deleted from store r.
 func destination(r role) role {
 	if r == disk {
 		return disk
@@ -160,8 +160,8 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 	return err
 }
 
-// isObsolete reports whether a key may be deleted by a reconcile that starts at ready or later. This node must have stored a complete copy that
-// contains the value, and that copy must be visible to all nodes, which takes the store's lag. In addition:
+// isObsolete reports whether a key may be deleted, and the earliest time at which the reconcile that deletes it may start. This node must have stored a
+// complete copy that contains the value, and that copy must be visible to all nodes, which takes the store's lag. In addition:
 //
 //   - a key of this process must not belong to a complete copy
 //   - a key of another writer must have the version that was joined, and the writer must be gone for so long that the listing shows its last value.

@@ -67,7 +67,7 @@ func TestTheLastWordOfTheDeadIsAwaited(t *testing.T) {
 	})
 }
 
-// The listing shows a newer version than a read returns, so the version that was joined is not the one in the store.
+// The listing shows a newer version of a key than a read returns. The key must not be deleted, because its newest value has not been merged yet.
 func TestOnlyTheVersionThatWasJoinedIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -97,7 +97,7 @@ func TestOnlyTheVersionThatWasJoinedIsDeleted(t *testing.T) {
 	})
 }
 
-// After an outage fallback is emptied as soon as the lag allows, not at the next reconcile.
+// After an outage of the primary store, the fallback store is emptied as soon as the lag allows, not at the next periodic reconcile.
 func TestRecoveryEmptiesFallbackSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)

@@ -71,8 +71,9 @@ func (m *Manager) reread(ctx context.Context) {
 	m.nextReread = next
 }
 
-// rereadAfter returns the pause before a store is read again. A store that was never read keeps the short interval, because strict limits may be
-// waiting for it, unless it has a lag like KV, whose calls are rate limited.
+// rereadAfter returns the pause before a store is read again. The pause is short at first, and grows to rereadLater. It stays short for a store that has
+// never been read, because strict limits may be waiting for its data. That exception does not apply to a store with a lag, such as KV, whose calls are rate
+// limited.
 func (m *Manager) rereadAfter(t *target) time.Duration {
 	if time.Since(m.started) < rereadFor+rereadMargin || !t.wasRead && t.store.Lag() == 0 {
 		return rereadEvery
@@ -87,15 +88,15 @@ func (m *Manager) makeWay(ctx context.Context, r role) {
 		return
 	}
 	m.release()
-	<-m.token // ignoring ctx is safe, because a Snapshot is bounded by its own context
+	<-m.token // reacquire the lock; this wait need not watch ctx, because a Snapshot that holds the lock ends with its own context
 	if now := time.Now(); !now.Before(m.nextRound) {
 		m.nextRound = now.Add(about(m.cfg.Every))
 		_ = m.round(ctx, false)
 	}
 }
 
-// readStore joins the values of other writers in a store. It skips the writers for which Config.Heard is true, and values that were already joined. It
-// calls between after the listing and after each value.
+// readStore merges the values of other writers in a store into the State. It skips the writers for which Config.Heard is true, and values that were already
+// merged. It runs the callback named between once after the listing, and again after each value.
 func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
@@ -142,7 +143,7 @@ func (m *Manager) list(ctx context.Context, r role) (all []persist.Entry, err er
 	return all, nil
 }
 
-// fetch reads keys and joins their values. It calls between after each.
+// fetch reads keys and merges their values into the State. After each value, it runs the callback named between.
 func (m *Manager) fetch(ctx context.Context, r role, keys []persist.Entry, between func()) error {
 	if len(keys) == 0 {
 		return nil
@@ -156,7 +157,7 @@ func (m *Manager) fetch(ctx context.Context, r role, keys []persist.Entry, betwe
 	})
 }
 
-// join joins a value into the State, or sets it aside.
+// join merges a stored value into the State. If the value is unusable, it is logged and passed to Config.SetAside instead.
 func (m *Manager) join(r role, v persist.Value) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -203,7 +204,7 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 	return i, s, "", nil
 }
 
-// countJoined counts a value that was joined, and logs the progress. first says whether it is the first value of its segment.
+// countJoined counts a value that was merged into the State, and logs the progress. The parameter first is true for the first value of a segment.
 func (m *Manager) countJoined(s *segment.Segment, bytes int, first bool) {
 	var found persist.Restored
 	m.updateStats(func(st *persist.Stats) {
@@ -242,7 +243,8 @@ func (m *Manager) isOwn(k segment.Key) bool {
 	return k.Node == m.cfg.Node && k.Writer == m.cfg.Writer
 }
 
-// isJoined reports whether this version of a value, or a newer one, was joined or is unusable. If the listing has no version, the value has to be read.
+// isJoined reports whether this version of a value, or a newer one, was already merged into the State or found unusable. It returns false if the listing
+// has no version, so that the value is read.
 func (m *Manager) isJoined(r role, e persist.Entry) bool {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()

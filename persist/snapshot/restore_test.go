@@ -246,8 +246,8 @@ func TestAFileWhoseEntriesHaveMovedLeavesTheDisk(t *testing.T) {
 	}
 }
 
-// The values of a writer that this node hears are not read, however often KV is reread. Once that writer is gone, the segment's owner adopts its
-// newest value.
+// Config.Heard is true for a writer whose state arrives by gossip. Its values are not read, however often KV is reread. Once that writer is gone, the
+// segment's owner adopts its newest value.
 func TestWhatIsHeardIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)

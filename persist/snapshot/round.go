@@ -59,8 +59,9 @@ func (m *Manager) work(ctx context.Context) {
 	}
 }
 
-// Snapshot saves the state now. If it returns nil, all changes made before the call are stored. It may be called at any time, and first waits for the
-// task that Run is working on. If ctx has a deadline, primary gets only half of the time, so that fallback can still be tried if primary hangs.
+// Snapshot saves the state now. If it returns nil, all changes made before the call are stored. It may be called at any time, and first waits for the task
+// that Run is working on. If ctx has a deadline, the primary store gets only half of the time, so that the fallback store can still be tried if the primary
+// one hangs.
 func (m *Manager) Snapshot(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: snapshot: %w", err)
@@ -69,7 +70,7 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 	return m.round(ctx, true)
 }
 
-// round writes to each store the segments that it lacks or has lost. asked means that a caller is waiting for the snapshot.
+// round writes to each store the segments that it lacks or has lost. The parameter asked is true if a caller is waiting for the snapshot.
 func (m *Manager) round(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	saved := m.checkpoint()
@@ -144,8 +145,8 @@ func (m *Manager) readChanges() {
 	}
 }
 
-// result updates the statistics after a round that began at begin. It returns an error if an owned segment is not stored. Otherwise it returns unsure,
-// the error from checkStores.
+// result updates the statistics after a round, whose start time is the parameter begin. It returns an error if a segment that this node owns is not stored.
+// Otherwise it returns the parameter unsure, which is the error from checkStores.
 func (m *Manager) result(begin time.Time, unsure error) error {
 	pending, unstored, first := 0, 0, ""
 	for i := range m.segments {

@@ -33,7 +33,7 @@ type storedCopy struct {
 	empty       bool           // the copy is a single part without a payload, written to replace an older copy
 }
 
-// isPending reports whether fallback has something newer than primary.
+// isPending reports whether the fallback store has a newer value of the segment than the primary store.
 func (s *segmentState) isPending() bool { return s.fallbackSequence > s.copies[primary].last }
 
 // isOutdated reports whether the segment needs to be written to store r.
@@ -42,7 +42,7 @@ func (s *segmentState) isOutdated(r role) bool { return s.rewrite[r] || s.copies
 // isRefused reports whether a store has rejected the present content.
 func (s *segmentState) isRefused(r role) bool { return s.refused[r] == s.change+1 }
 
-// isSaved reports whether primary and fallback together have all changes.
+// isSaved reports whether the primary and fallback stores together have all changes of the segment.
 func (s *segmentState) isSaved() bool { return s.copies[fallback].change >= s.change }
 
 // partNumbers returns numbers for the n parts of a new copy. A single part may replace a single part, which is atomic. Several parts must not

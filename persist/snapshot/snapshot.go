@@ -38,7 +38,7 @@ type SegmentSpec struct {
 // Config is what a Manager needs. The caller closes the stores, after Run and Finish.
 type Config struct {
 	Cluster, Node string
-	Writer        uint64 // ID of this run of the node, as the other nodes know it; it changes with each start
+	Writer        uint64 // ID of this process, as the other nodes know it; a node gets a new one with each start
 	Segments      []SegmentSpec
 
 	Primary  persist.Store // required
@@ -51,8 +51,8 @@ type Config struct {
 	ReconcileEvery time.Duration // interval between reconciles; one runs sooner after a failure
 
 	State State
-	// Current reports whether a writer may still write, that is, whether it is the newest run of a member, reachable or not. The values of all other
-	// writers are taken over. Earlier runs of this node never count as current.
+	// Current reports whether a writer may still write, that is, whether it is the newest process of a member, reachable or not. The values of all other
+	// writers are taken over: merged into the State, stored under this node's keys, and deleted. Earlier processes of this node never count as current.
 	Current func(node string, writer uint64) bool
 
 	// Heard reports whether this node receives a writer's state directly from that writer, or will once a partition ends. The values of such a writer

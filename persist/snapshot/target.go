@@ -74,7 +74,7 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, backoff: b}
 }
 
-// ready reports whether the store may be written to now. If asked is true, a caller is waiting for a snapshot, and the backoff is ignored.
+// ready reports whether the store may be written to now. If the parameter asked is true, a caller is waiting for a snapshot, and the backoff is ignored.
 func (t *target) ready(now time.Time, asked bool) bool {
 	return t != nil && !now.Before(t.pausedUntil) && (asked || !now.Before(t.nextPut))
 }
@@ -90,7 +90,7 @@ func (t *target) problem(now time.Time) error {
 	return t.lastErr
 }
 
-// call makes a call of a store, unless the store has asked for a pause.
+// call runs the store operation f with a timeout. If the store has asked for a pause that has not ended, it returns an error instead.
 func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Context, persist.Store) error) error {
 	t := m.targets[r]
 	if time.Now().Before(t.pausedUntil) {

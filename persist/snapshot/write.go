@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// write packs the jobs and stores them, first on disk and then in primary. Whatever primary does not accept goes to fallback. While primary is failing
-// and no caller is waiting, fallback comes first, and primary is probed with one segment.
+// write packs the jobs and stores them, first on disk and then in the primary store. Whatever that store does not accept goes to the fallback store. While
+// the primary store is failing and no caller is waiting, the fallback store comes first, and the primary one is probed with one segment.
 func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 	err := m.pack(ctx, jobs)
 	if errors.Is(err, errTooLarge) {
@@ -55,15 +55,15 @@ func (m *Manager) tryPrimary(ctx context.Context, jobs []*job) {
 	}
 }
 
-// store calls put, and records whether the store works.
+// store writes the jobs to store r with the put method, and records whether that store works.
 func (m *Manager) store(ctx context.Context, r role, jobs []*job) {
 	if called, err := m.put(ctx, r, jobs); called && ctx.Err() == nil { // a canceled ctx is not the store's failure
 		m.noteResult(r, err)
 	}
 }
 
-// put writes the parts of jobs that store r still lacks, in one call. called reports whether it made the call. The error is nil if at least one part
-// was stored.
+// put writes the parts of jobs that store r still lacks, in one call. It returns false if it made no call. The error is nil if at least one part was
+// stored.
 func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, err error) {
 	if !m.targets[r].ready(time.Now(), true) || m.finishing != nil && m.finishing[r] {
 		return false, nil // the store is not configured, or has requested a pause or failed since the plan was made
@@ -101,7 +101,7 @@ func (m *Manager) noteStored(r role, parts []*part, err error) error {
 		why := err
 		if isPartial {
 			why = nil
-			if e := partial.Keys[p.value.Key]; e != nil { // a nil *Error in an error would not be nil
+			if e := partial.Keys[p.value.Key]; e != nil { // check before assigning, because a nil *persist.Error stored in an error is not nil
 				why, err = e, e
 			}
 		}

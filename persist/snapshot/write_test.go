@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// Primary fails under load: it takes one segment, and not all of them. It stays failed, and each round tries it with one.
+// The primary store fails under load: it accepts one segment, but not all of them. It must keep counting as failed, so each round probes it with a single
+// segment.
 func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()

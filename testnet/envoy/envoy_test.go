@@ -28,7 +28,8 @@ import (
 	"gopkg.in/yaml.v2"
 )
 
-// The keys have no underscore, because the service confuses (a_b, c) with (a, b_c). Its version has wildcards only at the end of a value.
+// The keys have no underscore, because envoyproxy/ratelimit confuses the descriptors (a_b, c) and (a, b_c). The values have wildcards only at the end,
+// because the version under test supports no others.
 var (
 	keys   = []string{"user", "user", "path", "key"}
 	values = []string{"", "", "a", "ab", "A", "b|c", " a", "7", "a*", "ab*", "b*", "*"}
@@ -67,7 +68,9 @@ func randomTree(r *rand.Rand, depth int) (level []config.YamlDescriptor) {
 // randomCall returns a descriptor that mostly follows the tree, and sometimes changes branches or leaves it.
 func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDescriptor {
 	d := &common.RateLimitDescriptor{}
-	if r.IntN(30) == 0 { // with its own key, because the service counts an override and a rule in one counter if their windows begin together
+	// Sometimes send a limit override. It gets its own key, because the service would count an override and a rule in one counter if their windows began
+	// together.
+	if r.IntN(30) == 0 {
 		d.Entries = append(d.Entries, &common.RateLimitDescriptor_Entry{Key: "override", Value: pick(r, values)})
 		d.Limit = &common.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: uint32(len(d.Entries[0].Value)), Unit: types.RateLimitUnit_YEAR}
 		return d
@@ -99,7 +102,7 @@ func verdict(t *testing.T, server rls.RateLimitServiceClient, q *rls.RateLimitRe
 	a, err := server.ShouldRateLimit(ctx, q)
 	check(t, err)
 	s := a.Statuses[0]
-	if limit := s.CurrentLimit.GetRequestsPerUnit(); limit > 1_000_000 { // such a limit per second was converted to a limit per minute
+	if limit := s.CurrentLimit.GetRequestsPerUnit(); limit > 1_000_000 { // converted from per second to per minute, so compare only the codes
 		return fmt.Sprint(a.OverallCode, s.Code)
 	}
 	return fmt.Sprintf("%v %v, %d of %d remain, has limit: %v", a.OverallCode, s.Code, s.LimitRemaining, s.CurrentLimit.GetRequestsPerUnit(), s.CurrentLimit != nil)
@@ -118,7 +121,7 @@ func (c *counts) compare(t *testing.T, r *rand.Rand, roots []config.YamlRoot, ou
 				for n := 1 + r.IntN(7); n > 0 && !abandoned[root.Domain]; n-- {
 					second := awayFromBoundary()
 					got, want := verdict(t, ours, q), verdict(t, theirs, q)
-					if time.Now().Unix() != second { // they may have counted it in different windows
+					if time.Now().Unix() != second { // the two servers may have counted the request in different windows
 						abandoned[root.Domain] = true
 						c.abandoned++
 						break
@@ -180,7 +183,7 @@ func TestRandomTrees(t *testing.T) {
 	}
 }
 
-// withoutInnerWildcards removes the descriptors that this version of the service cannot judge.
+// withoutInnerWildcards removes the descriptors that have a wildcard before the end of a value, which this version of the service does not support.
 func withoutInnerWildcards(level []config.YamlDescriptor) (kept []config.YamlDescriptor) {
 	for _, d := range level {
 		if !strings.Contains(strings.TrimSuffix(d.Value, "*"), "*") {

@@ -15,9 +15,9 @@ const (
 // refill updates s.refilled with the refill since the previous sample, which is the growth of the largest clock reading on each side of the network,
 // summed over the sides.
 //
-// Without a partition, readings may jump forward to real time. They are then catching up with what other sides have refilled, which has been counted
-// already. The same holds if the other sides have refilled nothing, such as a new node without a vote. For the time unnoticed after a partition
-// begins, all sides count as one, because no node can have detected it yet.
+// Without a partition, a reading may jump forward to real time. Such a jump is not counted, because it only catches up with refill that was already counted
+// for other sides. Jumps are also ignored if the other sides have refilled nothing, as with a new node without a vote. The parameter unnoticed is how long
+// nodes need to detect a partition. Until it has passed, all sides count as one.
 func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 	s.refilled, s.parted, s.elsewhere = before.refilled, before.parted, before.elsewhere
 	if s.fellApart(before) {
@@ -74,7 +74,8 @@ func (s *Sample) fellApart(before *Sample) bool {
 	return false
 }
 
-// largest returns the largest reading of policy p's clock in s among a side's machines. It considers only clocks that run in both s and other.
+// largest returns the largest reading of policy p's clock in the sample s among a side's machines. It considers only clocks that are running in both of the
+// given samples.
 func largest(s *Sample, side []string, p int, other *Sample) (reading time.Duration) {
 	for _, m := range side {
 		if now, then := s.By[m], other.By[m]; now.Up && then.Up && !now.Still && !then.Still {

@@ -23,7 +23,7 @@ func (s Sum) Ratio() float64 {
 // a token.
 type Tally struct {
 	Sum
-	Refused      int64   // tokens admitted less than by an ideal bucket, summed over the keys; a surplus of one key offsets no other
+	Refused      int64   // tokens that the cluster fell short of ideal buckets, summed over the keys; one key's excess does not offset another's shortfall
 	Overdraft    float64 // the deepest debt, in tokens, of a single bucket that had admitted the same takes as the cluster, for any key
 	Above, Below int64   // the most tokens admitted above, and below, the ideal buckets in any Window
 
@@ -49,7 +49,8 @@ type lowest []struct {
 	sum   int64
 }
 
-// rise records that the sum changes from before to now, and returns how far it then is above its minimum in the last Window.
+// rise records a change of the running sum, whose old and new values are the parameters before and now. It returns how far the new value is above the
+// minimum in the last Window.
 func (l *lowest) rise(at time.Duration, before, now int64) int64 {
 	q := *l
 	for len(q) > 0 && q[len(q)-1].sum >= before {
@@ -143,7 +144,8 @@ func (o *Observed) sweep(now time.Duration) {
 	})
 }
 
-// Busiest returns up to most buckets of a limit, in descending order of the tokens offered to them. An empty limit selects all limits.
+// Busiest returns the buckets of a limit that were offered the most tokens, in descending order. The parameter most caps their number. An empty limit
+// selects all limits.
 func (o *Observed) Busiest(limit string, most int) []ID {
 	ids := slices.Collect(maps.Keys(o.buckets))
 	ids = slices.DeleteFunc(ids, func(id ID) bool { return limit != "" && id.Limit != limit })

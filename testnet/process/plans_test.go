@@ -16,7 +16,7 @@ plans: {pro: {tokens: 5000}, max: {tokens: 90000}}
 gossip: {lease: 1s, keys: [` + process.GossipKey + `]}
 `
 
-// change updates the plan or the block of the customer acme. what is the query of the request.
+// change updates the plan or the block of the customer acme. Its last parameter is the query string of the request.
 func change(t *testing.T, n *process.Node, what string) {
 	t.Helper()
 	if status, body, err := n.Do("PUT", "/-/plans/org=acme?"+what, n.Token()); err != nil || status != http.StatusOK {

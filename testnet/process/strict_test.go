@@ -25,7 +25,7 @@ limits:
 envoy: {domains: {edge: [{match: [{key: user}], limit: offer}]}}
 `
 
-// strictSize returns long if OPENCLAW_LONG is set, and otherwise short.
+// strictSize returns its second argument if OPENCLAW_LONG is set, and otherwise its first.
 func strictSize(short, long int) int {
 	if os.Getenv("OPENCLAW_LONG") != "" {
 		return long
@@ -46,7 +46,7 @@ func newStrictCluster(t *testing.T) *strictCluster {
 		n := process.Start(t, process.Options{Node: fmt.Sprint("edge-", i+1), Join: gossip, Config: strictLimits, Env: []string{"OPENCLAW_REDIS=" + process.FreeAddr(t)}})
 		c.nodes, gossip = append(c.nodes, n), append(gossip, n.Gossip)
 	}
-	c.nodes[0].Join = gossip[1:] // for its restarts
+	c.nodes[0].Join = gossip[1:] // the first node needs seeds when it restarts
 	c.awaitVoters()
 	return c
 }
@@ -112,7 +112,7 @@ func TestSimultaneousRequestsGetExactlyAStrictLimit(t *testing.T) {
 	}
 }
 
-// redeemAll takes from the offers 0 to count-1 over 64 connections, and expects the same result for all of them.
+// redeemAll takes the single token of each key from 0 to count-1 of the limit "offer", over 64 connections. It expects the same result for all keys.
 func (c *strictCluster) redeemAll(nodes []*process.Node, count int, want string) {
 	c.t.Helper()
 	var clients errgroup.Group
@@ -138,7 +138,7 @@ func TestStrictLimitsSurviveAKilledCoordinator(t *testing.T) {
 	c.redeemAll(c.nodes, buckets, "allowed")
 	for round := range strictSize(1, 3) {
 		coordinator, others := c.roles()
-		// Gossip has no time to spread these before the kill.
+		// These takes come so shortly before the kill that gossip has no time to spread them.
 		for i, n := range c.nodes {
 			if got := decide(n, fmt.Sprintf("take/offer/last-%d-%d", round, i)); got != "allowed" {
 				t.Fatalf("%s before the kill: %s", n.Node, got)
@@ -161,7 +161,7 @@ func TestStrictLimitsSurviveAKilledCoordinator(t *testing.T) {
 	}
 }
 
-// Each offer is redeemed once, so a request that is counted twice is denied too.
+// Each key of the limit "offer" has one token and gets one request, so a request that is counted twice would also show up as a denial.
 func TestARollingRestartDeniesNothingWithinAStrictLimit(t *testing.T) {
 	c := newStrictCluster(t)
 	var offers atomic.Int64

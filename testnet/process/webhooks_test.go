@@ -38,8 +38,8 @@ type webhookReceiver struct {
 	hanging atomic.Int64
 
 	mu       sync.Mutex
-	ids      map[string]string // by key, of all requests
-	accepted map[string]int    // by key
+	ids      map[string]string // the webhook ID for each bucket key, from all requests, whether accepted or not
+	accepted map[string]int    // the number of accepted requests for each bucket key
 	last     time.Time         // when a key was last accepted for the first time
 }
 
@@ -187,7 +187,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 
 	cross("fault", 0, 300, nodes[0], nodes[2])
 	nodes[0].Eventually(soon, "starts to deliver", func() bool { keys, _, _ := r.count("fault"); return keys > 50 })
-	nodes[2].Kill() // while it sends
+	nodes[2].Kill() // in the middle of its deliveries
 	r.status.Store(http.StatusInternalServerError)
 	recovery := time.Now().Add(time.Minute)
 	cross("fault", 300, 500, nodes[0], nodes[1])
@@ -204,7 +204,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 	time.Sleep(time.Until(recovery))
 	r.status.Store(http.StatusOK)
 	recovery = time.Now()
-	time.Sleep(25 * time.Second) // both sides send
+	time.Sleep(25 * time.Second) // let both sides of the partition deliver their events
 	network.Heal()
 	r.await(nodes[0], time.Minute-time.Since(recovery), "fault", customers)
 	time.Sleep(10 * time.Second)

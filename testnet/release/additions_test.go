@@ -52,7 +52,7 @@ func checkAdditions(t *testing.T, language string, released, today, listed []str
 		"Remove them from "+additionsFile+".")
 }
 
-// without returns the names that are not among others, sorted and without duplicates.
+// without returns the elements of the first slice that are not in the second, sorted and without duplicates.
 func without(names, others []string) []string {
 	rest := map[string]bool{}
 	for _, name := range names {

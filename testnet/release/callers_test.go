@@ -16,7 +16,7 @@ import (
 type balancer struct {
 	nodes []*process.Node
 
-	mu  sync.RWMutex // guards out; requests hold it, so taking a node out waits for its requests
+	mu  sync.RWMutex // guards the field out; each request holds a read lock, so taking a node out of service waits for its requests
 	out int          // the node that gets no requests; -1: none
 }
 
@@ -116,7 +116,7 @@ func (c *caller) settle() {
 	}
 }
 
-// must sends a request that is within its limit, and reports whether it has succeeded. If into is not nil, it receives the decoded response.
+// must sends a request that is within its limit, and reports whether it has succeeded. It decodes the response into its last parameter, unless that is nil.
 func (c *caller) must(request string, into any) bool {
 	status, body, err := c.ask(c.number, request)
 	if err == nil && into != nil {

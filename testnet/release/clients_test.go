@@ -23,7 +23,7 @@ func TestClientPackagesKeepTheirNames(t *testing.T) {
 	seeds.SkipSlow(t)
 	forEachRelease(t, func(t *testing.T, r surface) {
 		if r.release == firstRelease || r.release == secondRelease {
-			return // they have neither package
+			return // these releases have no npm or Python package
 		}
 		root := "../.."
 		if *record != "" {
@@ -137,7 +137,7 @@ type npmLister struct {
 	opaque map[declaration]bool // not expanded where they are used: exported classes, and the types that are being expanded
 }
 
-// addMembers lists the members of a declaration, and of the types that it uses, below the name owner.
+// addMembers lists the members of a declaration, and of the types that it uses. Each listed name starts with the parameter owner.
 func (l npmLister) addMembers(owner string, d declaration) {
 	exportedClass := l.opaque[d]
 	l.opaque[d] = true
@@ -167,7 +167,8 @@ func (l npmLister) addMembers(owner string, d declaration) {
 	}
 }
 
-// addReferences lists the string literals in a line of a file, and the members of the types that the line uses, below the name owner.
+// addReferences lists the string literals in a line of a file, and the members of the types that the line uses. Each listed name starts with the parameter
+// owner.
 func (l npmLister) addReferences(owner, line, file string, scope map[string]declaration) {
 	for _, m := range tsReference.FindAllStringSubmatch(line, -1) {
 		used, ok := scope[m[0]]

@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// Programs that import any package of a release still compile. A release's go.txt has one line for each name, field and method.
-// That of the first release has only the lines that the second one lacks, and that were restored.
+// Programs that import any package of a release still compile. A release's go.txt has one line for each name, field and method. The first release's go.txt
+// is shorter: it has only the names that the second release dropped and a later one brought back.
 func TestGoProgramsStillCompile(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles all packages")
@@ -130,7 +130,7 @@ func hidden(o types.Object) bool {
 	return o.Pkg() != nil && strings.HasPrefix(o.Pkg().Path(), module) && (!o.Exported() || internal(o.Pkg().Path()))
 }
 
-// describe lists what a program can write with one name.
+// describe lists the API of one exported name: its declaration and, for a type, its fields and methods.
 func (l *apiLister) describe(o types.Object) {
 	say := func(format string, a ...any) { l.lines["pkg "+short(o.Pkg())+", "+fmt.Sprintf(format, a...)] = true }
 	name, t := o.Name(), types.Unalias(o.Type())

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// later is what a later version may change, in the place of what stands in the code once.
+// later lists the source edits that simulate a future version. Each replaces a text that occurs exactly once in its file.
 var later = []struct{ file, from, to string }{
 	{"gossip/protocol/version.go", "const Version = 9", "const Version = 10"},
 	{"gossip/protocol/send.go", "	p.track(d.sentFrame)\n", "	if p.version > 0 && !d.stream {\n		d.section(99, []byte(\"a new section\"))\n	}\n	p.track(d.sentFrame)\n"},
@@ -54,7 +54,8 @@ func laterBinary(t *testing.T) string {
 	return binary
 }
 
-// A later version joins a cluster of today's and of the release, and its limits have a new setting. All are ready, and nothing is lost.
+// A simulated future version, whose limits have a new setting, joins a cluster with nodes of the current code and of a release. All nodes become ready, and
+// nothing is lost.
 func TestALaterVersionBesideTheseTwo(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")

@@ -26,7 +26,8 @@ type storedAccounts struct {
 	Blocked  map[string]bool          // whether each bucket is blocked, by the same path
 }
 
-// checkThirdRelease opens a fixture at age after it was stored. All fixtures hold the same data, and two hold it in a special way:
+// checkThirdRelease opens a fixture with the clock set to the given duration after it was stored. All fixtures hold the same data, and two hold it in a
+// special way:
 //
 //   - In "killed", the last overrides, plan changes, top-ups, revocations, blocks and an erasure are only in the journal.
 //   - In "cluster", edge-4 has died, and edge-3 has taken over its vote.
@@ -60,7 +61,7 @@ func checkThirdRelease(t *testing.T, store string, age time.Duration) {
 		want.compare(t, n, age) // neither the retries nor the older backup have changed an account
 	}
 	checkStrictLimit(t, n)
-	if slices.Contains([]string{"stopped", "killed", "cluster"}, store) { // only data directories have the file term
+	if slices.Contains([]string{"stopped", "killed", "cluster"}, store) { // only data directories have the file named "term"
 		n.Eventually(patience, "continues after the stored term, 1", func() bool { return n.Metric("openclaw_strict_term") > 1 })
 	}
 }
@@ -99,7 +100,7 @@ func (want *storedAccounts) compare(t *testing.T, n *process.Node, age time.Dura
 	}
 }
 
-// checkPreviousWindow checks the usage of the limit era in the window that ended before the data was stored.
+// checkPreviousWindow checks the usage of the limit "era" in the window that ended before the data was stored.
 func checkPreviousWindow(t *testing.T, n *process.Node) {
 	type usage struct {
 		Key      string
@@ -161,7 +162,8 @@ func checkVoters(t *testing.T, n *process.Node, running []*process.Node) {
 	}
 }
 
-// checkVotesFile checks that the file votes alone preserves a replacement. A power failure can lose the file clock, which is not synced.
+// checkVotesFile checks that the file named "votes" is enough to remember that a dead member was replaced. The file named "clock" also records that, but is
+// not synced, so a power failure can lose it.
 func checkVotesFile(t *testing.T) {
 	f, _ := readBudgets(t, thirdRelease, "cluster", time.Minute)
 	f.lost = "clock"
@@ -172,7 +174,7 @@ func checkVotesFile(t *testing.T) {
 	}
 }
 
-// checkLimitsFile checks that a node compares its config with the limits of its previous run, which it knows from the file limits.
+// checkLimitsFile checks that a node compares its config with the limits that it had before its restart, which it reads from the file named "limits".
 func checkLimitsFile(t *testing.T) {
 	f, _ := readBudgets(t, thirdRelease, "stopped", time.Minute)
 	f.limits = strings.NewReplacer("version: 1", "version: 2", "name: offer", "name: renamed").Replace(f.limits)

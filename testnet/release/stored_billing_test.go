@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkFifthRelease opens idempotency keys, invoices, chains and strict limits a minute after they were stored. Killed nodes have their last
-// decisions only in the journal. In "trio-outage", two nodes were killed while the third was down, and their marks let them decide without it.
+// checkFifthRelease opens idempotency keys, invoices, chains and strict limits a minute after they were stored. Killed nodes have their last decisions only
+// in the journal. In "trio-outage", two nodes were killed while the third was down. Each left a file, journal/mark, which says that its journal has all its
+// decisions, so the two may decide without the third.
 func checkFifthRelease(t *testing.T, archive string) {
 	var answers map[string]struct {
 		Made        int64

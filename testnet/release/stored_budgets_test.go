@@ -76,7 +76,8 @@ type storedBudgets struct {
 	Votes     map[string][2]int // up and down, by subject
 }
 
-// readBudgets returns a fixture and its answers. The clock is set to age after it was stored, so results do not depend on today's date.
+// readBudgets returns a fixture, and the answers that its nodes gave. The clock is set to the given duration after the fixture was stored, so results do
+// not depend on today's date.
 func readBudgets(t *testing.T, release, store string, age time.Duration) (fixture, *storedBudgets) {
 	f, want := fixture{release: release}, &storedBudgets{}
 	f.readJSON(t, "answers.json", want)
@@ -95,7 +96,7 @@ func checkSecondRelease(t *testing.T, store string, age time.Duration) {
 func (want *storedBudgets) check(t *testing.T, f fixture, store string) []*process.Node {
 	stored := want.Fixtures[store]
 	expired := f.clock.Sub(stored.Made) > time.Hour
-	if expired { // only lifetime quotas without reservations are unchanged
+	if expired { // after so long, only lifetime quotas without reservations still have their stored usage
 		maps.DeleteFunc(want.Buckets, func(_ string, b storedBucket) bool { return b.ResetsAt.Before(f.clock) || b.Reserved > 0 })
 		maps.DeleteFunc(want.Used, func(path string, _ float64) bool { return !strings.HasPrefix(path, "life/user-") })
 	}

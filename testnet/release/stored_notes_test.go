@@ -18,7 +18,8 @@ import (
 
 const webhookSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
-// storedNotes is what the fixtures of the fourth release add to storedAccounts. Most of it is stored as notes in buckets.
+// storedNotes is what the fixtures of the fourth release add to storedAccounts. Most of it is stored as notes, which are slots of a bucket that hold
+// metadata instead of a node's usage.
 type storedNotes struct {
 	storedAccounts
 	Fixtures map[string]struct {
@@ -26,7 +27,7 @@ type storedNotes struct {
 		Calls          map[string]string // IDs of open reservations, by path below /v1/buckets/
 		Delivered, Due []string          // IDs of webhook events
 	}
-	SetAside map[string]accountBucket `json:"set_aside"` // the buckets before the edit that the config's comments record
+	SetAside map[string]accountBucket `json:"set_aside"` // the buckets as they were before the config edit that revertEdit undoes
 }
 
 // checkFourthRelease opens a fixture a minute after it was stored. In "killed", the last strict decisions and overrides are only in the journal.
@@ -99,7 +100,7 @@ func checkStepsAndExpiries(t *testing.T, n *process.Node) {
 	}
 }
 
-// revertEdit reloads the limits that the config has in comments.
+// revertEdit undoes an edit of the config, and reloads it. The config keeps the previous form of each edited limit in a comment that starts with "# was:".
 func revertEdit(t *testing.T, n *process.Node) {
 	file := filepath.Join(n.Dir, "config.yaml")
 	text := regexp.MustCompile(`(?m)^.*# was: `).ReplaceAllString(readFile(t, file), "  - ")

@@ -126,7 +126,7 @@ func (f fixture) path(file string) string {
 	return filepath.Join("testdata", "stored", f.release, file)
 }
 
-// starter returns a function that starts a node with this section persist. All nodes that it starts share one clock.
+// starter returns a function that starts a node, with the given text as the persist section of its config. All nodes that it starts share one clock.
 func (f fixture) starter(t *testing.T, persist string) func(process.Options) *process.Node {
 	ahead := time.Until(f.clock)
 	return func(o process.Options) *process.Node {
@@ -161,7 +161,7 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 	return nodes
 }
 
-// replaceRosterAddresses points a roster at ports that the test owns. Another program may listen on the recorded ones.
+// replaceRosterAddresses rewrites a node's saved member list to use ports that the test owns. Another program may be listening on the recorded ones.
 func replaceRosterAddresses(t *testing.T, file string) {
 	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(readFile(t, file), func(string) string { return process.FreeAddr(t) })
 	var roster struct{ Entries json.RawMessage }
@@ -265,7 +265,7 @@ func compare(t *testing.T, n *process.Node, members int) {
 	}
 }
 
-// stillUsed reports whether is, the current usage of a bucket, is consistent with the stored usage was, given the time that has passed.
+// stillUsed reports whether a bucket's current usage (the last parameter) is consistent with its stored usage (the second), given the time that has passed.
 func stillUsed(bucket string, was, is float64) bool {
 	limit, key, _ := strings.Cut(bucket, "/")
 	now := time.Now().UTC()

@@ -41,7 +41,7 @@ type section struct {
 	lines []string
 }
 
-// keeps fails the test if today's list lacks something that the released one has. It may have more.
+// keeps fails the test if the current code's list lacks something that the release's list has. Additions are allowed.
 func (r surface) keeps(t *testing.T, list string, today []section) {
 	t.Helper()
 	if *record != "" {

@@ -51,7 +51,8 @@ func (w *biller) write(request string) bool {
 	return status == http.StatusOK
 }
 
-// awaitAll waits until all nodes that get requests show an account. Of concurrent changes to plan and block, c8671d2 keeps only one.
+// awaitAll waits until all nodes that get requests show the wanted account. Callers wait between changing a plan and a block, because the release c8671d2
+// keeps only one of the two changes if they are concurrent.
 func (w *biller) awaitAll(org string, want account) bool {
 	for node, deadline := 0, time.Now().Add(patience); node < len(w.nodes); {
 		_, body, _ := w.ask(node, "GET /v1/usage?org="+org)

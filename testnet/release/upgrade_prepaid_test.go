@@ -17,13 +17,13 @@ limits:
 persist: {snapshot_every: 3s}
 `
 
-// Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit is misspelled while that node runs today's
-// version, and corrected after its rollback, so the older version has to read what the newer one has set aside.
+// Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit's name is misspelled while that node runs the current
+// code, and corrected after its rollback. So the older release has to recover the balances that the newer one kept for the missing limit.
 func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // it cannot share strict limits with today's version
+	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // that release cannot share strict limits with the current code
 	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
 }
 

@@ -81,11 +81,11 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	}
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
 	replace((*process.Node).Stop, today, first)
-	replace((*process.Node).Stop, before, first) // before there is a log
+	replace((*process.Node).Stop, before, first) // roll back before the cluster has started a Raft log
 	replace((*process.Node).Stop, today, first, second, last)
 	replace((*process.Node).Stop, before, first, second)
 
-	// The older nodes are a majority, but must not decide without the only voter of the log.
+	// The two rolled-back nodes are a majority, but must not decide without the last node, which is now the only voter of the Raft log.
 	for _, absence := range []struct{ begin, end func() }{
 		{last.Pause, last.Resume},
 		{last.Stop, func() { restartAs(last, before) }},
@@ -97,7 +97,7 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 		c.spend(c.nodes...)
 	}
 
-	// The last node still has a log in which it could elect itself.
+	// The last node's disk still has the Raft log from before the rollback, in which it is the only voter. It must not elect itself from that log.
 	replace((*process.Node).Kill, today, last)
 	if last.Metric("openclaw_strict_coordinator") != 0 {
 		t.Error("the log from before the rollback has a leader")

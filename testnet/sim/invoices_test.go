@@ -17,7 +17,7 @@ func (l *ledger) rejoin() {
 	l.sleep(6 * time.Second)
 }
 
-// wantBilled sends an invoice, or repeats it, and checks what it clears.
+// wantBilled resets a quota as an invoicing job would, or repeats that reset, and checks how many tokens it clears.
 func (c *call) wantBilled(want int64) {
 	c.l.t.Helper()
 	c.reset()

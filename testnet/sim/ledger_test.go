@@ -43,10 +43,11 @@ groups:
 
 var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}, "seated": {"plain"}}
 
-// ledgerChains has the later quotas of each chain. The ledger has only their total, because the shares depend on the order of concurrent calls.
+// ledgerChains maps the first quota of each spending chain to the quotas that follow it. The ledger records only a chain's total usage, because the
+// division among its quotas depends on the order of concurrent calls.
 var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}, "monthly": {"prepaid", "metered"}}
 
-// creditsOf returns the quota of a chain that is topped up.
+// creditsOf returns the quota that receives a spending chain's top-ups.
 func creditsOf(chain string) string { return ledgerChains[chain][0] }
 
 // isOrdinary reports whether a limit keeps usage in an ordinary quota.
@@ -69,7 +70,7 @@ type ledger struct {
 
 type period struct{ from, to time.Duration }
 
-// playLedger runs a story, and then compares the usage on every node with the ledger.
+// playLedger runs the test function story, and then compares the usage on every node with what the callers have recorded.
 func playLedger(t *testing.T, seed uint64, nodes int, story func(l *ledger)) {
 	t.Helper()
 	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, ledgerYAML, func(c *strictCluster) {

@@ -63,7 +63,7 @@ func (c *call) buckets() (all []strictBucket) {
 	return all
 }
 
-// amount returns the query parameter for a number of tokens. single is the parameter's name for a call that does not use a group.
+// amount returns the query parameter for a number of tokens. For a call that does not use a group, the first argument is that parameter's name.
 func (c *call) amount(single string, tokens int64) string {
 	if ledgerGroups[c.name] != nil {
 		single = "tokens"
@@ -212,7 +212,8 @@ func (c *call) topUpAndRevoke() {
 	c.retry(path, manyTries, func(r reply) bool { return r.status == http.StatusOK })
 }
 
-// grant passes what was allowed to the oracle of strictCluster. Only budget is small enough to run out.
+// grant records an allowed request, so that strictCluster.check can verify that the limit was not exceeded. It does so only for the limit "budget", because
+// no other is small enough to run out.
 func (c *call) grant(g *grant) {
 	if c.name == "budget" {
 		c.l.record(strictBucket{c.name, c.customer}, g)
@@ -231,7 +232,7 @@ func (c *call) credit() {
 
 // reset resets a quota, and subtracts the cleared tokens from the ledger, as an invoice would.
 func (c *call) reset() {
-	if chain := ledgerChains[c.name]; chain != nil { // its last quota is invoiced
+	if chain := ledgerChains[c.name]; chain != nil { // for a spending chain, an invoice resets the last quota
 		defer func(name string) { c.name = name }(c.name)
 		c.name = chain[len(chain)-1]
 	}
@@ -269,7 +270,9 @@ func (c *call) reserve() {
 	g.heldUntil = min(expires, c.l.Now())
 	c.settle(r.ID, used)
 	if c.l.Now() < expires {
-		g.kept = used // otherwise the estimate may have been refunded first, and the usage becomes debt
+		// The usage counts against the capacity only if it was settled in time. After the expiry, the estimate may have been refunded and spent by others,
+		// and the late usage is allowed to become debt.
+		g.kept = used
 	}
 }
 

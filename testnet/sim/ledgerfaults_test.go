@@ -21,14 +21,14 @@ func TestUsageEqualsTheLedger(t *testing.T) {
 	}
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
 		playHistory(t, seed, func(h *history) {
-			h.newCall("mixed", "hot", 100_000).charge() // so that no credit stops at zero
+			h.newCall("mixed", "hot", 100_000).charge() // start with a large usage, because a credit cannot take the usage below zero
 			h.sleep(time.Second)
 			h.run(h.randomCall)
 		})
 	})
 }
 
-// history is random calls and faults.
+// history is one run of random calls and faults against a ledger.
 type history struct {
 	*ledger
 	seed     uint64
@@ -71,7 +71,7 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 	c := h.strictCluster
 	faults := []func(*sim.Machine){h.blip, h.blip, h.suspend, h.suspend, h.split, h.split, h.handOver, h.crashOne, h.crashAlone, h.crashAll,
 		h.blackout, h.longOutage, h.loseDisk, h.loseDiskInPartition, h.replaceMember, h.restore}
-	// A backup has all ordinary usage only before the first fault.
+	// Only the first fault may be restoreOntoEmptyDisks. After an earlier fault, the backup might lack some usage of ordinary quotas.
 	first, second := oneOf(c, append(faults, h.restoreOntoEmptyDisks)...), oneOf(c, faults...)
 	if h.seed%25 == 5 { // this fault takes as long to simulate as ten other histories
 		second = h.longAbsence
@@ -79,7 +79,7 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 	return []func(*sim.Machine){first, second}
 }
 
-// load starts the given number of calls, spread over roughly the duration within. If first is not nil, it gets the first request of each.
+// load starts the given number of calls, spread over roughly the given duration. If a node is given, each call sends its first request to that node.
 func (h *history) load(calls int, within time.Duration, first *node.Node) {
 	for range calls {
 		c, run := h.nextCall()
@@ -97,7 +97,7 @@ func (h *history) randomCall() (*call, func(*call)) {
 	switch h.random.IntN(22) {
 	case 0, 1, 2: // a balance that is about to run out
 		return h.newCall("budget", recent, 8+cost%12), oneOf(c, (*call).reserve, (*call).take)
-	case 3, 4: // a usage near zero, at which a refund could stop
+	case 3, 4: // a key whose usage is near zero, where a refund could be cut short
 		return h.newCall(name, oneOf(c, recent, fmt.Sprint("single", len(h.calls))), cost), spend
 	case 5:
 		return h.newCall(oneOf(c, "credits", "plain"), "hot", cost), (*call).credit
@@ -174,7 +174,7 @@ func (h *history) replaceMember(m *sim.Machine) {
 	h.shutDown(m)
 }
 
-// risk notes that ordinary usage of the last d may be lost.
+// risk records that the usage of ordinary quotas during the last d may be lost, so that the final comparison tolerates it.
 func (h *history) risk(d time.Duration) {
 	h.unshared = append(h.unshared, period{h.Now() - d - 2*time.Second, h.Now()}) // an expiry takes up to 2 s
 }
@@ -276,7 +276,8 @@ func (h *history) restore(m *sim.Machine) {
 	h.operate(h.victim(), "POST", "/-/restore", file)
 }
 
-// restoreOntoEmptyDisks replaces the cluster during calls. They report nothing between the backup and the restore, because that would be lost.
+// restoreOntoEmptyDisks backs the cluster up, wipes all disks and restores the backup, while calls are in progress. The callers pause between the backup
+// and the restore, because their requests in that time would be lost.
 func (h *history) restoreOntoEmptyDisks(m *sim.Machine) {
 	h.Net.Default(delay(h.link.Delay))
 	for h.closed.Store(true); h.underWay.Load() > 0; {

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// ledgerRoles is like threeRoles, but also keeps a ledger.
+// ledgerRoles runs a test on a leader and two followers, like threeRoles, and also checks the final usage against what the callers have recorded.
 func ledgerRoles(t *testing.T, story func(l *ledger, coordinator, successor, third *sim.Machine)) {
 	playLedger(t, 1, 3, func(l *ledger) {
 		all := l.roles()
@@ -176,7 +176,7 @@ func TestAReturningNodeDoesNotRepeatARefund(t *testing.T) {
 		time.Sleep(reservations.Kept + 70*time.Second)
 		l.HealAll()
 		l.isolate(coordinator)
-		for range 3000 { // the third node would cancel the refund later
+		for range 3000 { // check continuously, because the third node would later cancel a wrong refund
 			time.Sleep(10 * time.Millisecond)
 			if used := l.ask(successor.Node, "GET", "/v1/buckets/credits/ann").Used; used < 5000 {
 				l.t.Fatalf("misbilled: the returning node counts %d", used)
@@ -187,7 +187,7 @@ func TestAReturningNodeDoesNotRepeatARefund(t *testing.T) {
 
 func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, _ *sim.Machine) {
-		l.newCall("budget", "ann", 30).on(coordinator).take() // a follower responds before the leader has applied the take
+		l.newCall("budget", "ann", 30).on(coordinator).take() // a follower could respond before the take is in the leader's backup
 		file := l.operate(coordinator, "GET", "/-/backup", nil)
 		for _, m := range l.Machines {
 			l.kill(m)
@@ -204,7 +204,8 @@ func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 	})
 }
 
-// A restarted node cannot tell a part that has not arrived from a member that was added to the group later.
+// A reservation of a group has one part per limit. A restarted node that has received only the strict part must still settle the other, although it cannot
+// tell a missing part from a limit that was added to the group later.
 func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
 		l.isolate(third)
@@ -221,7 +222,8 @@ func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 	})
 }
 
-// The stranded attempt has the higher term, so it replaces the one that was invoiced.
+// A charge reaches a leader that is cut off, and its retry is counted and invoiced by the next leader. When the old leader returns, its attempt must not
+// make the charge count again.
 func TestADuplicateChargeIsNotInvoicedTwice(t *testing.T) {
 	for _, name := range []string{"credits", "ended"} {
 		t.Run(name, func(t *testing.T) {
@@ -288,7 +290,8 @@ func TestAKeyedResetOfAnOrdinaryQuotaSurvivesACrash(t *testing.T) {
 	})
 }
 
-// The settlement is gossiped as a plain record, and the reservation then makes it a tagged one.
+// A settlement that arrives before its reservation is gossiped in the plain record format. The reservation of a spending chain then moves the record to the
+// tagged format (see Reservation.Tagged), which is replicated separately, so it must be sent again.
 func TestAnEarlySettlementOfAChainIsSentAgain(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
 		l.isolate(third)

@@ -104,7 +104,8 @@ type recorder struct {
 	operations map[string][]porcupine.Operation // by customer
 }
 
-// recordedCustomers is enough to bound the operations of one customer that an outage makes concurrent. The search is exponential in those.
+// recordedCustomers is how many customers the operations are spread over. An outage makes many operations concurrent, and the checker's search is
+// exponential in the concurrent operations of one customer.
 const recordedCustomers = 3
 
 func (r *recorder) randomOperation() (*call, func(*call)) {

@@ -40,7 +40,7 @@ type zombie struct {
 	dir   string
 }
 
-// useUpNames makes a node apply configs with new limit names until it has no room for another name, and then applies limits again.
+// useUpNames makes a node apply configs with new limit names until it has no room for another name, and then applies the given limits again.
 func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
 	for i, full := 0, false; !full; i++ {
 		var names []crdt.Definition
@@ -151,7 +151,7 @@ func copyFiles(to, from string) error {
 	if err := os.MkdirAll(to, 0o755); err != nil {
 		return err
 	}
-	for _, e := range entries { // by name, so the journal comes before the snapshots that replace it
+	for _, e := range entries { // in order of their names, so the journal is copied before the snapshots that may replace it meanwhile
 		if e.IsDir() {
 			if err := copyFiles(filepath.Join(to, e.Name()), filepath.Join(from, e.Name())); err != nil {
 				return err

@@ -143,7 +143,8 @@ func TestTheDeathOfNonVotersChangesNothing(t *testing.T) {
 	})
 }
 
-// Some non-voter is always dead and listed, and another has just started.
+// Non-voters come and go so fast that one is always dead but still listed, and another has just started. That must not delay the removal of dead members,
+// or a new voter's vote.
 func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		first, dead, added := f.Machines[0], f.Machines[2], f.Add("r")
@@ -170,7 +171,7 @@ func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	})
 }
 
-// One voter and all non-voters are most of the members, and have wrong clocks.
+// One voter and all non-voters together are more than half of the members, and their wall clocks are wrong. They must not count as a majority.
 func TestNonVotersMakeNoMajority(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		f.ahead["app03"], f.ahead["app04"], f.ahead["app05"], f.ahead["app06"] = time.Hour, time.Hour, time.Hour, time.Hour
@@ -199,7 +200,8 @@ func TestNonVotersMakeNoMajority(t *testing.T) {
 	})
 }
 
-// Two non-voters are cut off together for so long that they are removed. Close reports a Run that has failed.
+// Two non-voters are cut off together for so long that they are removed, and must catch up when they return. If that made Node.Run fail, closing the
+// cluster would report it.
 func TestRemovedNonVotersReturnAndCatchUp(t *testing.T) {
 	playFleet(t, 1, func(f *fleet) {
 		voter, apps := f.Machines[:1], f.startNonVoters(2)
@@ -211,7 +213,7 @@ func TestRemovedNonVotersReturnAndCatchUp(t *testing.T) {
 			f.sleep(20 * time.Second)
 			f.want(voter, 1, voter...)
 			f.mustTake(voter[0], "quota", "bob"+key, 100, true)
-			if round == 1 { // the roster of the others changes, so they send it with every frame
+			if round == 1 { // change the cut-off side's member list, so that its nodes send the list with every frame
 				f.stop(apps[1])
 				apps = apps[:1]
 			}
@@ -299,7 +301,8 @@ func TestVotersRestartWhileDeadNonVotersAreListed(t *testing.T) {
 	}
 }
 
-// Each reservation is made before the one before it is confirmed, so gossip never sends the bucket.
+// A strict key always has an unconfirmed reservation, because each is made before the previous one is confirmed. A non-voter must still see the key's usage
+// grow.
 func TestANonVoterFollowsABusyStrictKey(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		coordinator, app := f.roles()[0], f.startNonVoters(1)[0]

@@ -18,8 +18,8 @@ import (
 // The promise does not apply while the members change.
 const (
 	promiseAfter = 10 * time.Second
-	outageBefore = 5 * time.Second // the others have noticed that a voter is unreachable
-	copiedWithin = 3 * time.Second // a node that follows a coordinator for so long has its data and its voters
+	outageBefore = 5 * time.Second // after this time, the other nodes have noticed that a voter is unreachable
+	copiedWithin = 3 * time.Second // a node that has reached the leader for this long has copied its data and its list of voters
 )
 
 // promise checks liveness. It derives what to expect from the injected faults, and not from the nodes' own view of their majority.
@@ -30,7 +30,7 @@ type promise struct {
 	intact    since[*sim.Machine]
 	following since[*sim.Machine]
 	together  since[[2]*sim.Machine]
-	proposed  []*sim.Machine // the voters of the coordinator
+	proposed  []*sim.Machine // the voters that the leader lists
 	unchanged time.Duration  // since when the voters have been unchanged
 	looked    time.Duration
 	degraded  bool
@@ -58,7 +58,8 @@ func (s since[K]) lasted(key K, d time.Duration) bool {
 	return holds && time.Since(began) >= d
 }
 
-// watchPromise makes sleep and take check the promise. The story must not lose packets, break disks or start a second cluster.
+// watchPromise makes strictCluster.sleep and strictCluster.take check the liveness promise described above. The test must not lose packets, break disks or
+// start a second cluster, because the checker does not model those faults.
 func (c *strictCluster) watchPromise() {
 	c.clients.Wait()
 	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{},
@@ -120,7 +121,7 @@ func (p *promise) votersOf(m *sim.Machine) (voters []*sim.Machine, pending bool)
 	return voters, pending
 }
 
-// followVoters notes who has copied from the coordinator, and who the voters are.
+// followVoters updates which machines have reached the leader for long enough to have its data, and which machines are the voters.
 func (p *promise) followVoters() {
 	c := p.c
 	var coordinator *sim.Machine

@@ -76,7 +76,7 @@ func (c *strictCluster) restartsInAnOutage() {
 	c.sleep(promiseAfter + strictDeadline)
 }
 
-// lostDiskAndReplacement leaves the latest decisions only on voters that are unreachable, and offers new nodes for their votes.
+// lostDiskAndReplacement leaves the latest decisions only on voters that are unreachable, and then starts new nodes that could take over their votes.
 func (c *strictCluster) lostDiskAndReplacement() {
 	majority := c.loseMinority(c.isolate)
 	c.sleep(oneOf[time.Duration](c, 1, 3, 7) * time.Second)
@@ -120,7 +120,8 @@ func (c *strictCluster) shiftingFaults() {
 	}
 }
 
-// A voter that does not reach the leader stays a member when it stops. The log must then count it too, before it has caught up again.
+// A voter that cannot reach the leader stays a member when it stops. After its restart it must count toward the Raft majority, even before it has caught
+// up.
 func TestAVoterThatStopsWithoutLeavingKeepsItsVoteInTheLog(t *testing.T) {
 	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
 		all := c.roles()
@@ -174,7 +175,7 @@ func (c *strictCluster) wantFilled(m *sim.Machine, prefix string, items int) {
 	}
 }
 
-// The successor has 200,000 items, and misses the last 1,000 when the coordinator crashes. Later it restarts.
+// The next leader has 200,000 strict buckets and reservations, and lacks the last 1,000 when the current leader crashes. Later it restarts.
 func TestALargeMajorityDecides(t *testing.T) {
 	long(t)
 	playStrict(t, 1, 3, largeYAML, func(c *strictCluster) {
@@ -239,8 +240,8 @@ func TestNodesLeaveTogetherIfAMajorityRemains(t *testing.T) {
 	})
 }
 
-// In these histories, the successor reaches the coordinator only through a peer (396), the coordinator keeps only a minority (363), or
-// its majority moves during a request (303).
+// These seeds each produce a partial cut: the next leader reaches the current one only through a peer (396), the leader reaches only a minority (363), or
+// the majority that it reaches changes during a request (303).
 func TestAPartialCutDelaysNoRequestBeyondItsDeadline(t *testing.T) {
 	long(t)
 	for _, seed := range []uint64{396, 363, 303} {

@@ -129,7 +129,8 @@ func TestARenamedNodeWaitsUntilItsJoinListIsCorrected(t *testing.T) {
 	})
 }
 
-// The member list has one voter, but another node has saved it.
+// A renamed node may take the place of a cluster's sole voter only if it has that voter's data directory. Here it has the directory of another node, whose
+// saved member list also shows one voter.
 func TestOnlyTheVotersOwnDirectorySucceedsIt(t *testing.T) {
 	for _, how := range []string{"left", "sidecar", "left, older file", "sidecar, older file"} {
 		t.Run(how, func(t *testing.T) {

@@ -215,7 +215,8 @@ func TestANodeThatStartsWithoutAMajorityStillWaitsForItsVote(t *testing.T) {
 	})
 }
 
-// A voter cannot save its part in a replacement, so the vote that seems possible never comes.
+// One voter cannot write its votes file, so it cannot agree to replace a dead member. The new node's vote seems possible but never comes, and its wait for
+// that vote must still end.
 func TestTheWaitForAVoteIsBounded(t *testing.T) {
 	var dirs []string
 	tune := func(c *config.Config) error {

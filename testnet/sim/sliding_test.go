@@ -52,10 +52,12 @@ func TestOneSlidingWindowOnThreeNodes(t *testing.T) {
 	}
 }
 
-// With more than eight writers in a bucket, gossip sends single slots instead of the whole bucket. Each slot must bring its writer's cells.
+// With more than eight writers in a bucket, gossip sends single slots instead of the whole bucket. Each slot must bring its writer's cells, the entries in
+// which a sliding window logs recent takes.
 func TestTenWritersAgreeOnASlidingWindow(t *testing.T) {
 	long(t)
-	// The load is half of the refill rate, so the token bucket behind the window stays full and only the cells have the usage.
+	// A sliding window is a token bucket plus a log of recent takes. The load is half of the refill rate, so the token bucket stays full and only the log
+	// has the usage.
 	const window = 20 * time.Second
 	d := slidingLimit(key.Limit, 2000, window)
 	play(t, sim.Config{Seed: 1, Limits: []crdt.Definition{d}}, func(t *testing.T, c *sim.Cluster) {

@@ -17,7 +17,7 @@ import (
 
 // In all tests of this file, playStrict also fails the test if more was allowed than a limit permits.
 
-// wantWaiting checks that a node is ready, denies an unused offer at once, and says why.
+// wantWaiting checks that a node is ready, but at once denies a strict take from an unused key, and explains what it is waiting for.
 func (c *strictCluster) wantWaiting(m *sim.Machine, why string) {
 	c.t.Helper()
 	began := c.Now()
@@ -258,7 +258,7 @@ func TestAStopDoesNotRepayAStrictChargeThatFollowsIt(t *testing.T) {
 		c.sleep(time.Minute)
 		c.start(all[0])
 		for charge := func() error { _, err := all[0].Node.Charge("tokens", "ann", 900); return err }; charge() != nil; {
-			c.sleep(100 * time.Millisecond) // until it has given up on learning the time from others
+			c.sleep(100 * time.Millisecond) // retry until the node stops waiting to learn the time from its peers
 		}
 		charged := c.Now()
 		c.start(all[1])
@@ -273,7 +273,8 @@ func TestAStopDoesNotRepayAStrictChargeThatFollowsIt(t *testing.T) {
 	})
 }
 
-// Erasures are compared with the marks of strict buckets, but have readings of the quorum clock.
+// The clock of strict limits must stay level with the quorum clock. An erasure is dated by the quorum clock, and that date is compared with the strict
+// clock's reading in each strict bucket.
 func TestRestartsDoNotSeparateTheStrictClockFromTheQuorumClock(t *testing.T) {
 	playStrict(t, 1, 1, strictYAML, func(c *strictCluster) {
 		m := c.Machines[0]
@@ -341,7 +342,8 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 			all := c.roles()
 			repair := c.breakDisk(all[role])
-			// A leader that cannot apply the next term does not learn what became of its own open take, so it must not repeat it.
+			// This leader's disk fails while its take is in progress, so it never learns whether the take was committed. It must not retry the take itself,
+			// so an undecided one leaves the token for the caller.
 			if role == 0 && c.take(all[0].Node, "offer", "open", 1).Undecided {
 				c.mustRedeem(all[0], "open")
 			}
@@ -356,7 +358,7 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 			}
 			repair()
 			c.sleep(3 * time.Second)
-			c.kill(c.roles()[0]) // the repaired node counts again
+			c.kill(c.roles()[0]) // electing a new leader needs the vote of the repaired node
 			c.recover()
 		})
 	}
@@ -366,7 +368,7 @@ func TestARestartBesideAFailingDiskKeepsStrictLimits(t *testing.T) {
 	for _, noticed := range []bool{true, false} {
 		threeRoles(t, func(c *strictCluster, _, restarted, failing *sim.Machine) {
 			c.breakDisk(failing)
-			if noticed { // otherwise it becomes one of only two voters
+			if noticed { // if the failure is not yet noticed, the failing node is one of only two voters during the restart
 				c.take(failing.Node, "offer", "reveals the failure", 1)
 				c.sleep(time.Second)
 			}
@@ -377,7 +379,8 @@ func TestARestartBesideAFailingDiskKeepsStrictLimits(t *testing.T) {
 	}
 }
 
-// The node with the failing disk cannot save the new voters, so it repeats an old status.
+// A node whose disk fails cannot save the new list of voters, so it keeps reporting an old status. That must not keep the others from replacing a dead
+// leader.
 func TestAFailingDiskDoesNotVouchForADeadCoordinator(t *testing.T) {
 	playStrict(t, 1, 5, strictYAML, func(c *strictCluster) {
 		all := c.roles()
@@ -392,7 +395,7 @@ func TestAFailingDiskDoesNotVouchForADeadCoordinator(t *testing.T) {
 
 func TestTheSurvivorOfAScaleDownJournalsWhatItHeard(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
-		c.Links([]*sim.Machine{third}, c.Machines, delay(400*time.Millisecond)) // so that the others are gone before it can copy from them
+		c.Links([]*sim.Machine{third}, c.Machines, delay(400*time.Millisecond)) // so that the other nodes stop before the third copies their state
 		c.sleep(2 * time.Second)
 		c.mustRedeem(successor, "ann") // the third node gets it by gossip
 		c.sleep(500 * time.Millisecond)

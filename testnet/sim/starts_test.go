@@ -57,7 +57,7 @@ func TestStrictLimitsHoldWhenNodesStart(t *testing.T) {
 	})
 }
 
-// billing sends each top-up of one token until two requests have succeeded.
+// billing buys top-ups of one token. It repeats each until two requests have succeeded, to check that the repetition does not count.
 type billing struct {
 	*strictCluster
 	sent int
@@ -193,7 +193,8 @@ func (c *strictCluster) wipeWithoutList() {
 	c.sleep(4 * time.Second)
 }
 
-// foundAnother starts a separate cluster, which decides a request and goes through some terms. It cannot reach the others until they are healed.
+// foundAnother starts a separate cluster, which decides a request and goes through some Raft terms. It is cut off from the first cluster until the caller
+// heals the links.
 func (c *strictCluster) foundAnother(size, restarts int) (others []*sim.Machine) {
 	old, store := slices.Clone(c.Machines), c.store
 	c.store = nil // a shared store would give the new cluster the old one's usage
@@ -232,7 +233,7 @@ func (c *strictCluster) meetAnotherCluster() {
 	c.stop(others[0])
 	c.startWith(others[0], append(slices.Clone(others), link)...)
 	c.awaitDecision(others[0])
-	if oneOf(c, true, false) { // the first to meet them has missed decisions
+	if oneOf(c, true, false) { // sometimes, the old node that meets the new cluster first has missed some decisions
 		c.note("cut off %s", link.Name)
 		c.Cut([]*sim.Machine{link}, old)
 		c.pause(3 * time.Second)

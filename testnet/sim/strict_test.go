@@ -60,7 +60,7 @@ func (c *strictCluster) partition() {
 	a, b := slices.Concat(rest[:with], []*sim.Machine{first}), rest[with:]
 	switch c.random.IntN(5) {
 	case 0:
-		a = []*sim.Machine{first} // the others reach both sides
+		a = []*sim.Machine{first} // cut off only this machine from b, so that the remaining machines reach both sides
 	case 1:
 		a, b = b, a
 		fallthrough

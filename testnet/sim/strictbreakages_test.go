@@ -2,7 +2,8 @@ package sim_test
 
 import "testing"
 
-// strictBreakages each remove one rule of the protocol of strict limits. law is a part of the failure that the story must report.
+// strictBreakages are source edits that each remove one rule of the protocol of strict limits. The field story names the test that must then fail, and the
+// field law is text that its failure must contain.
 var strictBreakages = []breakage{
 	// The log.
 	{name: "publishing before the commit", law: "misbilled: ", story: "TestAnInvoiceOmitsARefundedTake",

@@ -42,7 +42,7 @@ func (c *strictCluster) mustRedeem(m *sim.Machine, key string) {
 	}
 }
 
-// keepTrying asks a node for the same offer again and again.
+// keepTrying repeatedly asks a node for the single token of one key of the limit "offer".
 func (c *strictCluster) keepTrying(m *sim.Machine, key string, d time.Duration) {
 	for end := c.Now() + d; c.Now() < end; c.sleep(20 * time.Millisecond) {
 		c.take(m.Node, "offer", key, 1)
@@ -66,7 +66,8 @@ func TestTwoOfFiveVotersReleaseNothing(t *testing.T) {
 	})
 }
 
-// The follower sends its batch again, because the entry is late or because the leader has changed.
+// A follower forwards a take to the leader again, because the commit is slow or the leader has changed. The take must count once, even without an
+// idempotency key.
 func TestATakeWithoutAKeyCountsOnce(t *testing.T) {
 	for name, fault := range map[string]func(c *strictCluster, leader, origin *sim.Machine){
 		"a slow leader": func(_ *strictCluster, leader, _ *sim.Machine) { setSyncTime(leader, 600*time.Millisecond) },
@@ -175,7 +176,7 @@ func TestStrictStateOutlivesAllItsVoters(t *testing.T) {
 			c.stop(old)
 		}
 		c.sleep(10 * time.Second)
-		c.kill(c.roles()[0]) // the new nodes have the votes
+		c.kill(c.roles()[0]) // only the votes of the new nodes can elect the next leader
 		c.recover()
 		for _, old := range c.Machines[:3] {
 			c.keepTrying(c.roles()[1], old.Name, time.Millisecond)

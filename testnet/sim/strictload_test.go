@@ -34,7 +34,7 @@ type strictCluster struct {
 	*sim.Cluster
 	t       *testing.T
 	random  *rand.Rand
-	loaded  bool // sleep sends random requests
+	loaded  bool // if true, the sleep method sends random requests
 	probes  int
 	clients sync.WaitGroup
 	log     []string
@@ -57,7 +57,7 @@ type strictCluster struct {
 
 type strictBucket struct{ limit, key string }
 
-// grant is an allowed request. It was decided at some moment from start to end.
+// grant is an allowed request. It was decided at some moment between the times in the fields start and end.
 type grant struct {
 	start, end time.Duration
 	tokens     int64
@@ -168,7 +168,7 @@ func (c *strictCluster) request(random *rand.Rand) {
 
 const offerEvery = 150 * time.Millisecond
 
-// offerAtRisk returns a new offer, or one from just before an earlier fault.
+// offerAtRisk returns a key of the limit "offer": a new one, or one that was used just before an earlier fault, which may have lost its take.
 func (c *strictCluster) offerAtRisk(random *rand.Rand) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -264,7 +264,9 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	c.timed(func() {
 		n := c.anyNode(random)
 		if s, err := n.Settle(id, used); err == nil && s.Applied && !c.isKilled(n) && c.Now() < expires {
-			g.kept = used // otherwise the estimate may have been given back first, and the usage becomes debt
+			// The usage counts against the capacity only if it was settled in time. After the expiry, the estimate may have been refunded and spent by
+			// others, and the late usage is allowed to become debt.
+			g.kept = used
 		}
 	})
 }
@@ -285,7 +287,7 @@ func (c *strictCluster) recover() {
 	c.sleep(time.Second) // a node that started without a coordinator was ready before it could copy the state
 }
 
-// decides reports whether a node allows an offer that nobody has used.
+// decides reports whether a node allows a strict take from an unused key of the limit "offer".
 func (c *strictCluster) decides(m *sim.Machine) bool {
 	if !m.Fit() {
 		return false

@@ -26,7 +26,8 @@ func (c *strictCluster) wantAdvice(m *sim.Machine, command string) {
 	}
 }
 
-// replaceOnlyHolder lets holder and wiped allow an offer without lagging. Then wiped loses its disk, and a new node gets the vote of holder.
+// replaceOnlyHolder lets the first two machines allow a take while the third is cut off. Then the second loses its disk, so only the first has the take.
+// The first is cut off, and a new node gets its vote. The cluster must wait for it instead of allowing the token again.
 func (c *strictCluster) replaceOnlyHolder(holder, wiped, lagging *sim.Machine) {
 	c.isolate(lagging)
 	c.sleep(2 * time.Second)
@@ -46,7 +47,7 @@ func (c *strictCluster) replaceOnlyHolder(holder, wiped, lagging *sim.Machine) {
 }
 
 func TestAReplacedVoterWithTheOnlyCopyIsAwaited(t *testing.T) {
-	for first := range 3 { // the coordinator plays each role
+	for first := range 3 { // the leader takes each of the three roles in turn
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 			all := c.roles()
 			lagging := all[(first+2)%3]

@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// The short window has many periods that end during a fault. The long one outlasts an election, so a new leader needs the old leader's cells.
+// The short window ends many times during a fault. The long one outlasts an election, so a new leader needs the old leader's log of recent takes.
 const strictSlidingYAML = strictYAML + `
   - {name: short, key: user, capacity: 4, window: 1s, sliding: true, strict: true}
   - {name: long, key: user, capacity: 10, window: 8s, sliding: true, strict: true}
@@ -156,7 +156,7 @@ func (c *slidingCluster) takeAtRandom(random *rand.Rand) {
 	})
 }
 
-// crashAll crashes all nodes at once, so that the cells have to come from their disks.
+// crashAll crashes all nodes at once, so that the sliding windows' logs of recent takes must be restored from disk.
 func (c *slidingCluster) crashAll() {
 	all := c.roles()
 	for _, m := range all {
@@ -191,7 +191,7 @@ func (c *slidingCluster) checkWindows() {
 	}
 }
 
-// tokensBetween returns the tokens of the grants that started at or after from, and ended before to.
+// tokensBetween returns the tokens of the grants that both started and ended within the interval [from, to).
 func tokensBetween(grants []*grant, from, to time.Duration) (tokens int64) {
 	for _, g := range grants {
 		if g.start >= from && g.end < to {

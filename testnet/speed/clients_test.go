@@ -35,7 +35,8 @@ const (
 	tokenLines = "api: {token_env: " + tokenEnv + "}\n"
 )
 
-// clientCalls has the start of each request in testdata/CLIENT.http: a take, a described take, a reservation and its settlement.
+// clientCalls has the start of each request in testdata/CLIENT.http: a take, a take that describes an HTTP request as middleware does, a reservation and
+// its settlement.
 var clientCalls = []string{"POST /v1/take/one/", "POST /v1/take/writes", "POST /v1/reserve/", "POST /v1/settle/"}
 
 // The real clients stay on the fast path, and send the requests that BenchmarkHTTP replays.
@@ -70,7 +71,7 @@ func TestClientsUseTheFastPath(t *testing.T) {
 					return nil
 				}
 			}
-			// The clients have their default timeout, as another one changes their headers. A busy machine can exceed it.
+			// The clients keep their default timeout, because another value would change their headers. A busy machine can exceed that timeout, so retry.
 			sent, err := record(t, at.HTTP, call)
 			for began := time.Now(); err != nil && time.Since(began) < time.Minute; time.Sleep(time.Second) {
 				t.Log("retrying:", err)
@@ -108,7 +109,7 @@ func callFromGo(ctx context.Context, url string) error {
 	if w.Code != http.StatusNotFound { // the middleware refunds a 404
 		return fmt.Errorf("middleware: %d %s", w.Code, w.Body)
 	}
-	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r) // the one that is replayed
+	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r) // the benchmark replays this take
 	reservation, err := c.Reserve(ctx, "one", user, 5, 0)
 	if err != nil {
 		return err
@@ -178,7 +179,7 @@ func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url st
 			}
 		}
 	}
-	if err == nil && last[len(last)-1] == "" { // a reservation scope does not report a failed settlement
+	if err == nil && last[len(last)-1] == "" { // the clients do not report a failed settlement, so check that one was sent
 		err = errors.New("the reservation was not settled")
 	}
 	return strings.Join(last, ""), err

@@ -60,8 +60,8 @@ var (
 	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients, and a seventh in BenchmarkProxied")
 )
 
-// wrkScript sends the requests of 100,000 users in a random order. Each has its number in place of 123. A request that names the user twice
-// may end with one of 1,000 orgs, in place of ORG.
+// wrkScript sends the requests of 100,000 users in a random order. In the request template, it replaces u123 by the user's name. A template that has u123
+// twice may also have ORG after them, which becomes the number of one of 1,000 orgs.
 const wrkScript = `
 local template, users, n = (%q):gsub("%%%%", "%%%%%%%%"):gsub("u123", "u%%%%d"):gsub("ORG", "%%%%d"), {}, 0
 function init()
@@ -133,18 +133,19 @@ func BenchmarkHTTP(b *testing.B) {
 	}
 }
 
-// compare runs the servers alternately, and reports the ratio of their CPU time per request. It returns the nanoseconds per request in each round:
-// for nginx, for the nodes, and for a separate set of nodes under each wrk script in more.
+// compare runs the servers alternately, and reports the ratio of their CPU time per request. It returns the nanoseconds per request in each round: for
+// nginx, for the nodes, and for a separate set of nodes under each additional wrk script.
 func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
 	writeFile(b, dir, "cert.pem", cert)
 	writeFile(b, dir, "key.pem", key)
 	servers := []*server{d.startNginx(b, dir), d.startNodes(b, dir)}
-	for range more { // so that no load pays for the snapshots and garbage of another
+	for range more { // each script gets its own nodes, so that it does not pay for the snapshots and garbage of another
 		servers = append(servers, d.startNodes(b, b.TempDir()))
 	}
-	asGet := strings.Replace(request, "POST ", "GET ", 1) // empty_gif rejects a POST, and return would skip limit_req
+	// nginx gets a GET, because its empty_gif directive rejects a POST. Its return directive would accept one, but skips limit_req.
+	asGet := strings.Replace(request, "POST ", "GET ", 1)
 	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
 	load, rest := *roundTime, time.Duration(0)
 	if d.nodes > 1 {

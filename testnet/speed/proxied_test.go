@@ -48,8 +48,8 @@ server {
 // BenchmarkProxied measures the CPU time of nginx and a node together for a request that nginx passes to an API. They share one core. wrk and
 // the API run on the other one, and are not counted. Each ratio is the median of its values in short interleaved rounds.
 //
-// Two identical processes can differ by 7% for as long as they run, so each round starts new ones. The row "batch" connects over TCP to the node
-// that has a socket, which separates the effect of its scheduling policy.
+// Two identical processes can differ by 7% for as long as they run, so each round starts new ones. A node with a Unix socket also switches to the
+// SCHED_BATCH scheduling policy. The row "batch" connects to that node over TCP, to measure the policy's effect without the socket's.
 func BenchmarkProxied(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset", "timeout")
 	api := startSite(b, "1", "server { listen 127.0.0.1:8000; return 200 ok; }")

@@ -28,7 +28,7 @@ groups:
   llm: [provider, own]
 `
 
-// batch is a driver with 256 open files, and a node that it calls without a proxy.
+// batch holds a client driver that is limited to 256 open files, and a node that the driver calls without a proxy.
 type batch struct {
 	*driver
 	t    *testing.T
@@ -62,7 +62,7 @@ func (b *batch) call(line, want object) object {
 	return got
 }
 
-// start makes the driver begin reservation scopes in the background, each of which can wait for ten minutes.
+// start makes the driver run jobs in the background. Each job makes a reservation, and may wait ten minutes for its turn.
 func (b *batch) start(line object) {
 	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 600_000, 600_000
 	b.call(line, nil)
@@ -74,7 +74,7 @@ func (b *batch) awaitEnded(jobs int) (served []string) {
 	var got object
 	for ended := 0.0; ended < float64(jobs); ended = got["ended"].(float64) {
 		b.node.Eventually(patience, fmt.Sprintf("more than %v of %d jobs end", ended, jobs), func() bool {
-			time.Sleep(250 * time.Millisecond) // the reply may be long
+			time.Sleep(250 * time.Millisecond) // poll slowly, because the reply lists every served job
 			got = b.call(object{"op": "progress"}, object{"denied": 0.0, "errors": 0.0})
 			return got["ended"].(float64) > ended
 		})
@@ -112,7 +112,8 @@ func TestABatchOf10000WaitsInTheClient(t *testing.T) {
 	runBatch(t, 10_000, 2_000)
 }
 
-// runBatch queues jobs for 50 tenants while the test holds all tokens, and then an urgent job. The blocking client needs a thread for each.
+// runBatch queues jobs for 50 tenants while the test holds all tokens, and then an urgent job. A blocking client needs a thread for each job, so it gets
+// its own count, the parameter threads.
 func runBatch(t *testing.T, jobs, threads int) {
 	const tenants, further = 50, 24
 	capacity := func(driver string) int {

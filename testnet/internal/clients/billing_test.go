@@ -156,7 +156,7 @@ func (l *ledger) use(t *testing.T, d *driver, caller string, random *rand.Rand) 
 			served = 0
 			break
 		}
-		if random.IntN(6) == 0 { // it is renewed
+		if random.IntN(6) == 0 { // sometimes work for so long that the client renews the reservation
 			do(object{"op": "report", "cost": cost / 2})
 			time.Sleep(time.Duration(600+random.IntN(900)) * time.Millisecond)
 		}

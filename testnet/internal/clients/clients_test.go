@@ -79,7 +79,7 @@ type step struct {
 	Requests map[string][]any // by endpoint, or "" for all: how many requests each proxy has seen; see matches
 	Skipped  []int            // the most requests that each proxy has seen, apart from one probe per skipFor
 
-	// By limit, what the nodes eventually report for $K. Counted excludes what is reserved.
+	// The usage and the reserved amounts that the nodes must eventually report for the scenario's key, by limit. Counted excludes what is reserved.
 	Counted, Reserved object
 }
 
@@ -110,7 +110,7 @@ func TestClients(t *testing.T) {
 	t.Run("killed node", func(t *testing.T) { loseNode(t, nodes, (*process.Node).Kill) })
 }
 
-// reserveWhileFrozen runs a scope whose first attempt reaches a frozen node. That node must hold nothing after it wakes.
+// reserveWhileFrozen makes a reservation whose first attempt reaches a paused node. After that node resumes, no tokens may stay reserved.
 func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
 	d, key := startDriver(t, drivers["go"], nodes), newKey()
 	defer d.stop(t)
@@ -120,7 +120,7 @@ func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
 	defer resume()
 	d.send(t, object{"op": "reserve", "limit": "chat", "keys": object{"org": key, "user": key}, "amounts": object{"tokens": 100, "cents": 50}, "ttl_ms": 600000})
 	tokens, requests := 0.0, any([]any{0.0, 1.0}) // the request counts only if a node allows it
-	if d.receive(t)["allowed"] == true {          // the others may deny it while a node is missing
+	if d.receive(t)["allowed"] == true {          // the other nodes may deny the request while a node is missing
 		tokens, requests = 100, 1.0
 		d.send(t, object{"op": "exit", "how": "return"})
 		d.receive(t)
@@ -179,7 +179,7 @@ func playAll(t *testing.T, command []string, nodes []*process.Node, scenarios []
 					}
 					play(t, d, nodes, scenarios[i-1])
 				})
-				if !passed && d != nil { // it may be in the middle of a call
+				if !passed && d != nil { // after a failure, the driver may be stuck in a call, so start a new one
 					d.stop(t)
 					d = nil
 				}

@@ -77,7 +77,7 @@ func (d *driver) stop(t *testing.T) {
 	}
 }
 
-// connect replaces the proxies and creates a client. options overrides the default fields of new.
+// connect replaces the proxies and makes the driver create a client. The parameter options overrides the default fields of the driver's "new" operation.
 func (d *driver) connect(t *testing.T, options object) {
 	line := object{"op": "new", "timeout_ms": 20_000, "on_failure": "open"}
 	var urls []string
@@ -117,7 +117,7 @@ func (d *driver) receive(t *testing.T) (reply object) {
 	return reply
 }
 
-// expect checks the fields that want has, and that there is no other error.
+// expect checks that the reply got matches every field of want, and has no error unless want has one.
 func expect(t *testing.T, what string, got, want object) {
 	t.Helper()
 	if !matches(got, want) || !matches(got["error"], want["error"]) {

@@ -21,7 +21,7 @@ type goDriver struct {
 	out    *json.Encoder
 	client *client.Client
 
-	mu                    sync.Mutex // guards the progress of the scopes that start has begun
+	mu                    sync.Mutex // guards the progress of the background jobs that the "start" operation runs
 	served                []string
 	denied, failed, ended int
 }

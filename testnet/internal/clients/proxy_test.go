@@ -41,7 +41,7 @@ const (
 	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
 	unpaid    fault = "unpaid"    // accept a charge like a node without a leader, and lose it
-	keyless   fault = "keyless"   // the same, and ignore its key
+	keyless   fault = "keyless"   // like unpaid, and also ignore the idempotency key
 	accepted  fault = "accepted"  // respond to a settlement with a node's 202
 	orphaned  fault = "orphaned"  // like gone for settlements, and like drop for other requests
 	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
@@ -115,7 +115,7 @@ func (p *proxy) holdAfter(n int, hold <-chan struct{}) {
 	p.pass, p.hold = n, hold
 }
 
-// note counts a request and returns its fault, and what it has to wait for, if anything.
+// note counts a request, and returns the fault to apply to it. If the request must be held, it also returns the channel to wait for.
 func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	endpoint, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 	p.mu.Lock()

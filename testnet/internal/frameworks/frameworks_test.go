@@ -121,7 +121,7 @@ func TestMiddleware(t *testing.T) {
 					t.Run(s.Name, func(t *testing.T) { play(t, a, s, flavor != "embedded", n) })
 				}
 			}
-			// checkClients forges X-Forwarded-For from a private address, which looks like a proxy that is not trusted.
+			// One extra warning is allowed: checkClients forges X-Forwarded-For from a private address, which the middleware reports as an untrusted proxy.
 			if log := a.log.String(); strings.Count(log, "\n") != 1+min(1, strings.Count(log, "their proxy is not trusted")) {
 				t.Errorf("want one warning in the log:\n%s", log)
 			}

@@ -35,7 +35,7 @@ var (
 	}
 )
 
-// honest returns a target that it has not returned before.
+// honest returns a new request target that is odd but harmless: no server reads it as a limited route or a denied value.
 func (g *speller) honest() (s spelling) {
 	for s.target == "" || g.seen[s] {
 		s = spelling{"POST", g.pick(honestRoots)}

@@ -85,11 +85,11 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 	}
 }
 
-// checkOrdinaryTargets checks that only the limit private counts the ordinary targets, both in the middleware and in a proxy check.
+// checkOrdinaryTargets checks that ordinary targets are counted only by the limit named "private", both in the middleware and in a proxy check.
 func checkOrdinaryTargets(t *testing.T, addr, node string) {
 	for _, target := range ordinaryTargets {
 		s := spelling{"POST", target}
-		// A router may reject a target before the middleware runs, so there private can be missing.
+		// A router may reject a target before the middleware runs, so the direct response may lack the limit "private".
 		direct, checked := s.send(t, addr).limits(), s.check(t, node).limits()
 		if want := []string{"private"}; !slices.Equal(checked, want) || direct != nil && !slices.Equal(direct, want) {
 			t.Errorf("%s is counted by %v in the middleware, and by %v in a check", s, direct, checked)
