@@ -34,7 +34,7 @@ const (
 var mutations = []mutation{
 	{"resolve group members", serviceFile, "\treturn limits, nil\n", "\treturn limits[:1], nil\n"},
 	{"normalize a single key", keyFile, "k := fromText(s, text, (*Part).fromPath)", "k := OfBucket(s, text)"},
-	{"normalize named keys", keyFile, "Value(s, i, values[i], buf)", "values[i], nil"},
+	{"normalize named keys", keyFile, "Value(s, i, value, buf)", "value, nil"},
 	{"block", drawFile, forCustomer, "a.Limit, _ = a.Limit.ForCustomer("},
 	{"block on the fast path", takeFile, "if b.customer.Blocked {", "if false {"},
 	{"exempt", drawFile, "a.Limit.ExemptsCustomer(k.Parts())", "false"},
@@ -74,7 +74,7 @@ var mutations = []mutation{
 	{"lower-case a value", "internal/key/normalize.go", "value = strings.ToLower(value)", ""},
 	{"lower-case a single key", "internal/key/normalize.go", "return strings.ToLower(value)", "return value"},
 	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
-	{"block a network", "limit/network.go", "if !l.plans.customers.HasBlockedNetworks() {", "if true {"},
+	{"block a network", "limit/network.go", "if shortest == 0 || shortest >= own.bits {", "if shortest >= 0 {"},
 	{"end a block", "plan/temporary.go", "c.endDue(now)", ""},
 	{"end an override", plansFile, "stored.AsOf(cmp.Or(at, now))", "stored.AsOf(cmp.Or(at, now-now))"},
 	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
