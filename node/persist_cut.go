@@ -16,8 +16,8 @@ func (s keptSegments) Pack(ctx context.Context, which []int, emit func(segment i
 	return s.keeper.n.packCut(ctx, s.Segments, which, emit)
 }
 
-// packCut is Segments.Pack with a reserve.Cut. Records that change during packing are added to the last batch of their kind, regardless of their
-// segment, because a separate batch would cost another write.
+// packCut is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. Records that
+// change during packing are added to the last batch of their kind, regardless of their segment, because a separate batch would cost another write.
 func (n *Node) packCut(ctx context.Context, g *replica.Segments, which []int, emit func(segment int, batch []byte) error) error {
 	cut := reserve.BeginCut(n.Reservations, segment.MaxPayload)
 	defer cut.End()

@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// A node that has left the cluster owns every segment, so its final snapshot is a complete copy of the data. Non-voters stop too often to afford that.
-// They hand their changes over to a voter, which saves them together with its own.
+// Snapshots are divided into segments, which the members share out among themselves to save. A node that has left the cluster is responsible for
+// every segment, so its final snapshot is a complete copy of the data. Non-voters stop too often to afford that. They hand their changes over to a
+// voter, their successor, which saves the changes together with its own.
 
 const (
 	handoverTimeout = 2 * time.Second // after this time, the node gives up and writes its own final snapshot
@@ -25,7 +26,8 @@ type keptSegments struct {
 	keeper *keeper
 }
 
-// Owns reports whether this node must save a segment. It returns false for all segments while the node's successor is a member.
+// Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
+// node's changes, its successor, is still a member.
 func (s keptSegments) Owns(segment int) bool {
 	_, handedOver := memberByWriter(s.View(), s.keeper.successor.Load())
 	return !handedOver && s.Segments.Owns(segment)
@@ -48,7 +50,7 @@ func (k *keeper) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	stopped := time.Now()
-	// A gossip round that began after the stop has queued the last changes.
+	// Wait for a gossip round that began after the node stopped serving, because that round has queued the last changes for the peers.
 	queued := k.awaitView(ctx, func(v *gossip.View) bool { return v.At.After(stopped) })
 	if queued == nil {
 		return

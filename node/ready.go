@@ -58,7 +58,7 @@ type majorityLog struct {
 	said string    // the last message that was logged; "" if the node has had a majority since then
 }
 
-// logNoMajority logs what /readyz says once the majority has been missing for a lease, and whenever that text changes.
+// logNoMajority logs what /readyz says once the majority has been missing for the duration gossip.lease, and whenever that text changes.
 func (n *Node) logNoMajority(now time.Time) {
 	l := &n.majorityLog
 	if !n.lacksMajority() {

@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// After a restart, the refill clock adds the downtime late, and underestimates it. A token bucket loses about a second of refill that way, but a
-// short window would lose a whole reset. So a starting node continues from the last window of its previous run, and adds one step for each window
-// that has started since.
+// A short window (one under a minute) resets each time its stepClock takes a step, and that clock follows the refill clock. After a restart, the
+// refill clock adds the downtime late, and underestimates it. A token bucket loses about a second of refill that way, but a short window would lose a
+// whole reset. So a starting node continues from the last window of its previous run, and adds one step for each window that has started since.
 
 // stepAnchor relates a step of a stepClock to wall-clock time. The zero value means that there is no anchor.
 type stepAnchor struct {
@@ -75,9 +75,9 @@ func RestoreSteps(f *InForce, saved json.RawMessage) {
 	}
 }
 
-// InferStep derives the anchor of a short window from a stored bucket, for when RestoreSteps has none, as on a new disk or after an upgrade. mark is
-// the bucket's Mark, and stored and readings are the wall-clock time and the refill-clock readings at which the bucket was stored. It is for use
-// within this module.
+// InferStep derives the stepAnchor of a short window from a stored bucket, for when RestoreSteps has none, as on a new disk or after an upgrade. The
+// parameter mark is the step up to which the bucket was refilled (Bucket.Mark). The parameters stored and readings are the wall-clock time and the
+// refill-clock readings at which the bucket was stored. InferStep is for use within this module.
 func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Readings) {
 	c := l.step
 	if c == nil {
@@ -88,9 +88,9 @@ func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Read
 	length := int64(c.window.Length())
 	lead := a.Step - a.Reading
 	if a.Step%length != 0 || lead < -stepJitter || lead > length*3/2+2*stopLag {
-		return // the mark is from an earlier window or another definition
+		return // the bucket was last refilled in an earlier window, or under other settings
 	}
-	a.Reading += min(max(0, lead-length+stepJitter/2), stopLag) // so that it rounds up to the mark
+	a.Reading += min(max(0, lead-length+stepJitter/2), stopLag) // so that Reading rounds up to the bucket's step
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isNewer := a.Start > c.anchor.Start || a.Start == c.anchor.Start && a.Step > c.anchor.Step

@@ -21,7 +21,7 @@ type span struct {
 	spendable  float64   // the fraction of the quota that this side of a partition may spend
 
 	previous, next *Limit // see addWindows
-	beside         bool   // the limit is a quota's previous or next window, or a hidden lockout limit
+	beside         bool   // the limit is a quota's previous or next window, or the internal limit that stores lockouts
 }
 
 // keepsPrevious reports whether a quota keeps its previous window, for billing: it does if the window is a day or longer.
@@ -53,7 +53,7 @@ func (g *Registry) addWindows(l *Limit) {
 		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
 		g.setSeries(&other, nil)
-		if l.plans != nil { // so that grants are looked up for that window
+		if l.plans != nil { // so that top-ups are looked up for that window
 			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}, clients: l.plans.clients}
 		}
 		return &other
@@ -66,11 +66,12 @@ func (g *Registry) addWindows(l *Limit) {
 	}
 }
 
-// Previous returns the limit for a quota's previous window, or nil if the quota does not keep it. That limit includes the window's grants, but has no
-// plan variants.
+// Previous returns the limit for a quota's previous window, or nil if the quota does not keep it. That limit includes the window's top-ups, but has
+// no variants with the capacities of plans.
 func (l *Limit) Previous() *Limit { return l.Default().previous }
 
-// IsPresent reports whether takes use this limit's buckets. It is false for a quota's previous and next window, and for a hidden lockout limit.
+// IsPresent reports whether takes use this limit's buckets. It is false for a quota's previous and next window, and for the internal limit whose
+// buckets store another limit's lockouts.
 func (l *Limit) IsPresent() bool { return !l.beside }
 
 // Holding returns the limit that holds buckets of generation gen, which is l itself or its previous or next window. It returns nil if the generation
@@ -90,8 +91,8 @@ func (l *Limit) Holding(gen uint32) *Limit {
 	return nil
 }
 
-// HeldAt reports whether the quota kept buckets of generation gen at about the time at. If it did, and Holding now returns nil for gen, the window of
-// those buckets has ended since.
+// HeldAt reports whether the quota kept buckets of generation gen (the number that identifies a window) at about the given time. If the quota did,
+// and Holding now returns nil for gen, the window of those buckets has ended since.
 func (l *Limit) HeldAt(gen uint32, at time.Time) bool {
 	if l.Window == crdt.NoWindow {
 		return false
@@ -140,8 +141,9 @@ func (l *Limit) isLate(now time.Time, a *refill.Authority) bool {
 	return !now.Before(l.until) || l.start.Sub(now) > time.Minute || l.spendable < a.Speeds[l.Policy]
 }
 
-// Spread returns the delay to add to the Retry-After of a caller that waits for the next window. The delay ensures that this node's clock has ticked.
-// For windows of an hour or more, it has a random part, so that callers do not all return at once.
+// Spread returns the delay to add to the Retry-After of a caller that waits for the next window. A node starts a window only when its clock ticks,
+// and the delay ensures that this has happened. For windows of an hour or more, the delay has a random part, so that callers do not all return at
+// once.
 func (l *Limit) Spread() time.Duration {
 	length := l.Interval().Length()
 	switch {

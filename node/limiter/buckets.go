@@ -63,8 +63,8 @@ func (n *Limiter) PurgeErased() { n.store.PurgeErased() }
 // Erasure returns the latest erasure of the customers in a key. It also works for a limit that is not active.
 func (n *Limiter) Erasure(limit, key string) ledger.Erasure { return n.store.Erasure(limit, key) }
 
-// KeepsWindow reports whether the node still keeps the usage of a quota's window, either active or set aside by a config edit. The window's top-ups
-// must not expire while it does.
+// KeepsWindow reports whether the node still keeps the usage of a quota's window, either in active buckets or in buckets that are kept in case a
+// config edit is reverted. The window's top-ups must not expire while that usage is kept.
 func (n *Limiter) KeepsWindow(name string, window uint32) bool {
 	return n.store.KeepsWindow(name, window)
 }

@@ -16,7 +16,7 @@ import (
 // The arrays have one element per quota, in the order of limit.InForce.AppendChain. It is for use within this module.
 type Chain struct {
 	Spent              [crdt.MaxChain]int64 // the tokens taken from each quota
-	Former             *api.Spent           // for a replay or a refund: the shares of quotas that a config edit has removed from the chain
+	Former             *api.Spent           // for a retry or a refund: the shares of quotas that a config edit has removed from the chain
 	Capacity, ToppedUp crdt.Milli           // sums over all quotas; Capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
 	Overflow           [crdt.MaxChain]bool  // the quota's tokens were taken from an overflow bucket
@@ -25,7 +25,7 @@ type Chain struct {
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
 
 	// ReachesStrict means that the request needs tokens from a strict quota, and permits this node to take them. A take that reaches a strict quota
-	// while the flag is false only sets the flag and takes nothing, so that the caller can forward the request to the coordinator.
+	// while the flag is false only sets the flag and takes nothing, so that the caller can forward the request to the leader.
 	ReachesStrict bool
 }
 
@@ -44,7 +44,7 @@ func hasChain(asks []Ask) bool {
 // balances holds the levels of one key in all quotas of a chain. n is the number of quotas.
 type balances struct {
 	n      int
-	limits [crdt.MaxChain]*Limit // the variants for the key's customer
+	limits [crdt.MaxChain]*Limit // each quota, with the plan or override of the key's customer applied
 	levels [crdt.MaxChain]crdt.Milli
 }
 
@@ -160,8 +160,8 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 	}
 }
 
-// splitAll appends to parts the asks that have no chain, followed by one ask for each share of the others, and describes each chain in chains. It
-// returns nil slices if the request has to go to the coordinator.
+// splitAll appends to the slice parts the asks that have no spending chain, followed by one ask for each quota's share of the other asks. It
+// describes each chain in the slice chains. It returns nil slices if the request has to go to the leader of strict limits.
 func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []drawnChain) {
 	for i := range asks {
 		if asks[i].Limit.Then == "" {
@@ -218,7 +218,7 @@ func lostRace(parts []Ask, chains []drawnChain) bool {
 	return true
 }
 
-// gather combines the results of a chain's shares into the result of its ask. taken says whether the request as a whole was allowed.
+// gather combines the results of a chain's shares into the result of its ask. The parameter taken says whether the request as a whole was allowed.
 func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 	a.Allowed = true
 	a.Chain.Spent = [crdt.MaxChain]int64{}
@@ -302,7 +302,7 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 
 // ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's buckets. It is for use within this module.
 func ChargeChain(n *Limiter, a *Ask) {
-	if a.Blocked && a.Limit.Exempts(a.Key) { // a blocked ask is never marked as exempt
+	if a.Blocked && a.Limit.Exempts(a.Key) { // Ask.Exempt is never set for a blocked customer, so check the key
 		return
 	}
 	n.charging.Lock()

@@ -32,7 +32,7 @@ func newChainTotals(force *limit.InForce) chainTotals {
 	return all
 }
 
-// add counts the key of an open bucket in every chain that contains the bucket's limit.
+// add counts the key of bucket b, which the caller has locked, in every chain that contains the bucket's limit.
 func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 	for _, total := range all.containing[b.Limit.Index] {
 		if balance, isFirst := s.ChainBalance(b, total.quotas); isFirst {

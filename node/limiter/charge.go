@@ -36,8 +36,9 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	return n.LookAt(a.Limit, a.Key), nil
 }
 
-// MayCharge returns an error if l cannot be charged because this node does not know the cluster time yet. Charging a quota could then start a window
-// that a take would not start. A strict limit needs the time too, to account for how long the node was stopped.
+// MayCharge returns an error if l cannot be charged because this node does not know the cluster's time of day yet. With a wrong clock, charging a
+// quota could start a future window, which a take would refuse to start. A strict limit needs the time too, to account for how long the node was
+// stopped.
 func (n *Limiter) MayCharge(l *Limit) error {
 	if l == nil || l.Window == crdt.NoWindow && !l.Strict || n.KnowsTime() {
 		return nil
@@ -87,8 +88,8 @@ func (n *Limiter) creditHere(a *Ask) {
 	n.waitsOf(d, a.Key)
 }
 
-// Adjust changes a key's usage by more tokens. A positive value is charged even if the bucket has fewer tokens left. A negative value is credited, up
-// to the current usage. Adjust does nothing if the limit has been removed.
+// Adjust adds the parameter more, in tokens, to a key's usage. A positive value is charged even if the bucket has fewer tokens left. A negative value
+// is credited, up to the current usage. Adjust does nothing if the limit has been removed.
 func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
 
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
@@ -113,8 +114,8 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	return charged.Whole(), limit.IsOverflow(key)
 }
 
-// AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if at is before the
-// window's start.
+// AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if the given time is
+// before the window's start.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	l := n.Find(name)
 	if l == nil || more == 0 || l.Previous() == nil || at.Before(l.Previous().Start()) {
@@ -125,8 +126,8 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	}
 }
 
-// adjust charges a bucket if more is positive, up to the maximum debt, and credits it if more is negative. ok is false if there is no memory for
-// the bucket.
+// adjust charges a bucket if the parameter more is positive, up to the maximum debt, and credits the bucket if it is negative. ok is false if there
+// is no memory for the bucket.
 func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, ok bool) {
 	most := l.MostUsed()
 	if limit.IsOverflow(key) { // a debt would deny the other keys that share the bucket
@@ -147,11 +148,11 @@ func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, 
 		refund(&b, -amount)
 	} else {
 		b.Advance(&l.Definition, r)
-		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // a surplus could only pay for takes in the current window
+		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // drop negative usage, which would pay for later takes; a past window has none
 			b.Discard()
 		}
 		used := b.Used()
-		if l.Sliding > 0 && (l.Shadow || limit.IsOverflow(key)) { // it records no debt, and its cells can hold more than its token bucket
+		if l.Sliding > 0 && (l.Shadow || limit.IsOverflow(key)) { // these buckets have no debt, so their window can hold more than Used reports
 			used = max(used, b.InWindow())
 		}
 		charged = min(amount, max(0, most-used))
@@ -181,8 +182,8 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 
 // TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which is an *api.Refusal, nothing has changed.
 //
-// It keeps the top-up in the bucket, where all releases understand it. Unlike a top-up through the node's API, it is not idempotent and is not
-// written to disk at once.
+// It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases understand it. Unlike a top-up through the node's
+// API, it is not idempotent and is not written to disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	err := StoreTopUp(n, l, key, tokens)
 	if err == nil && n.cfg.ToppedUp != nil {
@@ -191,7 +192,7 @@ func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	return err
 }
 
-// StoreTopUp is TopUp without Config.ToppedUp, for a caller that logs the top-up itself.
+// StoreTopUp is like TopUp, but does not call the hook Config.ToppedUp. It is for a caller that logs the top-up itself.
 func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err

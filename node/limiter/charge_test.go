@@ -92,7 +92,7 @@ func TestAChargeWithoutMemoryUsesUpTheSharedBucket(t *testing.T) {
 	wantLevel(t, n, "alice", 50)
 }
 
-// A node that does not know the time rejects charges to a quota, because a charge could start a window that a take would not start.
+// A node that does not know the cluster's time rejects charges to a quota, because with a wrong clock a charge could start a future window.
 func TestANodeThatDoesNotKnowTheTimeChargesNoQuota(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.reach(1)
@@ -123,7 +123,7 @@ func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 	}
 }
 
-// Debts from a partition under the policy open are forgiven when the partition ends. Other debts are not.
+// With on_partition: open, the debts that arise from a partition are forgiven when the partition ends. Other debts are not.
 func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 	for _, c := range []struct {
 		policy crdt.Policy

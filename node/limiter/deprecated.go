@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// The released functions in this file take bucket keys, which they do not normalize. No front end uses them.
+// The functions in this file remain because they were part of a release. They take bucket keys, which they do not normalize. No front end uses them.
 
 // Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the bucket key for a limit. The error is ErrUnknownLimit, an
 // *api.Refusal, or an error from keyOf.
@@ -63,8 +63,8 @@ func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
 	return ok
 }
 
-// Screen sets Blocked and Exempt from the bucket's key. It misses an address that was hashed because the key was long, and the customer of
-// a key with too few parts.
+// Screen sets Blocked and Exempt from the bucket's key alone. It therefore cannot recognize an address that was hashed because the key was long, or
+// the customer of a composite key with too few parts.
 //
 // Deprecated: Use node.Node.Decide, or AskOne, whose result is screened.
 func (a *Ask) Screen() {
@@ -131,7 +131,7 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 	d.Allowed = err == nil
 }
 
-// Settled is the released name of CaughtUp. It has nothing to do with settling reservations.
+// Settled is the name that CaughtUp had in an earlier release. It has nothing to do with settling reservations.
 //
 // Deprecated: Use CaughtUp.
 func (n *Limiter) Settled() bool { return n.CaughtUp() }

@@ -16,9 +16,9 @@ import (
 // node/internal/decision, which serves the other front ends, they validate the key with package key, and apply the customer's plan, block and
 // exemption with Ask.Prepare.
 
-// Take takes cost whole tokens from the bucket of the key text in the named limit. If the bucket has too few tokens, Take returns a nil error and a
-// Decision that is not Allowed and says how long to wait. Unless the limit is strict, Take does no I/O. On the fast path, it does not allocate for a
-// key that already has a bucket.
+// Take takes cost whole tokens from the named limit's bucket for a key, which is given as text. If the bucket has too few tokens, Take returns a nil
+// error and a Decision that is not Allowed and says how long to wait. Unless the limit is strict, Take does no I/O. On the fast path, it does not
+// allocate for a key that already has a bucket.
 //
 // The error wraps ErrUnknownLimit or is an *api.Refusal. The refusal's Reason is set for a blocked customer and for a cost above the capacity. Those
 // two errors are denials, and a caller must not fail open on them.
@@ -62,7 +62,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 			a.Exempt = true
 		}
 		asks := [1]Ask{a}
-		// the customer is unlimited, so the take was counted locally; send it to the coordinator
+		// A take from a strict limit is decided locally if the customer is unlimited. The leader then has to be told of the usage.
 		if n.Draw(asks[:]) && a.Limit.Strict && !a.Exempt && !NeedsCoordinator(asks[:]) {
 			n.Share(asks[:], nil)
 		}

@@ -23,7 +23,7 @@ func without(t testing.TB, n *Limiter) (back func()) {
 }
 
 func sweepAll(n *Limiter) {
-	n.Begin() // a starting node sweeps nothing
+	n.Begin() // end the startup, because a starting node removes no buckets
 	for i := range store.Shards {
 		n.store.Sweep(i, false)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// BucketKeys returns up to most keys that have a bucket in the limit's window, without overflow buckets. from is a cursor: 0 to start, or the next
-// that an earlier call returned. next is 0 after the last key. A bucket that exists during the whole listing is returned exactly once, because it
-// keeps its position in the table.
+// BucketKeys returns the keys that have a bucket in the limit's window, without overflow buckets. The parameter most limits their number. The
+// parameter from is a cursor: 0 to start, or the result next of an earlier call. That result is 0 after the last key. A bucket that exists during the
+// whole listing is returned exactly once, because it keeps its position in the table.
 func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, next uint32) {
 	next = n.store.Keys(l, from, func(key string) bool {
 		if !limit.IsOverflow(key) {
@@ -29,7 +29,7 @@ func (n *Limiter) has(l *Limit, key string) bool {
 	return b.Bucket != nil
 }
 
-// IdleGrantees returns the keys that have grants but no bucket in the limit's window.
+// IdleGrantees returns the keys that have top-ups but no bucket in the limit's window.
 func (n *Limiter) IdleGrantees(l *Limit) []string {
 	if n.registry.Customers == nil {
 		return nil
@@ -47,7 +47,8 @@ func IdleLockouts(n *Limiter, l *Limit) []string {
 	return slices.DeleteFunc(keys, func(key string) bool { return n.has(l, key) })
 }
 
-// anyWindow reports whether match is true for the current or previous window of any limit whose only key part has the name key.
+// anyWindow reports whether match returns true for the current or previous window of any limit that is keyed by the given key name alone, such as
+// org.
 func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	return slices.ContainsFunc(n.store.InForce().All, func(l *Limit) bool {
 		if len(l.Keys) != 1 || !strings.EqualFold(l.Keys[0], key) {
@@ -57,8 +58,8 @@ func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	})
 }
 
-// HasBucket reports whether any limit whose only key part has the name key has a bucket for value, in its current or previous window. value must be
-// normalized, as it is in responses.
+// HasBucket reports whether a customer has a bucket in the current or previous window of any limit that is keyed by the given key name alone, such as
+// org. The value must be normalized, as it is in responses.
 func (n *Limiter) HasBucket(key, value string) bool {
 	return n.anyWindow(key, func(l *Limit) bool { return n.has(l, value) })
 }

@@ -26,8 +26,8 @@ func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	return lockoutLeft(&b), min(step, 1+len(l.LockoutMore))
 }
 
-// lockoutLeft returns the remaining time of the lockout in bucket b. It treats the last two ticks as already over, so that a client that has waited
-// as long as Retry-After says is not denied by a clock that has yet to tick.
+// lockoutLeft returns the remaining time of the lockout in bucket b. It treats the last two ticks of the refill clock as already over, so that a
+// client that has waited as long as Retry-After says is not denied by a clock that has yet to tick.
 func lockoutLeft(b *store.Handle) time.Duration {
 	if left := b.LockedFor(&b.Limit.Definition, b.Limit.Reading()); left > limit.TwoTicks {
 		return left
@@ -90,8 +90,8 @@ func (n *Limiter) updateLockouts(asks []Ask, allowed bool) {
 	if wait == api.Never {
 		return
 	}
-	// Record the retry time even in limits that did not deny the request. Skip those whose bucket is full, because it cannot be exhausted before a
-	// request is allowed.
+	// Record the retry time even in limits that did not deny the request, so that the retry cannot start a lockout there either. Skip limits whose
+	// bucket is full, because such a bucket cannot become exhausted until some request has been allowed.
 	for i := range asks {
 		if a := &asks[i]; a.locks() && (!a.Allowed || a.Level+a.Limit.Withheld < a.Limit.Effective()) {
 			n.noteRetry(a, wait)
@@ -131,7 +131,8 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	default:
 		steps, _ := b.Steps(r)
 		a.LockedFor = l.LockoutAfter(steps)
-		// A quota can allow small requests while a large one waits for the next window. Their lockout must not outlast that wait.
+		// A large request may have been told to retry when the quota's next window starts. Small requests can still exhaust the quota meanwhile, and
+		// the lockout that they cause must end by that retry time.
 		shorterThanWindow := l.Quota().Window != crdt.NoWindow && a.LockedFor < l.Period()
 		waitWasPromised := promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack
 		if shorterThanWindow && waitWasPromised {

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// SlotInfo describes what one writer has taken from and credited to a bucket.
+// SlotInfo describes what one writer, which is a node between two of its restarts, has taken from and credited to a bucket.
 type SlotInfo struct {
 	Node, Writer    string
 	Taken, Credited crdt.Milli

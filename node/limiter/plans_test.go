@@ -54,8 +54,8 @@ func wantTake(t testing.TB, n *quotas, limit, key string, cost, capacity, left i
 	}
 }
 
-// A composite key without separators is checked for a block as its first part, the organization. Its bucket gets no plan, because an Envoy descriptor
-// could use the same bucket for a user whose ID equals the organization's.
+// If a key for [org, user] has no separator, it is checked for a block as if it named the organization. Its bucket does not get the organization's
+// plan, because an Envoy descriptor could use the same bucket for a user whose ID equals the organization's.
 func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "42", "scale", "")
@@ -70,7 +70,8 @@ func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	}
 }
 
-// An empty prepaid balance is an ordinary denial, and an exempt address has no capacity to exceed.
+// Check returns the same errors as Take. Neither returns one for an empty prepaid balance, which is an ordinary denial, or for an exempt address,
+// which has no capacity to exceed.
 func TestCheckAgreesWithTake(t *testing.T) {
 	prepaid := crdt.Definition{Name: "prepaid", Window: crdt.Lifetime, MaxBuckets: 100}
 	office := crdt.Definition{Name: "office", Key: "ip", Capacity: crdt.Token, Window: crdt.Day, MaxBuckets: 100}
@@ -253,7 +254,8 @@ func TestATakeWithPlansAllocatesNothing(t *testing.T) {
 	}
 }
 
-// Making room for one key of a request may evict the new, still unused bucket of another.
+// In a full limit, making room for one key of a request may evict the new, still unused bucket of another key. A customer with a plan must still get
+// its own bucket, and not an overflow bucket.
 func TestACustomerWithAPlanKeepsItsBucketInACrowdedRequest(t *testing.T) {
 	n := withPlans(t)
 	l := n.Find("tokens")

@@ -14,7 +14,7 @@ type Refunds struct {
 	// time gets no refund.
 	TakenAt int64
 
-	before          crdt.Discards // the bucket's discarded surplus before the first refund
+	before          crdt.Discards // how much negative usage the bucket had discarded before the first refund
 	asked, credited crdt.Milli    // totals requested and credited; less is credited if the bucket has refilled or was reset
 }
 
@@ -24,7 +24,7 @@ func (r *Refunds) Fields() [4]*int64 {
 	return [...]*int64{gen, total, (*int64)(&r.asked), (*int64)(&r.credited)}
 }
 
-// Refund credits up to the given number of tokens to a key's bucket for a reservation, and adds the requested and credited amounts to record.
+// Refund credits up to the given number of tokens to a key's bucket for a reservation. It adds the requested and credited amounts to *record.
 func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	b := n.store.Open(l.For(key), key, store.Find)
@@ -42,9 +42,9 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	record.asked += amount
 }
 
-// refund credits a bucket for a reservation, and returns the amount credited. It leaves a quota's Touched unchanged, because a reservation can expire
-// on a node that has missed an erasure, and the erasure must still apply to the bucket. A token bucket's Touched is updated, because peers would
-// otherwise ignore the full bucket as idle.
+// refund credits a bucket for a reservation, and returns the amount credited. For a quota, it leaves Bucket.Touched, the time of the last use,
+// unchanged: a reservation can expire on a node that has missed an erasure, and a later time would exempt the bucket from that erasure. For a token
+// bucket, it updates the time, because peers would otherwise ignore the full bucket as idle.
 func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 	touched := b.Touched
 	credited := b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount, b.OwnSlot())
@@ -65,8 +65,8 @@ type Exact struct {
 }
 
 // Apply makes the change in full, even if the usage becomes negative or the bucket has not been replicated to this node yet, so that the order of
-// changes does not matter. It returns false and does nothing if the bucket cannot contain a duplicate, or if a credit may have refunded the estimate
-// already.
+// changes does not matter. It returns false and does nothing if no other node can duplicate this or an earlier change of the bucket, or if a credit
+// may have refunded the reservation's estimate already.
 func (e Exact) Apply(n *Limiter) bool {
 	l := e.Limit
 	if l.Window == crdt.NoWindow || e.Tokens > 0 && l.Exempts(e.Key) {
@@ -124,14 +124,15 @@ func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens in
 	AdjustAsideIf(n, e, window, takenAt, tokens, nil)
 }
 
-// AdjustAsideIf is like Adjust for a reservation's estimate in a quota bucket that a config edit has set aside, so that reverting the edit restores
-// the settled usage. window is the first generation of that bucket, and takenAt is as in Refunds. If several windows start in that generation's
-// minute, holds selects among them by the second at which they start. A nil holds accepts all. It is for use within this module.
+// AdjustAsideIf is like Adjust for a reservation's estimate in a quota bucket that is set aside: unused since a config edit, but kept in case the
+// edit is reverted. A revert then restores the settled usage. The parameter window is the first generation of that bucket, and takenAt is as in
+// Refunds. A generation identifies a window only by the minute in which it starts, so the function holds selects among such windows by their starting
+// second. If that function is nil, any window matches. AdjustAsideIf is for use within this module.
 func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64, holds func(second int) bool) {
 	b := n.store.OpenAside(e.Limit, window, e.Key, holds)
 	l := n.Find(e.Limit)
 	if b.Bucket == nil && l != nil && window != 0 {
-		// the next window has already taken over the usage, as it does for a key with a top-up
+		// The old bucket is gone because the following window has taken over its usage, which happens for a key with a top-up. Adjust that window.
 		if next := l.Holding(window); next != nil && next.First > l.First {
 			b.Close()
 			b = n.store.Open(next, e.Key, store.Find)
@@ -148,7 +149,8 @@ func AdjustAsideTokenBucket(n *Limiter, e *crdt.Estimate, clock crdt.Policy, tak
 	adjustAside(&b, &crdt.Definition{}, takenAt, tokens)
 }
 
-// adjustAside charges or credits a bucket at the bucket's own Mark. No refill happens, so d only has to say whether the bucket is a quota.
+// adjustAside charges or credits a bucket at the clock reading up to which it was last refilled (Bucket.Mark). No refill happens, so d only has to
+// say whether the bucket is a quota.
 func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return
@@ -165,8 +167,9 @@ func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	}
 }
 
-// TakeBack corrects a duplicate refund by charging the tokens that other nodes have also refunded for the same reservation. How much of their refunds
-// was actually credited is not replicated, so it assumes the same fraction as in record. See crdt.Bucket.TakeBack.
+// TakeBack corrects a duplicate refund by charging the tokens that other nodes have also refunded for the same reservation. A refund credits less
+// than was requested if the bucket has refilled, and the credited amount is not replicated. So TakeBack assumes that the other nodes credited the
+// same fraction as this node did, according to the parameter record. See crdt.Bucket.TakeBack.
 func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	if record.credited < record.asked {

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-const hammered = "acme|ann" // a key that hammer leaves with one token
+const hammered = "acme|ann" // the key whose bucket the function hammer leaves with one token
 
 // rememberEvery is the number of denials after which a shard caches one.
 const rememberEvery = 32

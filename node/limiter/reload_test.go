@@ -92,7 +92,7 @@ func TestRequestSeesOneSetOfLimits(t *testing.T) {
 	requests["described take"] = func(s *server) string { return s.http("POST /v1/take/a?words=2", api.HeaderRequest, "keys=auto") }
 	for _, call := range []string{`PUT /-/plans/org=acme {"plan":"pro"}`, "POST /-/plans org,plan\nacme,pro\n"} {
 		requests[call] = func(s *server) string {
-			status, _, _ := strings.Cut(s.http(call), " ") // the body is a new read, after the write is durable
+			status, _, _ := strings.Cut(s.http(call), " ") // compare only the status, because the body reads the limits again after the write
 			return fmt.Sprint(status, s.api.Customers.PerPlan())
 		}
 	}
@@ -183,7 +183,7 @@ func limitsOf(t *testing.T, text string) []crdt.Definition {
 	return c.Limits
 }
 
-// server holds the front ends of a node whose clock is frozen. Only requests read its limits.
+// server holds the front ends of a node whose clock is frozen. No background work reads its limits, so every read belongs to a request.
 type server struct {
 	*limiter.Limiter
 	t   *testing.T

@@ -14,11 +14,11 @@ import (
 // Customer identifies a customer by a key name, such as org, and the key's normalized value.
 type Customer struct{ Key, Value string }
 
-// Replan calls change, which gives customers other plans or overrides, and adjusts their token buckets to the new capacity and rate. The refill up to
-// now counts at the old rate, and usage above a reduced capacity is forgiven.
+// Replan calls the function change, which gives customers other plans or overrides, and adjusts their token buckets to the new capacity and rate. The
+// refill up to now counts at the old rate, and usage above a reduced capacity is forgiven.
 //
 // Only this node makes the adjustment, and only once. Other nodes receive the adjusted buckets through gossip, or through the returned batches of at
-// most max bytes each. changed holds the keys of the adjusted buckets.
+// most max bytes each. The result changed holds the keys of the adjusted buckets.
 func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, changed map[string]bool, err error) {
 	force := n.store.InForce()
 	before := map[bucketName]*Limit{}

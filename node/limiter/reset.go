@@ -27,8 +27,8 @@ func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true)
 // EndLockouts ends the lockouts of asks, but keeps their usage and their counts of earlier lockouts. Like GiveBack, it returns an error if the
 // coordinator of a strict limit does not confirm the change.
 //
-// For a strict limit, it calls Share first to fetch the coordinator's buckets, and again to send back the result. Unlike a dedicated OpKind, this
-// also works with a coordinator of an older release.
+// For a strict limit, it calls Share first to fetch the leader's buckets, and again to send back the result. A new kind of Operation would need only
+// one call, but a leader of an older release would not understand it.
 func (n *Limiter) EndLockouts(asks []Ask) error {
 	if !n.Share(asks, nil) {
 		return errUndecided
@@ -97,15 +97,16 @@ func (n *Limiter) reset(l *Limit, key string) {
 	b.ResetBackup()
 	b.Advance(&l.Definition, l.Reading())
 	b.Reset(&l.Definition, l.Reading())
-	b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
+	b.Discard() // drop negative usage: it would pay for the takes of a peer that has evicted this bucket and started a new one
 	b.NoteReset(now)
 	if mode == store.Admit && l.Window == crdt.NoWindow {
-		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // keeps older peers from expiring the bucket and its reset time
+		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // a pending retry time keeps older peers from expiring the bucket and its reset time
 	}
 }
 
-// EstimateTime returns the timestamp, in Unix milliseconds, for a reservation's estimate that is about to be taken. It is no earlier than least, and
-// later than the bucket's last reset. A timestamp that is slightly ahead of the clock is remembered for ChangeTime.
+// EstimateTime returns the timestamp, in Unix milliseconds, for a reservation's estimate that is about to be taken. The timestamp is no earlier than
+// the parameter least, and later than the bucket's last reset. If it is slightly ahead of the clock, it is remembered, so that ChangeTime does not
+// return an earlier time.
 func (n *Limiter) EstimateTime(l *Limit, key string, least int64) int64 {
 	at := max(least, n.ResetAt(l, key)+1)
 	now := n.Now().UnixMilli()

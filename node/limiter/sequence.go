@@ -8,8 +8,8 @@ import (
 
 // batchCoordinator is a Coordinator that can send several takes at once.
 type batchCoordinator interface {
-	// ForwardTakes is like Forward for several takes, which the coordinator decides in order. For their non-strict buckets, it also takes this node's
-	// usage into account. ForwardTakes reports which takes were decided. One timeout covers all of them, and starts at began.
+	// ForwardTakes is like Forward for several takes, which the leader decides in order. For their non-strict buckets, the leader also takes this
+	// node's usage into account. ForwardTakes reports which takes were decided. One timeout covers all of them, and counts from the parameter began.
 	ForwardTakes(ops []*Operation, began time.Time) (decided []bool)
 }
 
@@ -57,8 +57,8 @@ type queuedTake struct {
 	allowed *bool
 }
 
-// accepts reports whether the coordinator's result for the take can be used. The result for an ordinary take is rejected if the coordinator missed a
-// block that this node knows of, or used its own backup bucket.
+// accepts reports whether the leader's result for the take can be used. The result for a non-strict take is rejected if the leader missed a block
+// that this node knows of, or if the leader used its own backup bucket.
 func (t queuedTake) accepts(op *Operation) bool {
 	missedBlock := deniedOutright(t.asks) && !deniedOutright(op.Asks)
 	return NeedsCoordinator(t.asks) || !missedBlock && !slices.ContainsFunc(op.Asks, func(a Ask) bool { return a.Backup })

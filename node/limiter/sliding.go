@@ -51,8 +51,8 @@ func (n *Limiter) waitForEarlierAsks(a *Ask, earlier []Ask) {
 	}
 }
 
-// SlidingWait returns the time until a sliding window can have allowed the given number of further tokens. A number above the capacity stands for
-// several takes in a row.
+// SlidingWait returns how long it takes until a sliding window has had room for the given number of tokens. A number above the capacity stands for
+// several takes in a row, and the result is then the wait for the last of them.
 func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {
 	fits, _ := n.store.SlidingWaits(l, key, crdt.Milli(tokens)*crdt.Token)
 	return n.withMargin(l, fits)
@@ -81,7 +81,7 @@ func (n *Limiter) slidingWaitPastOverride(d *Decision, key string, next *Limit, 
 	_, b := n.CopyBucket(d.Limit, key)
 	debt := b.UsedAt(&crdt.Definition{Rate: d.Limit.Rate}, d.Limit.Reading()+crdt.Instant(left)) - d.Limit.Capacity // see limit.CarryDebt
 	untilRepaid := left + next.Rate.Time(max(0, debt)+d.want()-next.Capacity)
-	b.Forgive(0) // so that SlidingWaits only considers the cells
+	b.Forgive(0) // clear the copy's debt, so that SlidingWaits only considers when earlier takes leave the window
 	untilLeft, _ := b.SlidingWaits(&next.Definition, next.Reading(), d.want())
 	return n.withMargin(next, max(untilRepaid, untilLeft))
 }

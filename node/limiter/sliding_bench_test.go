@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	cellStep = time.Minute / 32 // slightly more than a cell covers, so takes this far apart never share one
+	cellStep = time.Minute / 32 // slightly longer than a cell (one time slice of the window), so each take gets its own
 	allCells = 33               // the number of takes, a cellStep apart, that count at once
 )
 
@@ -63,7 +63,7 @@ func (m *minuteLimit) takeEach(allowed bool) {
 	}
 }
 
-// useCells takes one token for each key in each of the next cells.
+// useCells takes one token for each key in each of the window's next cells, which are the time slices in which it counts takes.
 func (m *minuteLimit) useCells(cells int) {
 	for range cells {
 		m.pass(cellStep)
@@ -71,7 +71,8 @@ func (m *minuteLimit) useCells(cells int) {
 	}
 }
 
-// appendTimes is takeEach, and appends the nanoseconds per take of each batch of keys. Batches are short, so that other programs interrupt few.
+// appendTimes is like takeEach, but works in batches of keys, and appends each batch's nanoseconds per take. The batches are short, so that only a
+// few of them are interrupted by other programs.
 func (m *minuteLimit) appendTimes(times []float64, allowed bool) []float64 {
 	batch := *m
 	for batch.keys = range slices.Chunk(m.keys, 200) {
@@ -115,8 +116,8 @@ func TestASlidingTakeAllocatesOnlyForANewCell(t *testing.T) {
 	}
 }
 
-// BenchmarkSlidingTake alternates between rounds of takes from a sliding window and from a token bucket, and reports the medians. Each key's
-// window has all its cells. The aim is a ratio of at most 2.
+// BenchmarkSlidingTake alternates between rounds of takes from a sliding window and from a token bucket, and reports the medians. Each key has takes
+// in every time slice of its window. The sliding window should take at most twice as long as the token bucket.
 func BenchmarkSlidingTake(b *testing.B) {
 	const round = 10_000 // takes
 	for _, c := range []struct {

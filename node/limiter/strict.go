@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// One node of the cluster, the coordinator, carries out all operations on strict limits (see node/internal/strict). Methods whose names end in Here
-// work on the local buckets without forwarding, which is what the coordinator needs.
+// One node of the cluster, the leader, carries out all operations on strict limits (see node/internal/strict). This package calls it the coordinator.
+// Methods whose names end in Here work on the local buckets without forwarding, which is what the coordinator needs.
 
 // OpKind is the type of an Operation. Its values are part of the wire format.
 type OpKind uint8
@@ -141,8 +141,8 @@ func (n *Limiter) denyHere(asks []Ask) {
 	n.noteDenials(asks)
 }
 
-// Repeat counts the denials in asks, which were not decided by this node's buckets, in the statistics. It also shortens their waits by passed, the
-// age of the decision.
+// Repeat accounts for denials that this node's buckets did not decide, such as a cached denial from the leader. It counts them in the statistics, and
+// shortens their waits by the parameter passed, which is the age of the decision.
 func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed {
@@ -223,8 +223,9 @@ func (n *Limiter) PackAsks(asks []Ask) []byte {
 	return append(n.pack(math.MaxInt32, all...), nil)[0]
 }
 
-// PackStrict encodes buckets of strict limits as a batch of at most size bytes. It divides the bucket table into parts ranges, and scans the range
-// with index part, starting at cursor. next is the cursor for the following call, or 0 at the end of the range.
+// PackStrict encodes buckets of strict limits as a batch of at most size bytes. The bucket table is divided into as many ranges as the parameter
+// parts says, and one call scans the range with index part, starting at cursor. The result next is the cursor for the following call, or 0 at the end
+// of the range.
 func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	return n.store.PackStrict(part, parts, cursor, size)
 }

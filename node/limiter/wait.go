@@ -63,7 +63,7 @@ func (n *Limiter) Waits(d *Decision) {
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
 	case !d.Allowed && d.want() <= d.Level+l.Withheld: // only a partition withholds the tokens, and it may end long before the window
 		d.ResetAfter = min(n.cfg.Lease, n.untilReset(l))
-	case l.Window == crdt.Lifetime || l.Base() == 0 || !d.Allowed && d.want() > l.Base(): // top-ups end with their window
+	case l.Window == crdt.Lifetime || l.Base() == 0 || !d.Allowed && d.want() > l.Base(): // no later window has enough tokens, as top-ups expire
 		d.ResetAfter = api.Never
 	default:
 		d.ResetAfter = n.untilReset(l)
@@ -178,8 +178,8 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	}
 }
 
-// usedAt predicts the usage of a denied request's bucket once the duration after has passed, assuming no further takes. It reads the bucket instead
-// of using d.Level, because a request that a capacity of 0 denies never opens the bucket.
+// usedAt predicts the usage of a denied request's bucket after the given duration, assuming no further takes. It reads the bucket instead of using
+// d.Level, because d.Level is not read from the bucket when a capacity of 0 denies the request.
 func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Milli {
 	l := d.Limit
 	resets := after >= n.clock.Until(l.End())

@@ -15,8 +15,9 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// Hold marks a request's connection as waiting until release is called. It returns false if waiting connections already use half of the limit for the
-// client's address or for the listener. The other half stays free for the settlements that the waiting requests depend on.
+// Hold marks a request's connection as waiting for tokens until release is called. It returns false if waiting connections already use half of the
+// connection limit for the client's address or for the listener. The other half stays free for settlements, which return the tokens that the waiting
+// requests need.
 func Hold(ctx context.Context) (release func(), ok bool) {
 	c, isOurs := ctx.Value(connKey{}).(*conn)
 	if !isOurs {

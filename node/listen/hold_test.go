@@ -16,7 +16,7 @@ func TestWaitersHoldHalfOfTheConnections(t *testing.T) {
 				t.Fatalf("no room for a settlement from %s: %s", address, reason)
 			}
 			defer c.Close()
-			for range 3 { // as with HTTP/2
+			for range 3 { // several requests on one connection, as with HTTP/2
 				release, ok := Hold(ConnContext(t.Context(), tls.Server(c, nil)))
 				releases = append(releases, release)
 				if !ok {

@@ -52,7 +52,7 @@ const (
 	leastShare   = 4 // the lowest connection limit for one address
 )
 
-// began is the origin for the monotonic timestamps in conn.idle.
+// The variable began is the origin for the monotonic timestamps in conn.idle.
 var began = time.Now()
 
 // listener is a net.Listener that closes connections beyond its Share. The server that uses it is responsible for closing it.
@@ -68,7 +68,7 @@ type listener struct {
 	open map[*conn]struct{}
 	from map[netip.Addr]int // number of open connections per address
 
-	held     int // see Hold
+	held     int // number of connections with a request that waits for tokens; see Hold
 	heldFrom map[netip.Addr]int
 }
 
@@ -193,7 +193,7 @@ type conn struct {
 	stream
 	of      *listener
 	address netip.Addr   // the address under which it is counted
-	idle    atomic.Int64 // when it became idle, in nanoseconds since began; 0 while it is busy
+	idle    atomic.Int64 // when it became idle, in nanoseconds since the process started; 0 while it is busy
 	holds   int          // see Hold; guarded by of.mu
 	quiet   bool         // its server does not call NoteIdle, so it counts as idle since its last read
 }

@@ -19,7 +19,7 @@ import (
 type readPolled struct {
 	syscall.RawConn          // the RawConn of epoll
 	epoll           *os.File // the epoll instance, which holds the read deadline
-	fd              int      // the socket; valid within the callbacks of RawConn, or under mu until closed
+	fd              int      // the socket; use it only in a callback of RawConn, or with mu held and closed false
 	local, remote   net.Addr
 
 	mu      sync.Mutex // guards what follows
@@ -73,8 +73,8 @@ func (p *readPolled) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// Write registers the socket with Go's poller, which permanently brings back the extra wakeups. The fast path avoids that by writing to the
-// descriptor directly, unless the socket's buffer is full.
+// Write registers the socket with Go's poller, after which the node is again woken each time the peer reads. The HTTP fast path avoids that by
+// writing to the descriptor directly, and calls Write only if the socket's buffer is full.
 func (p *readPolled) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	if p.writer == nil && !p.closed {
@@ -121,8 +121,8 @@ func (p *readPolled) Close() error {
 	if closed {
 		return net.ErrClosed
 	}
-	_ = unix.Shutdown(p.fd, unix.SHUT_RDWR) // ends a write that waits within a callback
-	p.epoll.Close()                         // waits for the callbacks
+	_ = unix.Shutdown(p.fd, unix.SHUT_RDWR) // unblocks a Write that was called from a callback of RawConn
+	p.epoll.Close()                         // blocks until the callbacks of RawConn have returned
 	if w != nil {
 		return w.Close()
 	}

@@ -12,7 +12,8 @@ import (
 // serveAndRefund calls next, and refunds the request's tokens unless Config.Count selects its status. A panic before the response counts as status
 // 500. A request whose client has left before the response is never refunded, because its work may have been done.
 //
-// The refund starts as soon as the status is known, because a stream may outlast the record of the take's idempotency key.
+// The refund starts as soon as the status is known. It finds the take by its idempotency key, which the node may have forgotten by the end of a long
+// streamed response.
 func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func()) {
 	var refunding sync.WaitGroup
 	defer refunding.Wait()
@@ -38,11 +39,12 @@ func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http
 	returned = true
 }
 
-// statusOf returns the status that a framework's writer reports, or else 200. Gin's handlers write to that writer, and bypass the recorder.
+// statusOf returns the status that a web framework's own ResponseWriter reports, or else 200. Gin's handlers write directly to that writer, so
+// statusRecorder does not see their status.
 func statusOf(w http.ResponseWriter) (status int, written bool) {
 	for {
 		if own, ok := w.(interface{ Status() int }); ok && own.Status() >= http.StatusOK {
-			lazy, ok := w.(interface{ Written() bool }) // a writer may report 200 from the start
+			lazy, ok := w.(interface{ Written() bool }) // a writer may report 200 before anything was written
 			return own.Status(), ok && lazy.Written() || !ok && own.Status() != http.StatusOK
 		}
 		wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter })

@@ -24,7 +24,7 @@ type Guard struct {
 	said       atomic.Int64 // when complain last logged, in Unix nanoseconds
 	saidRefund atomic.Int64
 	warned     sync.Map // the set of warnings that were logged
-	parent     *Guard   // if not nil, its record of logged messages is used instead
+	parent     *Guard   // if not nil, the parent's said, saidRefund and warned are used instead
 }
 
 // With returns a Guard with another Config, which does not repeat the log messages of g or of other such Guards.
@@ -32,8 +32,9 @@ func (g *Guard) With(cfg Config) *Guard {
 	return &Guard{Config: cfg, EmptyKeys: g.EmptyKeys, parent: cmp.Or(g.parent, g)}
 }
 
-// Take takes a request's cost from the bucket of key, or of keys if key is empty. It sets the RateLimit fields and api.HeaderReason in answer, the
-// response header. refusedBy is the name of the limit that denied the request, or "" if it is allowed.
+// Take takes a request's cost from the bucket for the parameter key or, if that is empty, for the named keys. It sets the RateLimit fields and
+// api.HeaderReason in the parameter answer, which is the response header. refusedBy is the name of the limit that denied the request, or "" if it is
+// allowed.
 //
 // A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal with status 422 (a key is missing or invalid) or 431
 // (the request is too large) rejects the request regardless of OnFailure.
@@ -157,8 +158,8 @@ func (g *Guard) complain(err error, fate string) {
 	}
 }
 
-// isDue reports whether a message may be logged, which is at most every ten seconds. said holds the time of the last message in Unix nanoseconds, and
-// is updated if the result is true.
+// isDue reports whether a message may be logged, which is at most every ten seconds. The parameter said holds the time of the last message in Unix
+// nanoseconds, and is updated if the result is true.
 func isDue(said *atomic.Int64) bool {
 	now, last := time.Now().UnixNano(), said.Load()
 	return (last == 0 || now-last >= int64(10*time.Second)) && said.CompareAndSwap(last, now)

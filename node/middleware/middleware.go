@@ -54,8 +54,8 @@ type Config struct {
 	ConfiguredKeys bool
 
 	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix socket counts as 127.0.0.1. An empty, non-nil list
-	// trusts no proxy. Later middleware inherits the resulting address. If it is nil, the client is the peer, except when keys are read from the
-	// request, in which case the node's trusted_proxies apply.
+	// trusts no proxy. Later middleware inherits the resulting address. If the list is nil, the client is the connection's peer, except when keys are
+	// read from the request as the limits' config says (see Config), in which case the node's trusted_proxies apply.
 	TrustedProxies []netip.Prefix
 
 	// Skip lets a request pass without a limit if it returns true. It may be nil.

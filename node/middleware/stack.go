@@ -70,7 +70,8 @@ func mergeList(earlier, later []string) string {
 
 func nameOf(member string) string { return member[:strings.IndexAny(member+";", ";=")] }
 
-// tokensLeft returns the available tokens, parameter a, of a member of the RateLimit field. It returns 0 for members of other fields.
+// tokensLeft returns the available tokens of one entry in the RateLimit header, which are in its ";a=" parameter. It returns 0 for an entry of
+// another header.
 func tokensLeft(member string) int64 {
 	_, rest, _ := strings.Cut(member, ";a=")
 	left, _, _ := strings.Cut(rest, ";")

@@ -163,7 +163,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.takeUntil(http.StatusOK, 1, "monthly", "org=acme&cost=420")
 	d.takeUntil(http.StatusTooManyRequests, 1, "login", ann+"&cost=5")
 
-	// The read token shows the reason, and offers no change.
+	// With the read-only token, the page shows why the customer is denied, but offers no way to change anything.
 	d.Do(chromedp.Navigate(page), chromedp.SendKeys("#token", readToken+"\r"))
 	d.lookUp("org", "acme")
 	d.allowed()

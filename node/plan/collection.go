@@ -50,13 +50,13 @@ func (c *Customers) touch(item uint32) {
 	c.dirty[item>>placeBits].Add(item & (1<<placeBits - 1))
 }
 
-// touchAccount marks an account as changed in both Records and Values, so that older peers receive it too.
+// touchAccount marks an account as changed in both Records and Values, the collection in the legacy format, so that older peers receive it too.
 func (c *Customers) touchAccount(place uint32) {
 	c.touch(itemOf(accountItem, place))
 	c.table.Touch(place)
 }
 
-// entry is a record together with its metadata from the table. Record is nil for an unused place.
+// entry is a record together with its metadata from the table. Record is nil if the item ID is not in use.
 type entry struct {
 	ledger.Record
 	segment uint8
@@ -67,7 +67,8 @@ type entry struct {
 // pack adds an entry to a batch, as ledger.Packer.Add does. Caller holds the lock.
 func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	var room [4]ledger.Record
-	// Send the tombstone first. The receiver must discard its erased account before the merge, or that account's name would survive.
+	// Send the erasure's tombstone first, so that the receiver discards its erased account before the merge. Otherwise that account's name, which may
+	// contain a secret, would survive.
 	if a, ok := e.Record.(*ledger.Account); ok && c.HasErased() {
 		return p.AddAll(append(c.appendErasures(room[:0], identities(a.Name)[0]), a), max)
 	}
@@ -77,7 +78,8 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
-// entry returns the record for an item ID. The result is valid while the caller holds the lock. room provides the storage if the record is an account.
+// entry returns the record for an item ID. The result is valid while the caller holds the lock. If the record is an account, it is stored in *room,
+// which avoids an allocation.
 func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	place := item & (1<<placeBits - 1)
 	switch item >> placeBits {
@@ -99,8 +101,8 @@ func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	return entry{}
 }
 
-// each calls visit, under the lock, for each record whose item ID is at least from. It returns the item for which visit returned false, or 0
-// if it visited all of them.
+// each calls visit, under the lock, for each record, starting at the given item ID. It returns the item for which visit returned false, or 0 if it
+// visited all of them.
 func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uint32 {
 	ends := [itemKinds]func() int{erasureItem: c.erasures.len, accountItem: func() int { return len(c.table.All) }, grantItem: c.grants.len}
 	var room ledger.Account
@@ -191,8 +193,8 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	}
 }
 
-// mergeAccount merges a copy of an account into the table. It returns the account's place if the account changed, and otherwise 0. Caller
-// holds the lock.
+// mergeAccount merges a copy of an account into the table. It returns the account's index in the table if the account changed, and otherwise 0.
+// Caller holds the lock.
 func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	whos := identities(in.Name)
 	if e := c.at(whos[0]); in.IsHash || e != nil && e.isHash && e.Name == in.Name { // the legacy format lacks IsHash
@@ -238,8 +240,8 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	return place
 }
 
-// Sums calls each with hashes of the name and the state of every record that has been unchanged for Config.Quiet, so that nodes can compare
-// their records.
+// Sums passes hashes of the name and the state of every record to the callback, so that nodes can compare their records. It skips records that have
+// changed within Config.Quiet, because gossip may still be delivering those.
 func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
 	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // skip records that expire soon, which some nodes may have dropped
 	expired := crdt.StampAt(soon.Add(-ledger.TombstoneTTL))
@@ -255,7 +257,7 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		case *ledger.Account:
 			record.DropTombstones(expired) // record is a copy, so this does not change the table
 
-			// Older releases drop these fields.
+			// Leave these fields out of the hash, because older releases drop them and would compute a different one.
 			record.Literal, record.IsHash = false, false
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:

@@ -28,7 +28,7 @@ import (
 	"github.com/openclaw/edge/node/items"
 )
 
-// Customers holds the accounts, grants and erasures that a node knows. It is safe for concurrent use.
+// Customers holds the accounts, grants (top-ups) and erasures that a node knows. It is safe for concurrent use.
 type Customers struct {
 	Config
 	changes      atomic.Uint32 // see Changes
@@ -38,7 +38,7 @@ type Customers struct {
 	erasureCount atomic.Uint64 // counts the tombstones that have arrived or changed
 	newErasure   chan struct{}
 	hasNetworks  atomic.Bool
-	nextEnd      atomic.Uint64 // the earliest expiry in temporary, as a crdt.Stamp; 0: none
+	nextEnd      atomic.Uint64 // the earliest expiry in the heap Customers.temporary, as a crdt.Stamp; 0: none
 	lastEnd      atomic.Uint64 // the latest expiry that has been processed, as a crdt.Stamp; 0: none
 
 	lengths atomic.Pointer[[]keyLengths] // see BlockedLengths
@@ -46,7 +46,7 @@ type Customers struct {
 	table     items.Table[customer] // its lock also guards the fields below; its Touch marks changes for Values
 	places    map[ledger.Who]uint32
 	former    map[uint32][]ledger.Who // by place (index in table): the earlier identities of a renamed account, which still find it
-	free      []uint32                // places to reuse
+	free      []uint32                // unused indexes in table, for reuse
 	live      int                     // the number of accounts with a plan, a block or an override
 	temporary expiries
 	networks  networks
@@ -57,7 +57,7 @@ type Customers struct {
 	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
 	byTag     map[uint64]*erasure   // the erasures, by ledger.Who.Tag
-	dirty     [itemKinds]bitset.Set // for each kind, the places of the changed records to send to peers
+	dirty     [itemKinds]bitset.Set // for each kind of record, the table indexes of the changes to send to peers
 	ids       map[string]uint16     // plan IDs by name; entries are never removed
 	names     []string              // plan names by ID
 
@@ -120,7 +120,7 @@ func (e *customer) legacy() *crdt.Customer {
 	return &c
 }
 
-// account returns the replicated record, which includes a block and overrides that have ended.
+// account returns the entry as the record that is replicated. That record still includes a block or overrides that have expired.
 func (e *customer) account() ledger.Account {
 	a := ledger.Account{
 		Name:    e.Name,
@@ -183,7 +183,7 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	}
 	if e.Name != a.Name || e.literal != a.Literal {
 		for i, who := range identities(a.Name) {
-			if i == 0 || a.Literal || c.places[who] == 0 { // see placeOf
+			if i == 0 || a.Literal || c.places[who] == 0 { // do not displace another customer's account; see placeOf
 				c.places[who] = place
 			}
 		}
@@ -251,13 +251,13 @@ func (c *Customers) noteAccount(e *customer) {
 	c.note(e.segment)
 }
 
-// note marks a segment of Records as changed, and invalidates cached lookups. It must be called after every change of a record.
+// note marks a snapshot segment of Records as changed, and invalidates cached lookups. It must be called after every change of a record.
 func (c *Customers) note(segment uint8) {
 	c.recorded.Or(1 << segment)
 	c.Invalidate()
 }
 
-// remove frees the place of an account. Caller holds the lock.
+// remove deletes the account at an index of the table, and frees the index for reuse. Caller holds the lock.
 func (c *Customers) remove(place uint32) {
 	e := c.table.All[place]
 	for _, who := range c.identitiesAt(place) {

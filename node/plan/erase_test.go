@@ -110,7 +110,8 @@ func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
 	}
 }
 
-// Older releases merge all grants of one name, unless they have the tombstone.
+// A top-up that is made after an erasure must follow the erasure's tombstone in a batch. Without the tombstone, an older release would merge it with
+// an erased top-up of the same name.
 func TestAGrantIsSentAndSavedBehindItsTombstone(t *testing.T) {
 	n := newRecordsNode()
 	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
@@ -144,7 +145,8 @@ func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
 	}
 }
 
-// The secret looks like a hash, so only the tombstone can tell which name to keep.
+// The account's name contains a secret that looks like a hash. Only the erasure's tombstone tells the receiver to replace that name, so the tombstone
+// must arrive first.
 func TestAnAccountIsSentBehindItsTombstone(t *testing.T) {
 	const secret = "00000000000000000000000000000001"
 	hash := string(api.AppendHash(nil, secret))
@@ -198,7 +200,8 @@ func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 	}
 }
 
-// Segments of both formats are loaded concurrently.
+// A customer whose value is a hash, and one whose value is the hash of that hash, must stay separate. The merge order varies, because a node loads
+// the segments of the legacy and the current format concurrently.
 func TestAHashAndItsHashStayTwoAccountsInAnyMergeOrder(t *testing.T) {
 	for seed := range uint64(300) {
 		random, n := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()

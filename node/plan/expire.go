@@ -16,13 +16,14 @@ type erasure struct {
 
 func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
 
-// Erase discards the accounts of a customer, who may be known under several values, and returns the tombstones. The tombstones cover
-// everything up to at, or up to the accounts' latest write if that is later. The customer's grants are discarded by the next Purge.
+// Erase discards the accounts of a customer, who may be known under several values, and returns the tombstones. The tombstones cover everything up to
+// the given stamp, or up to the accounts' latest write if that is later. The customer's top-ups are discarded by the next Purge.
 func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt.Readings) (all []ledger.Erasure) {
 	return Erase(c, key, values, ledger.Erasure{At: at, Clock: clock})
 }
 
-// Erase is Customers.Erase with a template for the tombstones, whose Who and Steady it sets. It is for use within this module.
+// Erase is like Customers.Erase, but copies the tombstones from a template, and fills in their fields Who and Steady. It is for use within this
+// module.
 func Erase(c *Customers, key string, values []string, template ledger.Erasure) (all []ledger.Erasure) {
 	at := template.At
 	c.table.Lock()
@@ -117,7 +118,8 @@ func (c *Customers) refusesTombstone() bool {
 	return full
 }
 
-// shrink stores an account that has lost some registers, and frees its place if none is left. Caller holds the lock.
+// shrink stores an account from which a plan, a block or overrides have been dropped. If nothing is left, it removes the account from the table.
+// Caller holds the lock.
 func (c *Customers) shrink(place uint32, a *ledger.Account) {
 	if a.Changed() == 0 {
 		c.remove(place)
@@ -242,12 +244,12 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	}
 }
 
-// dropTombstones removes the tombstones with stamps up to until, and returns how many entries that freed.
+// dropTombstones removes the tombstones up to and including the given stamp, and returns how many entries that freed.
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
 		before, until := len(c.free), until
 		if e := c.table.All[place]; e.terms != nil && e.terms.next != 0 {
-			until = min(until, e.terms.next-1) // until can be ahead of the clock, so do not drop a value that has not expired yet
+			until = min(until, e.terms.next-1) // the cutoff can be in the future, so keep a value that has not expired yet
 		}
 		if a := c.table.All[place].account(); a.DropTombstones(until) {
 			c.shrink(place, &a)

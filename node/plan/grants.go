@@ -12,14 +12,14 @@ import (
 )
 
 type grant struct {
-	ledger.Grant                // the effective grant, merged from all copies
+	ledger.Grant                // the effective top-up, merged from all copies
 	apart        *ledger.Copies // the individual copies; nil if there is only one
 	changed      int64          // the time of the last change, from Config.Local
 	prev, next   *grant         // see grantLists
 	segment      uint8
 }
 
-// copies returns the grant's copies in a new slice. g may be nil.
+// copies returns the versions of a top-up that were written at different times (see ledger.Copies), in a new slice. g may be nil.
 func (g *grant) copies() ledger.Copies {
 	switch {
 	case g == nil:
@@ -30,7 +30,7 @@ func (g *grant) copies() ledger.Copies {
 	return slices.Clone(*g.apart)
 }
 
-// grantedTo identifies a bucket in one window. Grants are summed per grantedTo.
+// grantedTo identifies a bucket in one window. Grants, the records of top-ups, are summed per grantedTo.
 type grantedTo struct {
 	limit, key string
 	window     uint32
@@ -76,7 +76,7 @@ func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 	return ledger.Grant{}, false
 }
 
-// GrantBatch returns the batch of Records that carries a grant, or nil if that is unknown. It is for use within this module.
+// GrantBatch encodes a grant (a top-up) as a batch of Records. It returns nil if the grant is unknown. It is for use within this module.
 func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -87,8 +87,9 @@ func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	return p.Take(nil)
 }
 
-// appendGrant appends the tombstones of a grant's owners, followed by the grant's copies. In this order, the receiver discards an erased
-// copy first, even if it runs a release that does not store copies separately. The records are valid while the caller holds the lock.
+// appendGrant appends the erasure tombstones of the customers in a grant's key, followed by the grant's copies (see ledger.Copies). In this order,
+// the receiver discards an erased copy before it merges a later one, even if it runs a release that does not store copies separately. The records are
+// valid while the caller holds the lock.
 func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
 	records = c.appendErasures(records, g.Owners...)
 	if g.apart == nil {
@@ -150,8 +151,8 @@ func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copie
 	return ledger.Copies{*g}, nil
 }
 
-// grantErasedAt returns the latest erasure of a grant's owners, also under the names that a rename of its limit's key has given them.
-// Caller holds the lock.
+// grantErasedAt returns the latest erasure of any customer in a grant's key. If the limit's key was renamed since, as from org to team, it checks the
+// customers under both names. Caller holds the lock.
 func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	at := c.erasedAt(g.Owners...)
 	if c.keysOf == nil || !c.HasErased() {

@@ -14,8 +14,8 @@ import (
 // Since is the first gossip.Version that replicates customers' plans.
 const Since = 2
 
-// Values exposes the plans and blocks of Records as a replica.Collection in the format of nodes before RecordsSince. Loading it migrates
-// data from that format. It is still saved, so that a node that is rolled back finds the plans and blocks.
+// Values exposes the plans and blocks of Records as a replica.Collection in the legacy format, which nodes with a gossip version below RecordsSince
+// use. Loading it migrates data from that format. It is still saved, so that a node that is rolled back finds the plans and blocks.
 type Values struct {
 	*items.Table[customer]
 	c      *Customers
@@ -53,8 +53,8 @@ func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 	})
 }
 
-// Sums calls each with hashes of the name and the state of every customer that has been unchanged for Config.Quiet, so that nodes can
-// compare their customers.
+// Sums passes hashes of the name and the state of every customer to the callback, so that nodes can compare their customers. It skips customers that
+// have changed within Config.Quiet, because gossip may still be delivering those.
 func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
 	now := v.c.Local()
 	v.Walk(func(place uint32, e *customer) {

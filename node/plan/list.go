@@ -30,8 +30,8 @@ func (c *Customers) PerPlan() map[string]int {
 	return counts
 }
 
-// Page returns up to most customers that have a plan or a block, starting at the table index from. next is the index at which to continue,
-// or 0 if there are no more.
+// Page lists the customers that have a plan or a block. The parameter from is the table index at which to start, and most is the page size. The
+// result next is the index at which to continue, or 0 if there are no more.
 func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint32) {
 	accounts, next := c.Select(from, most, func(a *ledger.Account) bool { return a.Plan.Value != "" || a.Block.Value != "" })
 	for i := range accounts {
@@ -57,8 +57,8 @@ func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) boo
 	return page, next
 }
 
-// walk calls visit for each place in the range [from, end()). It holds the lock, exclusively if writes is true, and releases it briefly
-// every 256 places. It returns the place for which visit returned false, or 0.
+// walk calls visit for each table index in the range [from, end()). It holds the lock, exclusively if the parameter writes is true, and releases it
+// briefly after every 256 indexes. It returns the index for which visit returned false, or 0.
 func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(place uint32) bool) uint32 {
 	const atOnce = 256
 	lock := c.table.RLocker()
@@ -73,7 +73,7 @@ func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(pl
 		}
 		if place%atOnce == 0 {
 			lock.Unlock()
-			lock.Lock() //nolint:staticcheck // lets takes in
+			lock.Lock() //nolint:staticcheck // the lock was released so that waiting takes can run
 		}
 	}
 	return 0

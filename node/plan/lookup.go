@@ -19,7 +19,7 @@ type Flags uint8
 const (
 	HasPlan Flags = 1 << iota // set even if the plan defines nothing for a given limit
 	HasOverride
-	HasGrant // set by the limit, as grants belong to buckets
+	HasGrant // the key has a top-up; set by package limit, as top-ups belong to buckets
 	WasErased
 	HadOverride // the customer has an override that has expired
 )
@@ -92,14 +92,14 @@ func summary(a *ledger.Account) crdt.Customer {
 	return c
 }
 
-// current returns an entry's account, with a tombstone in the place of each value that has ended. Caller holds the lock.
+// current returns an entry's account, in which an expired block or override appears as removed. Caller holds the lock.
 func (c *Customers) current(e *customer) ledger.Account {
 	a := e.account()
 	if !c.isBlocked(e) {
 		a.Block.Value, a.Block.Terms = "", ledger.Terms{}
 	}
 	a.EndOverrides(e.asOf())
-	if a.Literal { // otherwise callers would mistake the secret for a hash
+	if a.Literal { // the name may hold a secret that looks like a hash, and callers would show it as one
 		c.dropSecret(&a)
 	}
 	return a

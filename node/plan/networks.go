@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// networkIndex finds the blocked addresses and networks of one key. It has every block whose value is one, whatever prefix length limits
-// count by, because that can be edited. A lookup costs one map access for each prefix length in use, however many entries there are.
+// networkIndex finds the blocked addresses and networks for one key name, such as ip. It has every blocked value that is an address or a network,
+// regardless of the prefix length that limits use for their keys, because a config edit can change that length. A lookup costs one map access for
+// each prefix length in use, however many entries there are.
 type networkIndex struct {
 	key     string
 	entries map[netip.Prefix]*customer
@@ -38,7 +39,7 @@ func family(isIPv6 bool) int {
 	return 0
 }
 
-// HasBlockedNetworks reports whether any block was stored as that of a network. It takes no lock.
+// HasBlockedNetworks reports whether any block is marked as covering a whole network (ledger.Terms.Network). It takes no lock.
 func (c *Customers) HasBlockedNetworks() bool { return c.hasNetworks.Load() }
 
 // NetworkBlock returns the smallest blocked network that contains a key's value, which is an address or a network as limits count it. The result
@@ -65,7 +66,7 @@ func (c *Customers) BlockedLengths(name string, isIPv6 bool) (shortest, longest 
 	return 0, 0
 }
 
-// SmallestBlock is like NetworkBlock, but considers all blocks of addresses and networks for which applies returns true. applies receives
+// SmallestBlock is like NetworkBlock, but considers all blocks of addresses and networks that the function applies accepts. That function receives
 // the block's prefix length and its ledger.Terms.Network, and must not call c. SmallestBlock is for use within this module.
 func (c *Customers) SmallestBlock(name string, client netip.Prefix, applies func(bits int, isNetwork bool) bool) crdt.Customer {
 	c.table.RLock()

@@ -53,7 +53,8 @@ func (n *node) want(t testing.TB, value, plan string) {
 	}
 }
 
-// Customers reach other nodes through incremental gossip, a full sync, an audit, and the stores. A plan that was removed must not come back.
+// Customers reach other nodes through incremental gossip, a full sync, an audit (a comparison of hashes), and the stores. A plan that was removed
+// must not come back.
 func TestCustomersReachOtherNodesAndStores(t *testing.T) {
 	a, b, c := newNode(), newNode(), newNode()
 	for i := range 300 {

@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// An account that was created before its key was hashed has the secret in its name. A name has no stamp, so an erasure cannot discard it
-// like a register. Instead, the erasure replaces the secret in the name with its hash.
+// An account that was created before its key was configured to be hashed has a secret, such as an API key, in its name. An erasure discards a plan or
+// a block by its timestamp, but a name has none. Instead, the erasure replaces the secret in the name with its hash.
 
 // dropSecret replaces the value in an account's name with its hash if the key is hashed, and reports whether the name changed.
 func (c *Customers) dropSecret(a *ledger.Account) bool {
@@ -20,7 +20,7 @@ func (c *Customers) dropSecret(a *ledger.Account) bool {
 	return a.Name != was
 }
 
-// dropStoredSecret applies dropSecret to the entry at place. If the secret looks like a hash, the table may have a second entry under the
+// dropStoredSecret applies dropSecret to the entry at a table index. If the secret looks like a hash, the table may have a second entry under the
 // real hash, and the two are merged. Caller holds the lock.
 func (c *Customers) dropStoredSecret(place uint32) bool {
 	a := c.table.All[place].account()
@@ -35,9 +35,9 @@ func (c *Customers) dropStoredSecret(place uint32) bool {
 	return true
 }
 
-// dropArrivingSecret applies dropSecret to an incoming copy that is about to be merged. A secret that looks like a hash is replaced only if
-// the stored entry has already been renamed from it. Otherwise the copy has to be stored under the secret first, so that copies in the
-// legacy format, which lacks Literal, find the same entry. Caller holds the lock.
+// dropArrivingSecret applies dropSecret to an incoming copy of an account that is about to be merged. A secret that looks like a hash is replaced
+// only if the stored entry has already been renamed from it. Otherwise the copy has to be stored under the secret first, so that copies in the legacy
+// format find the same entry: they lack the flag Account.Literal, which says that a value only looks like a hash. Caller holds the lock.
 func (c *Customers) dropArrivingSecret(in *ledger.Account) bool {
 	hashed := ledger.Account{Name: in.Name, Literal: true}
 	if e := c.at(identities(in.Name)[0]); e != nil && c.dropSecret(&hashed) && e.Name == hashed.Name {
@@ -47,7 +47,7 @@ func (c *Customers) dropArrivingSecret(in *ledger.Account) bool {
 	return !in.Literal && c.dropSecret(in)
 }
 
-// identitiesAt returns the identities of all names that an entry has had. Caller holds the lock.
+// identitiesAt returns the index keys (see identities) of all names that the entry at a table index has had. Caller holds the lock.
 func (c *Customers) identitiesAt(place uint32) []ledger.Who {
 	all := c.former[place]
 	for _, who := range identities(c.table.All[place].Name) {
@@ -63,9 +63,9 @@ func (c *Customers) isHash(name, value string) bool {
 	return key.IsHash(value) && c.OnlyHashed != nil && c.OnlyHashed(name)
 }
 
-// placeOf returns the place of a customer's account, or 0. An account whose value looks like a hash is also indexed under the hash of that
-// value. If the value is known to be a hash, that second identity belongs to a different customer, so placeOf ignores it. Caller holds the
-// lock.
+// placeOf returns the table index of a customer's account, or 0. An account whose value looks like a hash may be a plain value, so it is also indexed
+// under the hash of that value. If the value is known to be a real hash, that second index key belongs to a different customer, so placeOf ignores
+// it. Caller holds the lock.
 func (c *Customers) placeOf(who ledger.Who) uint32 {
 	place := c.places[who]
 	if place != 0 && c.table.All[place].isHash && c.isAlias(place, who) {
@@ -74,9 +74,9 @@ func (c *Customers) placeOf(who ledger.Who) uint32 {
 	return place
 }
 
-// placeToMerge is like placeOf, but for merging an incoming copy with the given name. An entry from the legacy format may later turn out to
-// be named by a hash, and a merge could not be undone. A copy with a different name therefore matches through an alias only if the entry's
-// value is known to be a secret. Caller holds the lock.
+// placeToMerge is like placeOf, but stricter, because merging an incoming copy into the wrong account could not be undone. An entry from the legacy
+// format does not say whether its value is a real hash or only looks like one. A copy with a different name therefore matches through the hash of
+// that value (see isAlias) only if the value is known not to be a hash. Caller holds the lock.
 func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
 	place := c.places[who]
 	if place != 0 && c.table.All[place].Name != name && !c.table.All[place].literal && c.isAlias(place, who) {
@@ -85,8 +85,8 @@ func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
 	return place
 }
 
-// isAlias reports whether who refers to the entry only through its second identity: the hash of a value that itself looks like a hash.
-// Caller holds the lock.
+// isAlias reports whether the parameter who matches the entry at a table index only through the entry's second index key, which is the hash of a
+// value that itself looks like a hash. Caller holds the lock.
 func (c *Customers) isAlias(place uint32, who ledger.Who) bool {
 	name, value, _ := strings.Cut(c.table.All[place].Name, "=")
 	return ledger.WhoIs(name, value) != who && !slices.Contains(c.former[place], who)

@@ -17,7 +17,8 @@ const (
 	locksPerTick = 32
 )
 
-// Tick processes the blocks and overrides that have expired, and restores them if the clock was set back. The node calls it on every tick. It must not be called concurrently.
+// Tick processes the blocks and overrides that have expired, and restores them if the clock was set back. The node calls it on every tick. It must
+// not be called concurrently.
 func (c *Customers) Tick() {
 	next, last := crdt.Stamp(c.nextEnd.Load()), crdt.Stamp(c.lastEnd.Load())
 	if next == 0 && last == 0 {

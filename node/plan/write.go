@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Set calls change with a customer's current plan and block, stores the values that it returns, and returns the updated customer. It writes
-// only the values that differ. Unlike the node's API, it neither waits for the disk nor forgives usage on a downgrade.
+// Set passes a customer's current plan and block to the function change, stores the values that the function returns, and returns the updated
+// customer. It writes only the values that differ. Unlike the node's API, it neither waits for the disk nor forgives usage on a downgrade.
 func (c *Customers) Set(key, value string, change func(plan, blocked string) (string, string)) (crdt.Customer, error) {
 	was, u := c.Look(key, value), ledger.Update{Key: key, Value: value}
 	plan, blocked := change(was.Plan, was.Blocked)
@@ -38,8 +38,8 @@ func CheckName(key, value string) error {
 	return nil
 }
 
-// Write applies updates in order, and calls written with the registers that each has set. If the table has no room for all of them, it applies
-// none. The names must have passed CheckName. written must not keep its argument.
+// Write applies updates in order. For each, it passes the callback an account that holds only the values that the update has set. If the table has no
+// room for all updates, it applies none. The names must have passed CheckName. The callback must not keep its argument.
 func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)) error {
 	if err := c.checkRoom(updates); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (c *Customers) checkRoom(updates []ledger.Update) error {
 	return nil
 }
 
-// write applies up to writeBatch updates, and appends the registers that each has set.
+// write applies up to writeBatch updates. For each, it appends an account that holds only the values that the update has set.
 func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now crdt.Stamp) []ledger.Account {
 	var whos [writeBatch]ledger.Who
 	for i := range updates {

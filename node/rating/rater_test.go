@@ -56,7 +56,7 @@ func TestVotesStoredUnderAnotherSpellingCanBeChanged(t *testing.T) {
 	wantVote(t, n, "ann", -1, 6, 1, true)
 	wantVote(t, n, "Bob", -1, 5, 2, true)
 	wantVote(t, n, "Cy", 0, 4, 2, true)
-	wantVote(t, n, "Di", 1, 3, 2, true) // two votes become one
+	wantVote(t, n, "Di", 1, 3, 2, true) // "Di" and "di" now have the same key, so their two votes become one
 	wantVote(t, n, "EVE", 0, 2, 2, true)
 	n.bounds.votes = n.votes
 	wantVote(t, n, "Flo", -1, 1, 3, true)

@@ -162,8 +162,8 @@ func (t *session) refund(words [][]byte) {
 	t.givenBack("tokens")
 }
 
-// givenBack appends the reply to a reset or a refund. Without an idempotency key, the reply is OK. With one, it is a map whose field name holds the
-// amount that was returned to each limit.
+// givenBack appends the reply to a reset or a refund. Without an idempotency key, the reply is OK. With one, it is a map, in which the field with the
+// given name holds the amount that was returned to each limit.
 func (t *session) givenBack(name string) {
 	if t.res.Key == decision.NoKey {
 		t.say("OK")
@@ -184,8 +184,8 @@ func (t *session) givenBack(name string) {
 	}
 }
 
-// cutWithApplied removes a leading WITHAPPLIED, the option that adds the field applied to a reply. The option precedes the limit or the ID, because any
-// later word could be a customer's key. It cannot be mistaken for a limit, as limit names are never in upper case.
+// cutWithApplied removes a leading WITHAPPLIED, the option that adds the field "applied" to a reply. The option precedes the limit or the ID, because
+// any later word could be a customer's key. It cannot be mistaken for a limit, as limit names are never in upper case.
 func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
 	if len(words) > 0 && view(words[0]) == "WITHAPPLIED" {
 		return words[1:], true
@@ -193,7 +193,7 @@ func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
 	return words, false
 }
 
-// appliedNumber encodes the field applied of the HTTP API: 1 for true, 0 for false, and -1 if there is none.
+// appliedNumber encodes the HTTP API's field "applied" as an integer: 1 for true, 0 for false, and -1 if the field is absent.
 func appliedNumber(applied *bool) int64 {
 	switch {
 	case applied == nil:
@@ -215,7 +215,7 @@ func (t *session) replyLength(length int, withApplied bool) int {
 	return length
 }
 
-// again is 1 for a repeated command, -1 if its idempotency key was ignored, and otherwise 0.
+// again returns the reply element "again": 1 for a repeated command, -1 if its idempotency key was ignored, and otherwise 0.
 func (t *session) again() int64 {
 	return [...]int64{decision.KeyAgain: 1, decision.KeyIgnored: -1}[t.res.Key]
 }
@@ -271,7 +271,7 @@ func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 // isNumber reports whether a word looks like a number. It includes negative numbers and fractions, so that these get an error about an invalid cost.
 func isNumber(word []byte) bool { return len(word) > 0 && len(bytes.Trim(word, "0123456789+-.")) == 0 }
 
-// example is decision.Request.Example for commands.
+// example formats a valid command, for use in error messages. See decision.Request.Example.
 func example(op decision.Op, name string, keys []string) string {
 	return strings.ToUpper(op.String()) + " " + name + " " + strings.Join(keys, "=… ") + "=…"
 }

@@ -20,7 +20,7 @@ const (
 
 var resultLabels = [...]string{resultOK: "ok", resultError: "error", resultUnauthorized: "unauthorized", resultDenied: "denied"}
 
-// unknownCommand stands for every name that is not a command, so that clients cannot create series.
+// unknownCommand is the label for every name that is not a command, so that clients cannot create unlimited Prometheus series.
 const unknownCommand = "unknown"
 
 // resultOf classifies a command by its reply, so that the metric reports what the client saw.
@@ -50,7 +50,7 @@ func isLimited(array []byte) bool {
 // metrics are the request metrics of one port.
 type metrics struct {
 	requests *prometheus.CounterVec
-	counters map[series]prometheus.Counter // the expected series of requests, exported from the start; read-only
+	counters map[series]prometheus.Counter // the expected series of the requests metric, exported from the start; read-only
 	duration prometheus.Histogram
 }
 

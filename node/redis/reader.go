@@ -79,7 +79,7 @@ func (r *reader) array(b []byte) (words [][]byte, size int, err error) {
 	return r.words[:count], at, nil
 }
 
-// number parses a line such as "$4" at offset at, and returns its value and the offset of the next line. next is 0 if the line is incomplete.
+// number parses a line such as "$4" at the given offset, and returns its value and the offset of the next line, which is 0 if the line is incomplete.
 func number(b []byte, at int, kind byte, most int) (n, next int, err error) {
 	if at >= len(b) {
 		return 0, 0, nil
@@ -126,7 +126,7 @@ func (r *reader) fill() error {
 	return err
 }
 
-// is reports whether a word is name, in any letter case.
+// is reports whether a word equals the given name, in any letter case.
 func is(word []byte, name string) bool {
 	return len(word) == len(name) && strings.EqualFold(view(word), name)
 }

@@ -30,7 +30,7 @@ type session struct {
 
 	metrics *metrics
 	pending tally
-	began   time.Duration // when work on the replies in out began, relative to clockOrigin
+	began   time.Duration // when work on the unsent replies started, relative to clockOrigin
 
 	scratch
 }

@@ -86,7 +86,7 @@ func (p *port) send(t *testing.T, commands string) string {
 	return strings.TrimSpace(strings.ReplaceAll(out.String(), "\r\n", " "))
 }
 
-// matches reports whether got is want, in which "…" stands for any text.
+// matches reports whether the string got matches the pattern want, in which "…" stands for any text.
 func matches(got, want string) bool {
 	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$").MatchString(got)
 }
@@ -125,7 +125,7 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// The reader reuses its buffer between the commands of a transaction.
+// The reader reuses its buffer between the commands of a transaction, so the queue has to copy their arguments.
 func TestQueuedArgumentsAreCopied(t *testing.T) {
 	long := strings.Repeat("x", 8000)
 	echo := func(text string) string { return fmt.Sprintf("*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\n", len(text), text) }

@@ -60,7 +60,7 @@ func TestAnOlderNodeJoinsNewerOnes(t *testing.T) {
 	}
 }
 
-// Two nodes do not hear each other. Each learns the other's part from the third one.
+// In the first release, the clock is the sum of one part per node. Two nodes that do not hear each other learn each other's part from the third node.
 func TestPartsGoRound(t *testing.T) {
 	w, _ := halfway(t)
 	w.link = func(from, to string) bool { return from == "n1" || to == "n1" }
@@ -79,7 +79,8 @@ func TestOlderNodesKnowWhoReachesWhom(t *testing.T) {
 	}
 }
 
-// When frames arrive out of order, the larger part wins, and no saved part is negative.
+// In the first release, the clock is the sum of one part per node. When frames arrive out of order, the larger value of a part wins, and no saved
+// part is negative.
 func TestAnOlderFrameThatIsLate(t *testing.T) {
 	w, newer := halfway(t)
 	header := func() []byte { return w.nodes[1].AppendHeader(nil, "n0", w.view(w.nodes[1])) }

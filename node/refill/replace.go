@@ -16,11 +16,11 @@ import (
 
 const (
 	replacesSince = 3   // first gossip version whose nodes take part in replacements
-	stableLeases  = 2   // leases for which a member must be reachable to get a vote, or silent to lose it
+	stableLeases  = 2   // multiples of gossip.lease for which a member must be reachable to get a vote, or silent to lose it
 	demotesSince  = 5   // first gossip version whose nodes let a demoted member keep its share
-	demoteLeases  = 5   // leases for which a voter must be silent to be demoted
-	maxReplacing  = 512 // most members for replacements; with more, the replaced set might not fit in a header
-	minKept       = 16  // replaced members that stay listed; a cluster with more voters keeps one for each voter
+	demoteLeases  = 5   // multiples of gossip.lease for which a voter must be silent to be demoted
+	maxReplacing  = 512 // the largest cluster that replaces members; in a larger one, the replaced set might not fit in a header
+	minKept       = 16  // how many replaced members stay listed; a cluster with more voters keeps one for each voter
 )
 
 // Progress is a node's Paxos state in the agreement on replacements. A ballot has the round in its upper 32 bits, and identifies its proposer in the
@@ -42,7 +42,7 @@ type Change struct {
 	In  string `json:"in,omitempty"`
 }
 
-// replacing is this node's part in the agreement.
+// replacing is this node's state in the Paxos agreement on which members are replaced.
 type replacing struct {
 	progress Progress
 	pending  Change    // the change that belongs to the ballot progress.Accepted
@@ -51,7 +51,7 @@ type replacing struct {
 	idleAt   time.Time // when the agreement was last idle or saw a new ballot; ballot timeouts count from here
 }
 
-// stance is a node's state in the agreement, in the form that frame headers carry.
+// stance is a node's state in the Paxos agreement on replacing members, in the form that gossip frame headers carry.
 type stance struct {
 	Progress
 	durable  bool // Progress is on disk
@@ -60,12 +60,12 @@ type stance struct {
 	demoted  Members // a subset of replaced
 }
 
-// knowsMore reports whether a peer knows of a change that this node does not.
+// knowsMore reports whether a peer knows of a committed or pending change of the voters that this node does not.
 func (r *Clock) knowsMore(s *stance) bool {
 	return s.Epoch > r.progress.Epoch || s.Epoch == r.progress.Epoch && s.Accepted > r.progress.Accepted
 }
 
-// learn adopts the latest changes and ballots from the peers that have the same members.
+// learn adopts the latest changes of the voters, and the latest Paxos ballots, from the peers that have the same list of members.
 func (r *Clock) learn(now time.Time, v *gossip.View) {
 	name := func(i int) string {
 		if i < 1 || i > len(v.Members) {
@@ -83,7 +83,7 @@ func (r *Clock) learn(now time.Time, v *gossip.View) {
 		if newer {
 			r.progress, r.pending = Progress{Epoch: s.Epoch}, Change{}
 		}
-		if newer || !from.replaced { // within an epoch, the sets differ only if a replaced member has left and joined again
+		if newer || !from.replaced { // until the next commit, peers disagree only if a replaced member has left and joined again
 			for j := range v.Members {
 				p := r.peers[v.Members[j].Node]
 				p.replaced = s.replaced.Has(j) || p.replaced && !newer
@@ -100,7 +100,7 @@ func (r *Clock) learn(now time.Time, v *gossip.View) {
 	}
 }
 
-// agree takes the next step of the agreement, if one is due. It takes effect with the next tick.
+// agree takes the next step of the Paxos agreement on replacing members, if one is due. The step takes effect with the next tick.
 func (r *Clock) agree(now time.Time, a *Authority) {
 	at, wanted := &r.progress, r.wanted(now, a)
 	switch {
@@ -110,7 +110,7 @@ func (r *Clock) agree(now time.Time, a *Authority) {
 		r.commit()
 		r.idleAt = now
 	case at.Accepted < at.Promised && at.Promised == r.proposed && r.isBacked(a):
-		if at.Accepted == 0 { // otherwise the pending change may have been committed elsewhere
+		if at.Accepted == 0 { // otherwise keep the accepted change, as another node may have committed it
 			r.pending = wanted
 		}
 		at.Accepted = at.Promised
@@ -121,7 +121,7 @@ func (r *Clock) agree(now time.Time, a *Authority) {
 	}
 }
 
-// isBacked reports whether a majority has saved the same progress as this node.
+// isBacked reports whether a majority has saved the same Paxos state (Progress) to disk as this node.
 func (r *Clock) isBacked(a *Authority) bool {
 	var backers Members
 	for i := range a.Members {
@@ -141,7 +141,7 @@ func (r *Clock) isBacked(a *Authority) bool {
 func (r *Clock) commit() {
 	in := r.peers[r.pending.In]
 	if p := r.peers[r.pending.Out]; p != nil {
-		p.demoted = (p.vote || p.demoted) && (in == nil || in.demoted) // a share passes only to a member that has none
+		p.demoted = (p.vote || p.demoted) && (in == nil || in.demoted) // Out keeps its share of the refill, unless In has none and takes it over
 		p.vote, p.replaced = false, true
 	}
 	if in != nil {
@@ -174,7 +174,9 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 			newcomer = cmp.Or(newcomer, node)
 		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
 			candidate = cmp.Or(candidate, node)
-			if p.replaced || a.votes == a.votes.and(&a.Linked) { // a broken link can keep members from endorsing a new one
+			// A new member normally gets its vote once all members know it, but a broken link can prevent that. So propose a vote for it if
+			// all voters are reachable. A replaced member that has returned is always proposed.
+			if p.replaced || a.votes == a.votes.and(&a.Linked) {
 				added = cmp.Or(added, node)
 			}
 		}
@@ -192,10 +194,11 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 	return now.Sub(p.missedAt) >= stableLeases*r.Lease
 }
 
-// canReplace reports whether all members that count take part in the agreement.
+// canReplace reports whether members can be replaced: the cluster is small enough, and all members that are not replaced yet run a release that
+// supports it.
 func (a *Authority) canReplace() bool { return a.Members <= maxReplacing && a.allRun(replacesSince) }
 
-// allRun reports whether all members that are not replaced have at least a gossip version.
+// allRun reports whether all members that are not replaced have at least the given gossip version.
 func (a *Authority) allRun(version int) bool {
 	for i := range a.Members {
 		if a.view.Members[i].Version < version && !a.replaced.Has(i) {
@@ -205,8 +208,8 @@ func (a *Authority) allRun(version int) bool {
 	return true
 }
 
-// CanGrantVotes reports whether a member without a vote can expect one. Among older releases it cannot, though it gets one if nobody is missing.
-// A member counts as older only if its version is known.
+// CanGrantVotes reports whether a member without a vote can expect the voters to agree on giving it one. That is false while a member runs a release
+// without this agreement; a new member then gets a vote only when no member is missing. A member counts as older only if its version is known.
 func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
 	for i := range a.Members {
 		if m := a.view.Members[i]; m.Version < replacesSince && !a.replaced.Has(i) && versionKnown(m) {
@@ -226,7 +229,7 @@ func (a *Authority) rank() (n int) {
 	return n
 }
 
-// Unsaved reports whether the agreement is waiting for this node to write the result of Save to disk and call MarkSaved.
+// Unsaved reports whether the Paxos agreement on replacing members is waiting for this node to write the result of Save to disk and call MarkSaved.
 func (r *Clock) Unsaved() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -249,7 +252,7 @@ func (a *Authority) IsReplaced(node string) bool {
 // Absent is the number of unreachable members that are replaced or non-voters. Nothing waits for them.
 func (a *Authority) Absent() int { return a.absent.len() }
 
-// Expected returns the members of v without the absent ones. The caller must not change the result.
+// Expected returns the members of v, except for unreachable ones that are replaced or non-voters. The caller must not change the result.
 func (a *Authority) Expected(v *gossip.View) []gossip.Member {
 	if a.Absent() == 0 {
 		return v.Members
@@ -275,7 +278,7 @@ func (a *Authority) ReachesAll(v *gossip.View) bool {
 // Surplus returns a member to remove if too many replaced members are listed, or else "". It picks the replaced, absent member that started first.
 func (a *Authority) Surplus() string { return a.SurplusExcept(func(string) bool { return false }) }
 
-// SurplusExcept is like Surplus, but skips the members that are needed.
+// SurplusExcept is like Surplus, but skips the members for which the callback returns true.
 func (a *Authority) SurplusExcept(needed func(node string) bool) string {
 	replaced := a.absent.without(&a.nonVoters)
 	if !a.Majority || replaced.len() <= max(minKept, a.votes.len()) {

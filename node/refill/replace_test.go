@@ -68,7 +68,8 @@ func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
 	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n4")
 }
 
-// n0 is unreachable, so n3 cannot have been given a vote. Otherwise n0 and n3 would form a majority: half of the members, including the first by name.
+// n3 joins while n0 is unreachable, and must not get a vote. Otherwise n0 and n3 could form a second majority: half of the members, including the
+// first by name.
 func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	for _, reached := range []time.Duration{0, testLease} {
 		w := replacingWorld(t, 3)
@@ -176,8 +177,8 @@ func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	}
 }
 
-// n2 has accepted that n3 replaces n0, and is then cut off together with n0. The two are a majority of the old voters, but n1 and n3 may have
-// committed the change. Full disks keep it pending here.
+// n2 has accepted that n3 replaces n0, and is then cut off together with n0. The two are a majority of the old voters, but must not act as one,
+// because n1 and n3 may have committed the change. The test uses full disks to keep the change from being committed.
 func TestAPendingReplacementNeedsAMajorityOfTheNewVotersToo(t *testing.T) {
 	w := replacingWorld(t, 3)
 	w.cut([]int{1, 2}, []int{0})
@@ -245,7 +246,7 @@ func (h *history) restart(n *node) {
 	}
 	writer := n.writer
 	h.start(n, k)
-	n.sees, n.writer = sees, writer // keep the writer, because the simulated member lists do not model restarts
+	n.sees, n.writer = sees, writer // keep the writer ID, which a real restart changes, because the simulated member lists do not model that
 }
 
 func (h *history) hasJustProposed(n *node) bool {
@@ -272,7 +273,7 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 		histories = 200
 	}
 	for i := range histories {
-		seed := 110 + i // in 111, only one side learns of new votes, and more nodes join the other
+		seed := 110 + i // with seed 111, only one side learns of new votes, and more nodes join the other
 		h := &history{demotingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
 		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
 		for range 8 {
@@ -323,7 +324,7 @@ func (h *history) runPartitioned(t *testing.T, seed uint64) {
 			t.Fatalf("seed %d: majorities on the sides %v of %v", seed, sides, h.side)
 		}
 		if left > 8 && slices.ContainsFunc(h.nodes, h.hasJustProposed) {
-			left = 1 + h.random.IntN(8) // the next partition interrupts this ballot
+			left = 1 + h.random.IntN(8) // end soon, so that the next partition interrupts this Paxos ballot
 		}
 	}
 }

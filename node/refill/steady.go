@@ -6,9 +6,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Strict limits refill on a clock of their own, Steady. It runs at real time from the start of the node, also without a majority, so it never
-// has to catch up: a jump would refill a bucket twice in a moment. It never runs backward. It only moves forward to a reading that proves it to be
-// behind: that of a peer, a store, a bucket, or the time that the quorum clock will catch up with.
+// Strict limits refill on a clock of their own, Steady. It runs at real time from the start of the node, also without a majority, so it has no missed
+// time to make up after a partition. Such a jump would let a bucket be emptied twice in a moment. Steady never runs backward. It jumps forward only
+// when another reading proves it to be behind: that of a peer, a store or a bucket, or the target of the refill clock for on_partition: quorum.
 
 // maxSteady is the highest reading that Steady accepts. It leaves room for the clock to keep running without overflowing.
 const maxSteady = maxReading / 2
@@ -26,7 +26,7 @@ func (r *Clock) SteadyNow() crdt.Instant {
 	return r.raiseSteady(0)
 }
 
-// raiseSteady advances Steady to the present, raises it to least if it is lower, and returns it. Caller holds mu.
+// raiseSteady advances Steady to the present, raises it to at least the given reading, and returns it. Caller holds mu.
 func (r *Clock) raiseSteady(least crdt.Instant) crdt.Instant {
 	now := time.Now()
 	reading := r.steady.reading + crdt.Instant(now.Sub(r.steady.at))
@@ -54,8 +54,9 @@ func (r *Clock) SetSteady(reading crdt.Instant) {
 
 // StartSteady makes Steady count the time for which this node was stopped. now is the time of day on which the nodes agree.
 //
-// The stop is measured by this machine's clock, so that all nodes of a cluster that was stopped arrive at the same reading. Otherwise
-// each later one could make the coordinator's clock jump. The agreed time only guards against a clock that was set meanwhile.
+// The downtime is measured by this machine's clock, so that all nodes of a cluster that was stopped arrive at the same reading. Otherwise each node
+// that starts later could bring a higher reading, and make the leader's clock jump. The agreed time of day only caps the downtime, in case the
+// machine's clock was set forward meanwhile.
 func (r *Clock) StartSteady(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,8 +70,9 @@ func (r *Clock) StartSteady(now time.Time) {
 	}
 }
 
-// FollowSteady makes the quorum clock catch up with Steady once all members are present. The quorum clock falls behind with every restart. An erasure
-// by an older release carries only a reading of the quorum clock, so without catching up it would miss the most recently used strict buckets.
+// FollowSteady makes the refill clock for on_partition: quorum, which falls behind with every restart, catch up with Steady once all members are
+// present. An erasure by an older release removes the buckets that were last used before a reading of that clock. If the clock lagged behind Steady,
+// the erasure would miss the most recently used strict buckets.
 func (r *Clock) FollowSteady() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -44,8 +44,8 @@ type Last struct {
 	left    atomic.Int64
 }
 
-// Remember caches a denial until a bucket may have changed. left is the level of the key's bucket at the given clock reading, and plans is the value
-// of Limit.PlanChanges that it was computed with. Caller holds the lock.
+// Remember caches a denial until a bucket may have changed. The parameter left is the level of the key's bucket at the given clock reading, and the
+// parameter plans is the value of Limit.PlanChanges that the level was computed with. Caller holds the lock.
 func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant, plans uint32, left crdt.Milli) {
 	lock.Forget()
 	r.limit.Store(l)
@@ -60,7 +60,8 @@ func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Ins
 // may own.
 func (r *Last) Is(key uint64) bool { return r.key.Load() == key }
 
-// Left returns the level of the key's bucket at the given clock reading. known is false unless a denial for that key is cached and still valid.
+// Left returns the level of the key's bucket at the given clock reading. The second result is false unless a denial for that key is cached and still
+// valid.
 func (r *Last) Left(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant) (left crdt.Milli, known bool) {
 	n := lock.count.Load()
 	if n%2 == 0 || r.key.Load() != key || r.limit.Load() != l {

@@ -14,13 +14,13 @@ type Kind struct {
 	Prefix   string // see snapshot.SegmentSpec
 	Since    int    // first gossip.Version that supports the kind; it is not sent to older nodes
 
-	// ID identifies the kind in payloads and in the journal, so it is never changed or reused. If no kind of a Config has an ID, each has its
-	// position.
+	// ID identifies the kind in payloads and in the journal, so it is never changed or reused. If no kind of a Config has an ID, each kind's index in
+	// Config.Kinds serves as its ID.
 	ID uint8
 	// Bits is the width of the kind's item numbers; the default is 30. All kinds together may use 1<<32 numbers.
 	Bits int
-	// Until is the gossip.Version from which on nodes neither get nor audit the kind, because another one replaces it; 0: none. It is still
-	// accepted from any peer, and stored.
+	// Until is the first gossip.Version in which another kind replaces this one, or 0 if there is none. Peers of that version or later are not sent
+	// this kind, and do not compare its hashes. It is still accepted from any peer, and stored.
 	Until int
 }
 
@@ -29,7 +29,7 @@ const defaultBits = 30
 // size returns the maximum number of items of the kind.
 func (k *Kind) size() uint64 { return 1 << cmp.Or(k.Bits, defaultBits) }
 
-// sharedWith reports whether peers of a version get and audit the kind.
+// sharedWith reports whether peers of a gossip version are sent the kind, and compare its hashes with this node's.
 func (k *Kind) sharedWith(version int) bool {
 	return k.Since <= version && (k.Until == 0 || version < k.Until)
 }

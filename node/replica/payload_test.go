@@ -55,8 +55,8 @@ func of(texts ...string) *Replica {
 
 func (r *Replica) got(kind int) []string { return r.Kinds[kind].Collection.(*letters).got }
 
-// A later version has an additional kind. A node of the current version is not sent that kind, and their audits still agree. If it received the kind
-// anyway, it would skip it and read the rest of the payload.
+// A later version has an additional kind of collection. A node of the current version is not sent that kind, and the hashes that the two nodes
+// compare still agree. If the node received the kind anyway, it would skip it and read the rest of the payload.
 func TestALaterVersionHasOneKindMore(t *testing.T) {
 	later, now := of("a", "B", "c"), of("a")
 	ids := []uint32{1, 2, 1<<defaultBits | 1, 2<<defaultBits | 1}

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// This file finds the attempts of a request with an idempotency key, and decides which of them counts.
+// A request with an idempotency key can be executed more than once, for example on two nodes. This file finds the records of those attempts, and
+// decides which of them counts.
 
 // recordsOf returns the records of an operation's earlier attempt, and whether they cover the whole operation. If the config was edited after that
 // attempt, a limit without a record is assumed to have joined the group since, and does not count as missing. Caller holds mu.
@@ -72,7 +73,8 @@ func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservat
 	return nil
 }
 
-// forBucket gives each bucket its own ID if an operation has several of one limit, as with a repeated cookie. The first keeps the operation's ID.
+// forBucket gives each bucket its own record ID if an operation uses several buckets of one limit, as when a request repeats the cookie that is the
+// limit's key. The first bucket keeps the operation's ID.
 func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reservations.ID {
 	earlier := 0
 	for i := range op.Asks {
@@ -89,8 +91,8 @@ func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reserv
 	return xorLimit(id, "bucket "+strconv.Itoa(earlier)) // no limit has such a name
 }
 
-// compareAttempts orders the attempts of a request so that the one that counts is the greatest. A refund or a settled reservation wins, then the
-// highest stamp, and then the latest attempt, because the caller has received that one's response.
+// compareAttempts orders the attempts of a request so that the one that counts is the greatest. A refund or a settled reservation wins, then an
+// attempt by the leader (see the stamp method), and then the latest attempt, because the caller has received that one's response.
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
@@ -108,8 +110,8 @@ func withStamp(id Part, stamp uint64) Part {
 	return id
 }
 
-// stamp returns the stamp in the ID of an attempt. It is leaderStamp if the leader has made the attempt, the term if the coordinator of an older
-// release has, math.MaxUint32 for a refund, and otherwise 0.
+// stamp returns the rank that the ID of an attempt holds instead of a checksum. It is leaderStamp if the leader has made the attempt, the election
+// term if the leader of an older release has, math.MaxUint32 for a refund, and otherwise 0.
 func (rec *reservation) stamp() uint64 {
 	if rec.Request == reservations.Reserve {
 		return 0
@@ -118,14 +120,14 @@ func (rec *reservation) stamp() uint64 {
 }
 
 // isSameRequest reports whether two records are attempts of one request, rather than of a later request that has reused the idempotency key after the
-// first record expired. A refund by the leader also cancels an expired take that the horizon has kept, because the response to the refund reports
-// that take.
+// first record expired. There is one exception. The record of a strict take can be kept past its expiry (see horizon.go), and the leader's response
+// to a refund then reports that take, so the refund has to cancel it.
 func (r *Reservations) isSameRequest(rec, last *reservation) bool {
 	leaderRefunds := r.draft != nil && last.Request == reservations.Refund
 	return rec.made() <= last.KeptUntil() && (leaderRefunds || last.made() <= rec.KeptUntil())
 }
 
-// voidDuplicates marks all attempts of a request as void, except for the one that counts. Caller holds mu.
+// voidDuplicates marks all attempts of a request as void, so that they are undone, except for the one that counts. Caller holds mu.
 func (r *Reservations) voidDuplicates(of *reservation) {
 	if of.Request == reservations.Reserve || of.isLink() {
 		return

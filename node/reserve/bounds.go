@@ -7,19 +7,20 @@ const (
 	keysBudget         = iota // requests with an idempotency key
 	resetsBudget              // requests with an idempotency key that reset a quota
 	reservationsBudget        // reservations, with or without an idempotency key
-	waitingBudget             // settlements whose estimate is not known
+	waitingBudget             // settlements of reservations that have not reached this node
 	budgets
 )
 
 // bounds holds the sizes of the budgets. Records from peers and stores may exceed them by a quarter: see ofPeers.
 type bounds struct {
 	all     int // memory for reservations, in the unit of Reservations.size
-	waiting int // placeholders for settlements whose estimate is not known
+	waiting int // placeholders for settlements of reservations that have not reached this node
 	share   int // unfinished reservations on one key; checked only for those that this node makes
 	keys    int // requests in each of keysBudget and resetsBudget
 }
 
-// frozenPerFull is the number of frozen parts, or of frozen calls not counting their parts, that use as much memory as one full record.
+// frozenPerFull is how many frozen (compacted) records use as much memory as one full record. The data that the frozen records of one request share
+// counts as one more frozen record. See finished.go.
 const frozenPerFull = 5
 
 // defaultBounds has enough placeholders to settle all reservations that a peer can hold, even if none of them has arrived here.
@@ -47,7 +48,7 @@ func (rec *reservation) budget() int {
 	return waitingBudget
 }
 
-// count returns the number of parts of reservations. Caller holds mu.
+// count returns the number of reservation records. A group's reservation has one record for each limit that is settled. Caller holds mu.
 func (r *Reservations) count() int {
 	return int(r.held.Load()) - r.keyed[keysBudget] - r.keyed[resetsBudget]
 }
@@ -58,8 +59,8 @@ func (r *Reservations) size() int {
 	return r.count() - r.states[reservationWaiting] - frozen.parts + (frozen.calls+frozen.parts+frozenPerFull-1)/frozenPerFull
 }
 
-// requests returns how many requests count against keysBudget or resetsBudget. Until a request is frozen, each of its parts counts as one. Caller
-// holds mu.
+// requests returns how many requests count against keysBudget or resetsBudget. A request has one record per limit, and each record counts as a
+// request until they are frozen (compacted). Caller holds mu.
 func (r *Reservations) requests(budget int) int {
 	frozen := r.frozen.counts[budget]
 	return r.keyed[budget] - frozen.parts + frozen.calls

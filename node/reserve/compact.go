@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// compact holds the frozen records. A call is the records of one family and budget, and is encoded as one string, which never leaves this process.
-// Numbers are signed varints, and a text is a length followed by its bytes:
+// compact holds the frozen records, which are finished and stored in less memory (see finished.go). A call is the records, or parts, of one request
+// or reservation that count against the same budget. It is encoded as one string, which never leaves this process. Numbers are signed varints, and a
+// text is a length followed by its bytes:
 //
 //	call: ┌ family 20 │ budget 1 │ time │ key: text │ parts… ┐
 //	part: ┌ place │ shape# │ body: text ┐
@@ -34,14 +35,14 @@ type hash = [12]byte
 // shape holds the fields that many records have in common. Each distinct shape is stored once.
 type shape struct {
 	limitName, node    string
-	writers            string // writer IDs of the account's slots, 8 bytes each
+	writers            string // the writer IDs of the nodes that have moved tokens for the record, 8 bytes each
 	limit              *limiter.Limit
-	mask               hash // the ID xor the family
+	mask               hash // the record's ID xor the ID that the client has
 	request            reservations.Request
 	apart, void, fresh bool
 }
 
-// numbers returns pointers to the fields that a body stores as plain numbers.
+// numbers returns pointers to the fields that a frozen record stores as plain numbers.
 func (rec *reservation) numbers() [6]*int64 {
 	refunds := rec.refunds.Fields()
 	return [...]*int64{&rec.Cost, &rec.keptUntil, refunds[0], refunds[1], refunds[2], refunds[3]}
@@ -66,7 +67,7 @@ func (c *compact) add(rec *reservation) uint32 {
 		h = c.header(number)
 		c.call = append(c.call[:0], c.calls.values[number]...)
 	}
-	if rec.inFamilies() { // otherwise the record has its family's hash, which is indexed already
+	if rec.inFamilies() { // otherwise the record's ID starts like the call's, which is indexed already
 		c.index.add(hash(rec.ID[:]), number)
 	}
 	c.counts[budget].parts++
@@ -111,7 +112,8 @@ func appendBody(b []byte, rec *reservation, h *header) []byte {
 	return rec.Split.Append(b)
 }
 
-// read decodes the part with the given place from a call into rec, which must be empty.
+// read decodes one record of the call with the given number into rec, which must be empty. The parameter place is the record's index in
+// Reservations.places.
 func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPart) {
 	h := c.header(number)
 	for p := range h.each() {
@@ -152,7 +154,7 @@ func (rec *reservation) decode(h *header, s *shape, body cursor) {
 	}
 }
 
-// take is like read, and also removes the part. It removes the call with its last part.
+// take is like the read method, and also removes the record. Removing a call's last record removes the call.
 func (c *compact) take(number, place uint32, rec *reservation) {
 	h, p := c.read(number, place, rec)
 	c.shapes.remove(p.shape)
@@ -181,7 +183,7 @@ func (c *compact) findCall(f family, budget int) uint32 {
 	return 0
 }
 
-// partsOf returns the places of a reservation's parts.
+// partsOf returns the indexes in Reservations.places of a reservation's frozen records.
 func (c *compact) partsOf(f family) (places []uint32) {
 	if number := c.findCall(f, reservationsBudget); number != 0 {
 		h := c.header(number)
@@ -192,7 +194,7 @@ func (c *compact) partsOf(f family) (places []uint32) {
 	return places
 }
 
-// attempts returns the places of the records with a hash.
+// attempts returns the indexes in Reservations.places of the frozen records whose IDs start with the given hash.
 func (c *compact) attempts(of hash) (places []uint32) {
 	for number := range c.index.candidates(of) {
 		h := c.header(number)
@@ -211,7 +213,7 @@ func (c *compact) attempts(of hash) (places []uint32) {
 type header struct {
 	family family
 	budget int
-	time   int64 // the times of the parts are relative to it
+	time   int64 // the base to which the times of the parts are relative
 	key    string
 	parts  cursor
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A reset removes the estimates in a bucket, and a config change can set them aside. Refunding one would then give back other usage. So each
-// reservation records a source: the counter that holds its estimate, and a time to compare with the bucket's last reset. The reservations of
-// older nodes have no counter. For those, and on those nodes, the time is also compared with the node's own history of the limits.
+// An estimate is the tokens that a reservation takes in advance. A reset removes the estimates in a bucket, and a config change can set the bucket
+// aside, which keeps it only for a revert. Refunding such an estimate would give back other usage. So each reservation records a source: the counter
+// (the window or refill clock) that holds its estimate, and a time to compare with the bucket's last reset. The reservations of older nodes have no
+// counter. For those, and on those nodes, the time is also compared with the node's own history of the limits.
 //
-// The time is the start of the second in which the estimate was taken. If this node knew of a reset or config change in that second, it is just after
-// that. So a reset on another node at about the same moment counts as later than the estimate, and in case of doubt nothing is refunded.
+// The time is the start of the second in which the estimate was taken. If this node knew of a reset or config change in that second, the time is just
+// after that event. So a reset on another node at about the same moment counts as later than the estimate, and in case of doubt nothing is refunded.
 
 // source says where and when an estimate was taken.
 type source struct {
@@ -27,13 +28,13 @@ func (rec *reservation) source() source {
 	return source{rec.Counter(), rec.TakenAt(), rec.inOverflow()}
 }
 
-// drawnBy completes the source of an ask's own limit after the take.
+// drawnBy returns s, updated after the take with whether an overflow bucket has paid for the ask's limit (in a spending chain, the first quota).
 func (s source) drawnBy(a *limiter.Ask) source {
 	s.overflow = a.Chain.Overflow[0]
 	return s
 }
 
-// counterOf returns the stored form of the counter that a limit counts in.
+// counterOf returns a code for what a limit counts in: the current window of a quota, or the refill clock of a token bucket.
 func counterOf(l *limiter.Limit) uint32 { return counter.Of(&l.Definition, l.Start()).Code() }
 
 // refillClock returns the refill clock of the token bucket that an estimate was taken from, or false if it was not taken from one.
@@ -58,7 +59,7 @@ func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	}
 	least := now * 1000
 	editedAt := r.editedAt()
-	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window finds the take by this time
+	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window needs the exact time to find the take for a refund
 		least = max(least, editedAt+1, limiter.TimeOfTake(r.Takes, l).UnixMilli())
 	}
 	return r.Takes.EstimateTime(l, key, least)
@@ -75,9 +76,9 @@ func (r *Reservations) editedAt() int64 {
 	return r.EditedAt()
 }
 
-// isInWindow reports whether an estimate belongs to the window of l, or to a window whose usage l's window has taken over. made is the estimate's
-// creation time in Unix seconds. l must include the key's top-ups, because a window with top-ups takes over any window that started in the same
-// minute.
+// isInWindow reports whether an estimate belongs to the window of l, or to a window whose usage l's window has taken over after a config edit. The
+// parameter made is the estimate's creation time in Unix seconds. l must include the key's top-ups, because a window with top-ups takes over any
+// window that started in the same minute.
 func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
 	if l.Window != crdt.NoWindow && r.TookOver != nil && s.takenAt <= r.editedAt() {
 		if merged, sibling := r.TookOver(l.Name, s.takenAt, l.Start()); sibling {
@@ -89,13 +90,14 @@ func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
 
 // isCounted reports whether a key's bucket in the window of l still holds an estimate that was taken in that window.
 func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
-	if l.Stored(key) != key { // the key setting was edited, and the bucket is set aside
+	if l.Stored(key) != key { // the key setting was edited, so this key's bucket is no longer in use
 		return false
 	}
 	return r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s)
 }
 
-// isSetAside reports whether an estimate from the time of l's window is in a bucket that a config edit has set aside, and that l does not use.
+// isSetAside reports whether an estimate from the time of l's window is in a bucket that l no longer uses because of a config edit. Such a bucket is
+// kept in case the edit is reverted.
 func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
 	if s.counter != 0 {
 		return s.counter != counterOf(l)
@@ -103,7 +105,8 @@ func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
 	return r.IsSetAside != nil && r.IsSetAside(l.Name, s.takenAt, l.Start())
 }
 
-// windowOf returns the first generation of the window that holds an estimate, or 0 if the estimate was not taken from a quota.
+// windowOf identifies the quota window that holds an estimate, by the first bucket generation of that window. It returns 0 if the estimate was not
+// taken from a quota.
 func (r *Reservations) windowOf(rec *reservation) uint32 {
 	s := rec.source()
 	if s.counter == 0 && r.WindowAt != nil {

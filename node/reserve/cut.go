@@ -15,7 +15,7 @@ type Cut struct {
 	r       *Reservations
 	size    int                          // maximum bytes in a batch
 	changed map[bucketName]map[Part]bool // the records that have changed since BeginCut
-	packers [2]reservations.Packer       // one for plain records, and one for tagged records
+	packers [2]reservations.Packer       // one for each encoding: see reservations.Reservation.Tagged
 	batches [][]byte
 	added   bool
 }
@@ -66,8 +66,8 @@ func (c *Cut) add(rec *reservations.Reservation) {
 	}
 }
 
-// End stops the tracking. It returns the batches that Copied has packed, together with the records of saved, leaving out empty batches. It may be
-// called more than once.
+// End stops the tracking. It returns the batches that Copied has packed, together with the records in the batches that it is given, leaving out empty
+// batches. It may be called more than once.
 func (c *Cut) End(saved ...[]byte) [][]byte {
 	c.Lock()
 	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })

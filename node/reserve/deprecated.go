@@ -29,7 +29,7 @@ func (Strict) Confirm(records []byte) {}
 
 // Correct does nothing.
 //
-// Deprecated: The leader of strict limits applies what their records owe.
+// Deprecated: The leader of strict limits applies any outstanding charges and refunds itself.
 func (Strict) Correct(term uint64) {}
 
 // PackShared calls Pack.

@@ -11,16 +11,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// draft is the working copy in which the leader of strict limits executes requests. It implements private.Draft with a second Reservations table,
-// which copies a record from the node's own table when it first looks the record up. That second table gets no ticks, and holds a record only until
-// its last change is committed.
+// draft is the working copy in which the leader of strict limits executes requests before the Raft log commits them. An edit is the change that one
+// log entry makes. draft implements private.Draft with a second Reservations table, which copies a record from the node's own table when it first
+// looks the record up. That second table does no periodic work, and holds a record only until its last change is committed.
 type draft struct {
 	table   *Reservations // the second table
 	base    *Reservations // the node's own table, which is locked during an edit
 	buckets store.Draft
 
 	loaded   map[hash]bool   // the requests whose records the current edit has looked up
-	order    []hash          // the keys of loaded, in the order of their lookups
+	order    []hash          // the keys of the map above, in the order of their lookups
 	packedAs map[Part]uint64 // for each record, the number of the last edit that has packed it
 }
 
@@ -75,10 +75,10 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 	return e, changed
 }
 
-// reviewQueued reviews all queued records, as the next tick would in the node's own table.
+// reviewQueued applies the charges and refunds that the queued records still require, as the next tick would in the node's own table.
 func (d *draft) reviewQueued() {
 	r := d.table
-	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more
+	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more records
 		r.review(r.queue[reviewed], r.Wall().Unix())
 		reviewed++
 	}
@@ -88,8 +88,9 @@ func (d *draft) reviewQueued() {
 	r.queue = nil
 }
 
-// packRecords encodes the records that this edit has looked up. It opens their buckets, which puts those into the entry too, so that no node gets a
-// record without the bucket changes that it accounts for. It finalizes settlements, because a node that rejoins may bring a different amount.
+// packRecords encodes the records that this edit has looked up, for its Raft log entry. It opens their buckets, which puts those into the entry too,
+// so that no node gets a record without the bucket changes that it accounts for. It marks the settled amounts as final, so that they outrank a
+// different amount that a rejoining node may bring.
 func (d *draft) packRecords(number uint64) []byte {
 	var packer reservations.Packer
 	var asks []limiter.Ask
@@ -168,7 +169,8 @@ func (d *draft) merge(from *reservation) {
 	}
 }
 
-// openHolds returns the holds of a key's open reservations. Where both tables have a record, it uses the working copy's version.
+// openHolds returns the tokens that a key's open reservations hold, by deadline. If both the working copy and the node's own table have a record, it
+// uses the working copy's version.
 func (d *draft) openHolds(limit, key string) []hold {
 	var sum keyShare
 	if k := d.base.shares.find(limit, key); k != nil {
@@ -195,8 +197,8 @@ func (d *draft) openHolds(limit, key string) []hold {
 	return sum.open
 }
 
-// unsettled iterates over the records of a key that are not final. In a working copy, it includes those of the node's own table. The records must not
-// be changed. Caller holds mu.
+// unsettled iterates over the records of a key that may still change their bucket. In the leader's working copy, it includes those of the node's own
+// table. The records must not be changed. Caller holds mu.
 func (r *Reservations) unsettled(limit, key string) iter.Seq[*reservation] {
 	return func(yield func(*reservation) bool) {
 		for rec := r.shares.firstUnsettled(limit, key); rec != nil; rec = rec.nextUnsettled {

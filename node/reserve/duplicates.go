@@ -25,16 +25,16 @@ func (rec *reservation) Target(now int64) int64 {
 	return rec.Reservation.Target(now)
 }
 
-// compareHolders orders attempts so that the holder is the greatest. Void attempts lose. Of the others, the largest settlement wins, and then the
-// latest deadline.
+// compareHolders orders the attempts of a reservation so that the greatest is the holder, the one that keeps the estimate. Void (canceled) attempts
+// lose. Of the others, the largest settlement wins, and then the latest deadline.
 func compareHolders(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
 	return cmp.Or(cmp.Compare(wire.Bit(b.Void), wire.Bit(a.Void)), cmp.Compare(usedA, usedB), cmp.Compare(a.ID.Deadline(), b.ID.Deadline()), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-// expireDuplicates chooses the holder among the attempts of a reservation that has changed. It marks the other attempts as duplicates, or as void if
-// they are settled. Caller holds mu.
+// expireDuplicates chooses which attempt of a changed reservation keeps the estimate. It marks the other attempts as duplicates, which count as
+// expired. If they are settled, it marks them as void, so that their usage is undone. Caller holds mu.
 func (r *Reservations) expireDuplicates(of *reservation) {
 	all := r.attempts(of.ID)
 	if len(all) < 2 || of.Request != reservations.Reserve || of.isLink() {
@@ -61,8 +61,8 @@ func (r *Reservations) expireDuplicates(of *reservation) {
 	}
 }
 
-// recordRequests adds an already settled part to a reservation for each quota of its group that counts requests. With these records, duplicate
-// attempts of the reservation count only once in those quotas too. Caller holds mu.
+// recordRequests adds an already settled record to a reservation for each quota of its group that counts requests. Such quotas normally have no
+// record. With one, a reservation that a retry has made twice counts only once in those quotas too. Caller holds mu.
 func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.ID) (parts []Part) {
 	now, _ := base.Made()
 	for i := range op.Asks {

@@ -48,9 +48,9 @@ func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) 
 	return true
 }
 
-// mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing. rec is a part that this node has. A renewal in a
-// new window has a creation time after the erasure. For one that another node has made, the result is true only after Config.Quiet, when the missing
-// parts can no longer be in transit. Caller holds mu.
+// mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing. rec is a part that this node has. The result is
+// true if rec was made before the latest erasure. A renewal in a new window gets a later creation time, so the result is also true if this node made
+// rec, or has had it for Config.Quiet, after which the missing parts can no longer be in transit. Caller holds mu.
 func (r *Reservations) mayHaveLostParts(rec *reservation) bool {
 	return r.erased > 0 && (rec.made() <= r.erased || rec.AppliedBy(r.Writer) || r.local()-rec.linkedAt >= int64(r.Quiet))
 }

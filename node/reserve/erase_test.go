@@ -21,7 +21,7 @@ func TestAnErasedReservationRefundsNothingToANewBucket(t *testing.T) {
 		customers.Erase("org", []string{"acme"}, crdt.StampAt(time.Now()), crdt.Readings{crdt.Quorum: crdt.Instant(time.Second)})
 		time.Sleep(2 * time.Second)
 		mustReserve(t, n, "acme", 7, time.Minute)
-		mustSettle(t, n, old.ID, 0) // before the purge
+		mustSettle(t, n, old.ID, 0) // settle before the erased reservations are purged
 		wantLevel(t, n, "acme", 993)
 	})
 }

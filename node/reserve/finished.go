@@ -11,17 +11,17 @@ import (
 // Most records are finished, and are only kept until their retention ends. To save memory, those are frozen: they keep their index in
 // Reservations.places, but their fields move into one compact string for the whole call (compact.go).
 //
-// find, attempts and partsOf thaw the records that they return, and the next tick freezes those again. So a *reservation is valid only until mu is
-// released. Code that only reads uses at or peek, which do not thaw.
+// The methods find, attempts and partsOf thaw (decode) the records that they return, and the next tick freezes those again. So a *reservation is
+// valid only until mu is released. Code that only reads uses Reservations.at or Reservations.peek, which do not thaw.
 
 // place is an element of Reservations.places, whose index is the record's item number in gossip. It holds a full record, a frozen one, or nothing.
 type place struct {
 	rec     *reservation
-	call    uint32 // number of a frozen record's call in Reservations.frozen; otherwise 0
+	call    uint32 // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
 	segment uint8  // see segmentOf
 	keyed   bool   // see reservations.Reservation.Tagged
 	dirty   bool   // the record has a change that gossip has yet to send
-	charged bool   // that change has charged the bucket, so the bucket must be sent first
+	charged bool   // the unsent change has charged the bucket, so the bucket must be sent first
 }
 
 func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }
@@ -38,13 +38,14 @@ func (s *scratch) empty() *reservation {
 	return &s.reservation
 }
 
-// isFinished reports whether a record is settled, and owes its bucket nothing.
+// isFinished reports whether a record is settled, and the resulting charge or refund has been applied to its bucket.
 func (rec *reservation) isFinished() bool {
 	_, settled := rec.Used()
 	return settled && rec.isFinal()
 }
 
-// freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate.
+// freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate to update the
+// record's state.
 func (r *Reservations) freeze(rec *reservation) bool {
 	if rec.queued || !rec.isFinished() {
 		return false
@@ -59,7 +60,8 @@ func (r *Reservations) freeze(rec *reservation) bool {
 const maxSpare = 256
 
 // retire freezes a finished record at once, while it is in the CPU's cache, instead of at the next tick. It keeps the record's memory for newRecord.
-// If a list still points to that memory, the next record in it gets one extra review, which is harmless. Caller holds mu, and must not use rec again.
+// If a queue still points to that memory, the record that reuses it is checked once more for a pending charge or refund, which is harmless. Caller
+// holds mu, and must not use rec again.
 func (r *Reservations) retire(rec *reservation, now int64) {
 	if rec.place == 0 || !rec.Known() || !rec.isFinished() || rec.Split != nil {
 		return
@@ -73,7 +75,7 @@ func (r *Reservations) retire(rec *reservation, now int64) {
 	}
 }
 
-// skipReview undoes enqueue for a record that owes nothing, if it is the last in the queue. Caller holds mu.
+// skipReview takes a record that needs no charge or refund off the queue again, if it is the last one there. Caller holds mu.
 func (r *Reservations) skipReview(rec *reservation) {
 	if last := len(r.queue) - 1; last >= 0 && r.queue[last] == rec {
 		rec.queued = false
@@ -94,7 +96,8 @@ func (r *Reservations) newRecord() (rec *reservation) {
 	return rec
 }
 
-// thaw returns the full record at a place, which must be in use. It restores a frozen record first. Caller holds mu.
+// thaw returns the full record at an index of r.places, which must be in use. If the record is frozen (compacted), it is decoded and stored as a full
+// record again. Caller holds mu.
 func (r *Reservations) thaw(at uint32) *reservation {
 	p := &r.places[at]
 	if p.rec != nil {
@@ -109,8 +112,8 @@ func (r *Reservations) thaw(at uint32) *reservation {
 	return rec
 }
 
-// at returns the record at a place without thawing it, or nil. The record must not be changed, and is valid only until the next call of at or peek.
-// Caller holds mu.
+// The method at returns the record at an index of r.places, or nil. A frozen (compacted) record is decoded into scratch memory and stays frozen. So
+// the result must not be changed, and is valid only until the next call of r.at or r.peek. Caller holds mu.
 func (r *Reservations) at(at uint32) *reservation {
 	if int(at) >= len(r.places) {
 		return nil
@@ -127,7 +130,7 @@ func (r *Reservations) at(at uint32) *reservation {
 // prefixOf returns the first 8 bytes of an ID as a key for Reservations.byHash. Maps are faster with keys of this size.
 func prefixOf(id *reservations.ID) uint64 { return binary.LittleEndian.Uint64(id[:]) }
 
-// active returns a record of this table that is not frozen, or nil. Caller holds mu.
+// active returns the record with an ID, or nil if this table lacks it or has it only in frozen (compacted) form. Caller holds mu.
 func (r *Reservations) active(id reservations.ID) *reservation {
 	rec := r.byHash[prefixOf(&id)]
 	for rec != nil && rec.ID != id {
@@ -136,7 +139,7 @@ func (r *Reservations) active(id reservations.ID) *reservation {
 	return rec
 }
 
-// placeOf returns the place of a record, or 0. Caller holds mu.
+// placeOf returns the index of a record in r.places, or 0. Caller holds mu.
 func (r *Reservations) placeOf(id reservations.ID) uint32 {
 	r.load(id)
 	if rec := r.active(id); rec != nil {
@@ -150,7 +153,7 @@ func (r *Reservations) placeOf(id reservations.ID) uint32 {
 	return 0
 }
 
-// peek is like at, but looks the record up by its ID.
+// peek is like Reservations.at, but looks the record up by its ID.
 func (r *Reservations) peek(id reservations.ID) *reservation { return r.at(r.placeOf(id)) }
 
 // find returns the record with an ID, or nil. It thaws a frozen record, so the caller may change it. Caller holds mu.
@@ -180,7 +183,8 @@ func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
 	return all
 }
 
-// partsOf thaws the records of a family, and returns the first one, or nil. The others follow through the field sibling. Caller holds mu.
+// partsOf returns the first of the records that make up one reservation, or nil. The others are linked through reservation.sibling. It thaws any that
+// are frozen. Caller holds mu.
 func (r *Reservations) partsOf(f family) *reservation {
 	r.loadFamily(f)
 	for _, at := range r.frozen.partsOf(f) {
@@ -198,7 +202,7 @@ func (r *Reservations) attach(rec *reservation) {
 	}
 }
 
-// detach removes a full record from the indexes. It sets the record's place to 0, so that the queues that still point to it skip it.
+// detach removes a full record from the indexes. It sets rec.place to 0, so that the queues that still point to the record skip it.
 func (r *Reservations) detach(rec *reservation) {
 	h := prefixOf(&rec.ID)
 	first := r.byHash[h]

@@ -60,7 +60,7 @@ type mask struct {
 	hash  hash
 }
 
-// link adds a reservation to its family once its limit is known. Caller holds mu.
+// link adds a record to its family, the records of the same reservation, once the record's limit is known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
 	rec.linked, rec.linkedAt = true, r.local()
 	rec.limit = r.Takes.Find(rec.Limit)
@@ -101,7 +101,7 @@ func (r *Reservations) unlink(rec *reservation) {
 // stores each limit's decision in asks.
 func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	for i := range asks {
-		asks[i].Screen() //nolint:staticcheck // the asks come from Go programs, and have only the keys of their buckets
+		asks[i].Screen() //nolint:staticcheck // Go callers pass only bucket keys, which is all that the deprecated Screen needs
 	}
 	return r.reserveForProgram(group, asks, ttl)
 }
@@ -153,7 +153,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
 	marked := markSlot([12]byte(base[:]), group, asks)
-	if marked != [12]byte(base[:]) && r.isUpgraded() { // an older node would drop the mark in a renewal
+	if marked != [12]byte(base[:]) && r.isUpgraded() { // an older node would drop slotMark from the ID in a renewal
 		copy(base[:], marked[:])
 		r.checkID(&base, "")
 	}
@@ -178,7 +178,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	sources := make([]source, 0, 8)
 	for i := range asks {
 		a := &asks[i]
-		sources = append(sources, r.sourceOf(a.Limit, a.Key, now)) // before the take, so that a reset in between counts as later
+		sources = append(sources, r.sourceOf(a.Limit, a.Key, now)) // before the take, so that a concurrent reset counts as later than the estimate
 		if a.Limit.InFlight && !a.Blocked {
 			a.Cost = max(1, a.Cost)
 			a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
@@ -237,7 +237,7 @@ func (r *Reservations) isApart(a *limiter.Ask) bool {
 	if a.Limit.InFlight || a.Backup || a.Exempt {
 		return true
 	}
-	if a.Shared && a.Cost > 0 && !hasOverflowShare(a) { // an estimate of 0 is not in the overflow bucket, so its settlement can count as a charge does
+	if a.Shared && a.Cost > 0 && !hasOverflowShare(a) { // an estimate of 0 took nothing from the overflow bucket, so it is settled like a charge
 		return true
 	}
 	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
@@ -271,11 +271,11 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 	return nil
 }
 
-// begin completes a new reservation whose estimate has been taken.
+// begin fills in the record of a new reservation whose estimate has been taken.
 func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Estimate) {
 	rec.Estimate = e
 	if e.Apart {
-		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and a cost of 0 cannot be encoded without an account
+		rec.Cost = max(1, e.Cost) // a call occupies a concurrency slot, and 0 can be encoded only if a bucket was charged
 	}
 	r.open(rec, from, e.Cost, now)
 	if rec.state == reservationOpen && rec.Target(now) == rec.Net() {
@@ -283,7 +283,8 @@ func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Es
 	}
 }
 
-// open records in a new record's account that its bucket has been charged tokens, and queues the record for gossip, storage and review.
+// open notes in a new record how many tokens its bucket has been charged. It queues the record to be gossiped, stored, and checked for a pending
+// charge or refund.
 func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
 	isNew := len(rec.Account()) == 0
 	isApplied := !rec.Apart && rec.Apply(r.Writer, tokens)

@@ -8,16 +8,18 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// The records of strict limits are not forgotten by the wall clock, but when their retention ends before the horizon. The horizon is a time that the
-// leader advances through the log, and that stands still during an outage, so the records survive the outage. A record whose retention ends after the
-// horizon is applied, unless the leader knows that it has been. One whose retention ends before the horizon is dropped on arrival.
+// A record is normally forgotten when its retention period ends by the wall clock. For strict limits, the horizon is used instead of the wall clock.
+// The horizon is a time that the leader advances through the Raft log, and that stands still during an outage, so the records survive the outage. A
+// record whose retention ends after the horizon is applied to its bucket, unless the leader knows that this has been done. One whose retention ends
+// before the horizon is dropped on arrival.
 //
 // A record is overdue if its retention has ended by the wall clock, and only the horizon keeps it.
 
 const (
 	// maxGrace is the longest time, in seconds, for which the horizon stands still after an outage, so that gossip and callers can catch up.
 	maxGrace = 60
-	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable member, which may hold unpaid records.
+	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable member, which may hold usage that the leader has yet
+	// to charge.
 	maxAbsence = 24 * 60 * 60
 )
 
@@ -27,8 +29,8 @@ type horizon struct {
 	next    atomic.Int64 // the horizon that this node would propose as the leader
 	isDue   atomic.Bool  // a record is overdue
 	checked atomic.Int64 // when followClock last ran
-	grace   int64        // seconds of normal operation that must pass before next advances again
-	overdue []uint32     // places of records that only the horizon keeps
+	grace   int64        // seconds of normal operation that must pass before horizon.next advances again
+	overdue []uint32     // indexes in Reservations.places of the records that only the horizon keeps
 }
 
 // Horizon returns the time before which this node may have forgotten records of strict limits.
@@ -69,7 +71,7 @@ func (r *Reservations) raiseHorizon(to int64) {
 		overdue = overdue[:reviewMost]
 	}
 	for _, at := range overdue {
-		if rec := r.at(at); rec != nil && now > rec.KeptUntil() { // otherwise its place has been reused
+		if rec := r.at(at); rec != nil && now > rec.KeptUntil() { // otherwise another record has reused this index
 			r.expire(rec, at)
 		}
 	}
@@ -107,13 +109,14 @@ func (r *Reservations) followClock(now int64) {
 	}
 }
 
-// isHalfFull reports whether half of a budget is used. For idempotency keys, that is the smaller budget of callers without a token.
-// Caller holds mu.
+// isHalfFull reports whether reservations or idempotency keys use half of their memory budget. For idempotency keys, it compares with what callers
+// without an API token may fill, which is itself half of the budget. Caller holds mu.
 func (r *Reservations) isHalfFull() bool {
 	return r.size() > r.bounds.all/2 || r.requests(keysBudget) > r.bounds.keys/4
 }
 
-// endsByHorizon reports whether the horizon decides when a record is forgotten.
+// endsByHorizon reports whether a record may belong to a strict limit. Such a record is forgotten by the horizon, a clock that stands still during an
+// outage, and not by the wall clock.
 func (r *Reservations) endsByHorizon(rec *reservations.Reservation) bool {
 	return r.Takes.HasStrict() && (!rec.Known() || r.leadsToStrict(rec.Limit))
 }

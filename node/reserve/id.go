@@ -36,7 +36,7 @@ func (r *Reservations) newID(now, deadline int64) reservations.ID {
 
 // checkID writes the checksum into id, and reports whether id already had it. The checksum distinguishes a mistyped ID, or one from another cluster,
 // from that of a reservation that has not arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also covers the
-// group's name. For IDs with a tag, see ordinary.go.
+// group's name. Some IDs replace half of the checksum with a hash of the limit's name: see ordinary.go.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	var room [128]byte
 	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))
@@ -121,8 +121,8 @@ func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	return false
 }
 
-// running returns the open reservation with an ID if it is the first record under its hash, and otherwise nil. Finding it proves that the ID is
-// valid, which saves computing the checksum. Caller holds mu.
+// running returns the open reservation with an ID, or nil. It is a shortcut that checks only the first record in r.byHash with the ID's prefix.
+// Finding the record proves that the ID is valid, which saves computing the checksum. Caller holds mu.
 func (r *Reservations) running(id reservations.ID) *reservation {
 	rec := r.byHash[prefixOf(&id)]
 	if rec == nil || rec.ID != id || rec.state != reservationOpen {

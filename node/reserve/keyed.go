@@ -13,8 +13,8 @@ import (
 )
 
 // A request with an idempotency key leaves a record for each of its limits. A retry that finds these records repeats the first response. A retry that
-// does not, such as one on another node, is executed as another attempt. When a node has both attempts, it marks the earlier one as void, and that
-// attempt's owner undoes it. For reservations, see duplicates.go.
+// does not, such as one on another node, is executed as another attempt. When a node has both attempts, it marks the earlier one as void, and the
+// node that is responsible for that attempt undoes it. For reservations, see duplicates.go.
 
 // Keyed carries out requests with an idempotency key. It is for use within this module.
 type Keyed struct{ R *Reservations }
@@ -110,7 +110,8 @@ func (k Keyed) Do(op *limiter.Operation) error {
 		return errKeyUndecided
 	}
 	op.Asks = asks
-	// A strict charge gets here only if the leader has not decided it. Marking its chains makes DoHere record it as unpaid.
+	// A charge of a strict limit gets here only if the leader has not decided it. Setting ReachesStrict makes DoHere leave the buckets alone, and
+	// record the charge for the leader to apply later.
 	for i := range asks {
 		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge && r.leadsToStrict(asks[i].Limit.Name)
 	}
@@ -118,8 +119,8 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
 		return k.Do(op)
 	}
-	// Write the records to disk. Unpaid usage may exist on no other node, and a caller does not repeat a quota reset that has succeeded, so a crash
-	// would cost the customer an allowance that was paid for.
+	// Write the records to disk, for two reasons. Usage that the leader has yet to charge may exist on no other node. And a caller does not repeat a
+	// quota reset that has succeeded, so losing one in a crash would cost the customer an allowance that was paid for.
 	if err == nil && (isStrict || resetsQuota(op)) && r.Journal != nil {
 		r.Journal(parts)
 	}
@@ -257,8 +258,8 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 	return parts
 }
 
-// move applies a charge, a credit or a reset to the bucket of an ask. A take has already been applied. It returns the tokens to record in the
-// account, which are negative for a credit. For a credit or a reset, it sets a.Cost to the tokens that were given back.
+// move applies a charge, a credit or a reset to the bucket of an ask. A take has already been applied. It returns the tokens that the request's
+// record has to note as paid, which are negative for a credit. For a credit or a reset, it sets a.Cost to the tokens that were given back.
 func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	whole := func(m crdt.Milli) int64 { return int64((m + crdt.Token - 1) / crdt.Token) }
 	switch rec.Request {
@@ -288,7 +289,8 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	return -a.Cost
 }
 
-// record fills in and settles the record of an ask, whose bucket has been charged moved tokens. It then voids the request's other attempts.
+// record fills in and settles the record of an ask. The parameter moved is the number of tokens that the bucket has been charged. It then voids the
+// request's other attempts, so that they are undone.
 func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, moved int64) {
 	isApart := moved == 0 && len(rec.Account()) == 0
 	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: isApart}
@@ -320,7 +322,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			r.record(last, a, source{}, 0)
 			repeat = limiter.First
 		}
-		// The take that has counted sorts after the other takes, so its amounts are the ones that remain in a.
+		// The attempt that counts sorts after the other takes, so its amounts overwrite theirs in the ask.
 		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) {
 			parts = append(parts, rec.ID)
 			if rec.Request == reservations.Take {

@@ -25,21 +25,21 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 		return in.KeptUntil() >= r.horizon.at.Load()
 	case r.placeOf(in.ID) != 0:
 		return true
-	case !stored: // the peer has decided that it counts
+	case !stored: // the peer has already decided that the record counts
 		return !r.mayHaveForgotten(in, now)
 	case !r.caughtUp(): // it is not known yet whether other nodes were running
 		r.setAside(in, now)
 		return false
-	case r.isWithdrawn(in.ID): // the other nodes never had it
+	case r.isWithdrawn(in.ID): // its settlement was withdrawn because no other node had the record
 		return true
-	case in.Target(now) == in.Net(): // nodes that start later must learn that it was applied
+	case in.Target(now) == in.Net(): // nothing is left to apply, but nodes that start later may have to learn that
 		return wasTakenOver(in)
 	}
 	return r.Refill.RanUntil().Unix() <= in.ID.Deadline()
 }
 
-// mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because one of the record's two lifetimes
-// may have ended in that time. The second lifetime can begin while the node is still starting, so only half of lateFor is relied on.
+// mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because the record's normal retention or its
+// extension by lateFor may have ended in that time. The extension can begin while the node is still starting, so only half of lateFor is relied on.
 func (r *Reservations) mayHaveForgotten(in *reservations.Reservation, now int64) bool {
 	return r.caughtUpAt != 0 && (in.KeptUntil() >= r.caughtUpAt || now >= r.caughtUpAt+lateFor/2)
 }
@@ -55,7 +55,8 @@ func wasTakenOver(in *reservations.Reservation) bool {
 	return runs > 1
 }
 
-// setAside keeps a late record from a store until this node has caught up. Caller holds mu.
+// setAside holds back a stored record whose retention has ended, until this node has caught up and knows whether other nodes were running. Caller
+// holds mu.
 func (r *Reservations) setAside(in *reservations.Reservation, now int64) {
 	owes := in.Target(now) != in.Net()
 	other := r.aside[in.ID]

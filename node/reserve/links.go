@@ -19,15 +19,17 @@ func linkID(id Part, limit string) Part { return xorLimit(id, "then "+limit) }
 
 func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Link }
 
-// estimate returns the estimate that the caller has requested. For a head, its Cost includes the shares of all links.
+// estimate returns the estimate that the caller has requested. For the first record of a spending chain, its Cost includes the shares of the later
+// quotas.
 func (rec *reservation) estimate() crdt.Estimate {
 	e := rec.Estimate
-	e.Apart = e.Apart || rec.inOverflow() // for callers, it means that the key's own bucket has not paid
+	e.Apart = e.Apart || rec.inOverflow() // callers read Apart as "the key's own bucket has not paid"
 	e.Cost = max(e.Cost, rec.Split.Total().Reserved)
 	return e
 }
 
-// appendRelatives appends the links of a head, or the head of a link.
+// appendRelatives appends the IDs of the other records in a spending chain: those of the later quotas (the links) if rec is the first quota's record
+// (the head), and the head's if rec is a link.
 func (rec *reservation) appendRelatives(parts []Part) []Part {
 	for _, s := range rec.Split.All() {
 		if rec.isLink() || s.Limit != rec.Limit {
@@ -37,7 +39,8 @@ func (rec *reservation) appendRelatives(parts []Part) []Part {
 	return parts
 }
 
-// headOf returns the head of a link, or nil if it is missing or rec is not a link. As with peek, the result is read-only and short-lived.
+// headOf returns the record of a spending chain's first quota (the head), given that of a later quota (a link). It returns nil if the head is missing
+// or rec is not a link. As with peek, the result is read-only and short-lived.
 func (r *Reservations) headOf(rec *reservation) *reservation {
 	if !rec.isLink() {
 		return nil
@@ -110,7 +113,7 @@ func (r *Reservations) ownCost(a *limiter.Ask, split *reservations.Split) int64 
 	return a.Chain.Spent[0]
 }
 
-// spentBy returns the shares of a record in the order of its limit's chain.
+// spentBy returns how many of a record's tokens each quota of its limit's spending chain has paid, in the order of the chain.
 func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 	used, settled := rec.Used()
 	for i, l := range r.chainOf(rec.Limit) {
@@ -150,7 +153,8 @@ func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 	return former
 }
 
-// openLinks stores split in a new head, and creates the links. Their buckets must have been charged already. It does nothing if split is nil.
+// openLinks stores the split of a cost in the new record of a chain's first quota (the head), and creates the records of the later quotas (the
+// links). Their buckets must have been charged already. It does nothing if split is nil.
 func (r *Reservations) openLinks(head *reservation, a *limiter.Ask, split *reservations.Split, now int64) {
 	if split == nil {
 		return
@@ -175,7 +179,7 @@ func (r *Reservations) setSplit(head *reservation, split *reservations.Split, no
 	r.note(head, r.local())
 }
 
-// copyShare updates a link from its head, and reports whether it has changed.
+// copyShare updates the record of a chain's later quota (a link) from that of the first quota (the head), and reports whether the link has changed.
 func (rec *reservation) copyShare(head *reservation) bool {
 	changed := head.Void && !rec.Void || head.duplicate && !rec.duplicate
 	rec.duplicate = head.duplicate
@@ -189,12 +193,12 @@ func (rec *reservation) copyShare(head *reservation) bool {
 	return rec.JoinSplit(&reservations.Split{Link: true, Version: head.Split.Version, Shares: []reservations.Share{head.Split.Of(rec.Limit)}}) || changed
 }
 
-// linkDelay is how long a head waits for its links, which can arrive in other gossip frames.
+// linkDelay is how long the record of a chain's first quota waits for those of the later quotas, which can arrive in other gossip frames.
 const linkDelay = 5 * time.Second
 
-// awaitsLink reports whether the link of an ordinary quota is missing or older than a split that has just arrived. If so, it schedules another review
-// of the head. The node that made the split has already paid that link, so updating the link from the head would move its tokens twice. link may be
-// nil.
+// awaitsLink reports whether the record of a later, non-strict quota in a chain (the link) is missing, or is older than the division of the usage
+// that has just arrived in the first quota's record (the head). If so, it schedules another check of the head. The node that divided the usage has
+// already charged the link's bucket, so updating the link from the head would move its tokens twice. link may be nil.
 func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int64) bool {
 	if head.Split == nil || head.Split.Version == 0 || head.Void {
 		return false
@@ -213,7 +217,7 @@ func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int
 	return true
 }
 
-// reviewLater schedules a review of a record for the next second.
+// reviewLater schedules a record to be checked in the next second for a pending charge or refund.
 func (r *Reservations) reviewLater(rec *reservation) {
 	if r.awaiting == nil {
 		r.awaiting = map[Part]struct{}{}
@@ -231,8 +235,9 @@ func (r *Reservations) reviewAwaiting() {
 	r.awaiting = nil
 }
 
-// follow updates the links of a head, or a link from its head. It moves no tokens. If create is true, it creates the links that are missing. If the
-// original of such a link arrives later, the two accounts merge. hasSplit is true if this node has just made the split.
+// follow brings the records of a spending chain in line with its first record, the head: all later records (the links) if rec is the head, and
+// otherwise only rec. It moves no tokens. If create is true, it creates the links that are missing. If the original of such a link arrives later, the
+// two merge. hasSplit is true if this node has just divided the usage among the quotas.
 func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool) {
 	update := func(link, head *reservation) {
 		if link != nil && head != nil && link.Known() && link.copyShare(head) {
@@ -268,8 +273,8 @@ func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool
 	}
 }
 
-// isApplied reports whether the buckets have paid what a record and its links require. It calls peek, so a rec that came from peek is invalid
-// afterwards.
+// isApplied reports whether all charges and refunds of a record, including those for the later quotas of its spending chain, have reached the
+// buckets. It calls peek, which reuses its memory, so a rec that came from peek is invalid afterwards.
 func (r *Reservations) isApplied(rec *reservation, now int64) bool {
 	applied := rec.Known() && rec.Target(now) == rec.Net() && !rec.AwaitsSplit()
 	id, own := rec.ID, rec.Limit

@@ -18,8 +18,8 @@ import (
 // confirmWithin is how long members have to confirm that they lack a reservation.
 const confirmWithin = time.Second
 
-// estimateOnly is a prefix for the ID in ConfirmLack that asks a member to ignore placeholders. An older member rejects the result as an invalid ID,
-// and so confirms nothing.
+// estimateOnly is a prefix for the ID in ConfirmLack. It asks a member to ignore placeholders, which are settlements stored without their
+// reservation. An older member rejects the prefixed ID as invalid, and so confirms nothing.
 const estimateOnly = "estimate:"
 
 var (
@@ -45,8 +45,8 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	if errors.Is(err, errUnknown) {
 		return nil, errLost
 	}
-	// While a member runs an older release, IDs have no slotMark, so only the record shows that a concurrency limit needs no amount. Wait for that
-	// record to arrive before returning the error.
+	// While a member runs an older release, IDs lack slotMark, which identifies the reservation of a concurrency limit. Only the record then shows
+	// that the settlement needs no amount, so wait for the record to arrive before returning the error.
 	end := time.Now().Add(confirmWithin)
 	for err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end) {
 		time.Sleep(20 * time.Millisecond)
@@ -65,7 +65,7 @@ func (r *Reservations) mayDeclareLost() bool {
 }
 
 // othersLack reports whether all other members confirm in time that they lack a reservation. It returns false at once if a member has been silent for
-// a lease. Config.Confirm fails at once for an older member, and waits for a member whose version is not known yet.
+// gossip.lease. Config.Confirm fails at once for an older member, and waits for a member whose version is not known yet.
 func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
@@ -83,9 +83,9 @@ func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	return g.Wait() == nil
 }
 
-// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. The placeholder of an earlier settlement counts as a
-// record, because that settlement was accepted and may still be applied. A node that is about to withdraw the settlement adds a prefix to id, which
-// makes ConfirmLack ignore placeholders.
+// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. A placeholder, which is a settlement stored without its
+// reservation, counts as a record, because that settlement was accepted and may still be applied. A node that is about to cancel such a settlement
+// prefixes id with estimateOnly, which makes ConfirmLack ignore placeholders.
 func (r *Reservations) ConfirmLack(id string) error {
 	if !r.caughtUp() {
 		return errMayExist

@@ -21,10 +21,10 @@ import (
 //	│ random and times 20 │ checksum 2, which covers the tag │ tag 2 │
 //	└─────────────────────┴──────────────────────────────────┴───────┘
 //
-// The tag is not in the random part, because that identifies the attempts of a request or a renewal, which all releases must derive alike. An ID
-// without a tag may belong to any limit.
+// The tag is not in the random part of the ID, because nodes of all releases must derive the same random part to recognize the attempts of one
+// request or renewal. An ID without a tag may belong to any limit.
 
-// tagsSince is the gossip version from which nodes accept a tagged ID without having its record.
+// tagsSince is the gossip version from which nodes accept an ID with a tag (a hash of the limit's name) without having its record.
 const tagsSince = 9
 
 type limitTag [2]byte
@@ -47,7 +47,8 @@ func (r *Reservations) tagIn(id reservations.ID) (tag limitTag, ok bool) {
 	return tag, id == r.withTag(id, tag)
 }
 
-// tagIfOrdinary adds the tag of its limit to a new ID, if that can save a settlement the wait for the leader.
+// tagIfOrdinary adds a tag, the hash of the limit's name, to a new ID if the cluster has strict limits but this reservation involves none. A node
+// without the record can then settle the reservation without waiting for the leader.
 func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) reservations.ID {
 	if group != "" || !r.Takes.HasStrict() || r.leadsToStrict(limit) {
 		return id

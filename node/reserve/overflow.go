@@ -9,18 +9,21 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A record whose estimate an overflow bucket has paid has the customer's key and a mark: see reservations.Reservation.MarkOverflow. All changes
-// up to the estimate go to that bucket, even if the key has its own by then. Usage above the estimate counts as a charge does.
+// If an overflow bucket has paid a reservation's estimate, the record keeps the customer's key, and is marked by
+// reservations.Reservation.MarkOverflow. Refunds and charges within the estimate then go to the overflow bucket, even if the key has its own bucket
+// by then. Usage above the estimate is treated like a new charge for the key.
 
-// overflowMarksSince is the gossip version from which nodes read the mark.
+// overflowMarksSince is the gossip version from which nodes understand the mark that MarkOverflow sets.
 const overflowMarksSince = 9
 
-// marksOverflow reports whether all members read the mark. Until they do, an estimate from an overflow bucket is recorded as Apart.
+// marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they do, an estimate from an overflow bucket is
+// recorded with Estimate.Apart, and is therefore never refunded.
 func (r *Reservations) marksOverflow() bool {
 	return !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < overflowMarksSince })
 }
 
-// noteOverflow sets Chain.Overflow of an ask that has just been drawn to the shares whose records get the mark. A limit without a chain has one share.
+// noteOverflow is called after a take. It leaves a.Chain.Overflow true for each quota whose record has to be marked as paid by an overflow bucket. A
+// limit without a spending chain uses the first element.
 func (r *Reservations) noteOverflow(a *limiter.Ask) {
 	if !a.IsChain() {
 		a.Chain.Overflow = [crdt.MaxChain]bool{a.Shared && !a.Untaken}
@@ -51,8 +54,9 @@ func (rec *reservation) bucketKey() string {
 	return rec.Key
 }
 
-// outsideOverflow returns the part of a change that does not concern the overflow bucket of a marked record. The change has brought the account to
-// net. An account exceeds the estimate after usage above it, or if several nodes have taken the estimate.
+// outsideOverflow returns how much of a charge or refund belongs to the key's own bucket, for a record whose estimate an overflow bucket has paid.
+// The parameter more is the change, and net is the total that the record has paid after it. Only the part above the estimate belongs to the key's
+// bucket. If several nodes have each taken the estimate, a refund first allows for all of those takes, which are in the overflow bucket too.
 func (rec *reservation) outsideOverflow(net, more int64) int64 {
 	held := rec.Cost
 	if more < 0 {

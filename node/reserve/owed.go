@@ -12,7 +12,7 @@ import (
 // This file lets responses and reads include usage that the leader of strict limits has yet to charge. Package decision calls these methods through
 // private.StateOf.
 
-// IsUnpaid reports whether an operation with a key has left a record that the leader has yet to pay.
+// IsUnpaid reports whether an operation with an idempotency key has left a record whose usage the leader has yet to charge to a strict bucket.
 func (s state) IsUnpaid(op *limiter.Operation) bool {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
@@ -24,14 +24,14 @@ func (s state) IsUnpaid(op *limiter.Operation) bool {
 	return false
 }
 
-// LookWithUnpaid reads a bucket as if the leader had paid the usage in this node's records. Refunds show only once they are committed.
+// LookWithUnpaid reads a bucket as if the leader had already charged the usage in this node's records. Refunds show only once they are committed.
 func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 	r := s.r
 	payers := r.limitsOwing(l, key)
 	if payers == nil {
 		return r.Takes.LookAt(l, key)
 	}
-	r.mu.Lock() // so that the bucket and the records' accounts are consistent
+	r.mu.Lock() // so that the bucket is consistent with what the records say it has paid
 	defer r.mu.Unlock()
 	var tokens int64
 	for _, first := range payers {
@@ -89,7 +89,8 @@ func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter
 	return all
 }
 
-// unpaidUsage returns what the records of a limit owe to its own bucket, and what has yet to be divided along its chain. Caller holds mu.
+// unpaidUsage returns the usage in a limit's records that the leader has yet to charge: the tokens for the limit's own bucket, and those that have
+// yet to be divided along its spending chain. Caller holds mu.
 func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided int64) {
 	numbers := l.For(key)
 	resetAt := r.Takes.ResetAt(l, key)
@@ -110,7 +111,7 @@ func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided
 	return own, undivided
 }
 
-// shareOf returns how many tokens l would pay if the chain that begins with first were charged tokens.
+// shareOf returns how many of the given tokens l would pay if they were charged to the spending chain that starts at the second limit.
 func (r *Reservations) shareOf(l, first *limiter.Limit, key string, tokens int64) int64 {
 	if tokens == 0 || !l.IsPresent() {
 		return 0

@@ -10,9 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If a config edit has set the estimate's bucket aside,
-// the remainder stays in that bucket instead. The call then counts as it would without the renewal, and reverting the edit restores all of its usage.
-// In this file, callers hold mu.
+// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If a config edit has set the estimate's bucket aside
+// (keeping it only in case of a revert), the remainder stays in that bucket instead. The call then counts as it would without the renewal, and
+// reverting the edit restores all of its usage. In this file, callers hold mu.
 
 // remainder is one limit's share of a renewed estimate.
 type remainder struct {
@@ -21,12 +21,12 @@ type remainder struct {
 	used   int64        // tokens of the old share that were used
 	old    *reservation // the record of the old share, or nil
 	aside  bool         // see staysAside
-	from   source       // of the new estimate; set by chargeRemainder
+	from   source       // where and when the new estimate was taken; set by chargeRemainder
 }
 
-// remainders returns what is left of each share of a head's estimate after used tokens, which empty the shares in the order of the chain. The head's
-// own limit is first. If a bucket no longer holds its share, as after the end of a window, that share is divided again like a charge, starting at its
-// own quota.
+// remainders returns what is left of each quota's share of an estimate, after the used tokens have emptied the shares in the order of the spending
+// chain. head is the record of the first quota, whose share comes first. If a bucket no longer holds its share, as after the end of a window, that
+// share is divided again like a charge, starting at its own quota.
 func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 	l := r.Takes.Find(head.Limit)
 	isChain := l != nil && l.Then != "" && !head.Apart
@@ -59,7 +59,7 @@ func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 	return all
 }
 
-// shareRecord returns the head or the link that holds a limit's share, or nil.
+// shareRecord returns the record that holds a limit's share of a spending chain's estimate, or nil. head is the record of the chain's first quota.
 func (r *Reservations) shareRecord(head *reservation, limit string) *reservation {
 	if limit == head.Limit {
 		return head
@@ -67,7 +67,7 @@ func (r *Reservations) shareRecord(head *reservation, limit string) *reservation
 	return r.find(linkID(head.ID, limit))
 }
 
-// fitting returns how many of tokens a quota of a chain can pay. The last quota of a chain, or an unlimited one, pays all of them.
+// fitting returns how many of the given tokens a quota of a chain can pay. The last quota of a chain, or an unlimited one, pays all of them.
 func (r *Reservations) fitting(l *limiter.Limit, key string, tokens int64) int64 {
 	b := r.Takes.LookAt(l, key)
 	if l.Then == "" || b.Limit.Unlimited {
@@ -76,7 +76,8 @@ func (r *Reservations) fitting(l *limiter.Limit, key string, tokens int64) int64
 	return min(tokens, max(0, (b.Level+b.Limit.Withheld).Whole()))
 }
 
-// staysAside reports whether an edit has set aside the bucket that holds an estimate. The end of a window does not count. rec may be nil.
+// staysAside reports whether the bucket that holds an estimate is out of use because of a config edit, and is only kept for a revert. The end of a
+// window does not count. rec may be nil.
 func (r *Reservations) staysAside(rec *reservation) bool {
 	if rec == nil || rec.Apart {
 		return false
@@ -108,7 +109,7 @@ func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 	r.begin(head, now, all[0].from, e)
 	head.limit, head.fresh = p.reservedOn, true
 	r.places[head.place].charged = !e.Apart
-	links := slices.DeleteFunc(all[1:], func(rest remainder) bool { return rest.tokens == 0 }) // nothing has fitted into an overflow bucket
+	links := slices.DeleteFunc(all[1:], func(rest remainder) bool { return rest.tokens == 0 }) // a share is 0 if an overflow bucket was full
 	if len(links) == 0 {
 		return
 	}
@@ -185,7 +186,7 @@ func (r *Reservations) isInShadowBucket(l *limiter.Limit, rec *reservation) bool
 	return rec.made() >= l.Start().Unix() && r.isCounted(l, rec.Key, rec.source())
 }
 
-// carryOver removes a remainder from the account of its old record without crediting the bucket, so that the new record can take those tokens over.
+// carryOver subtracts a remainder from what its old record has paid, without crediting the bucket, so that the new record can take those tokens over.
 // It returns how many tokens of the remainder the old record still held.
 func (r *Reservations) carryOver(rest remainder) int64 {
 	tokens := min(rest.tokens, rest.old.Net()-rest.used)

@@ -71,7 +71,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		return out, err
 	}
 	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.mayArrive(doubtful, parts[0].rec) {
-		parts = append(parts, doubtful...) // renewable rejects the renewal until these parts arrive
+		parts = append(parts, doubtful...) // include parts that may be in transit, so that the renewal is rejected until they arrive
 	}
 	// Wall can be up to one tick behind. Truncating it instead of rounding could make the reservation expire before its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
@@ -120,8 +120,9 @@ func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	return r.local()-since < int64(r.Quiet)
 }
 
-// renewable returns a retryable error if this node lacks a part's estimate, or if the part is settled and its renewal next is not here. In the second
-// case, the node cannot tell a call that has ended from one that was renewed on another node a moment ago.
+// renewable returns a retryable error if this node lacks a part's estimate, or if the part is settled and this node has no record of its renewal,
+// whose ID is the second parameter. In the latter case, the node cannot tell a call that has ended from one that was renewed on another node a moment
+// ago.
 func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	heard := p.rec != nil && p.rec.Known()
 	if heard {
@@ -199,6 +200,7 @@ func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts [
 	if len(tries) == 0 {
 		return next, false
 	}
-	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:]) // the checksum is copied too, as it may have a tag; clientID replaces it for a group
+	// Copy the checksum too, as it may include a hash of the limit's name (see ordinary.go). For a group, clientID replaces the checksum.
+	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:])
 	return next, true
 }

@@ -103,7 +103,7 @@ func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
 	}
 }
 
-// remoteCoordinator is another node that confirms everything once it is elected.
+// remoteCoordinator is a fake leader of strict limits on another node. Once it is elected, it confirms every operation.
 type remoteCoordinator struct {
 	limiter.Coordinator
 	elected bool
@@ -118,7 +118,8 @@ func (c *remoteCoordinator) Forward(op *limiter.Operation) bool {
 func (c *remoteCoordinator) Available() bool   { return c.elected }
 func (c *remoteCoordinator) Coordinates() bool { return false }
 
-// After a crash of all nodes, a node can have only the ordinary part of a reservation, for however long the election takes.
+// A reservation has a record for an ordinary limit and one for a strict limit. After a crash of all nodes, a node may have only the first until a
+// leader is elected, however long that takes.
 func TestARenewalWaitsForAStrictPartUntilAfterAnElection(t *testing.T) {
 	for _, arrives := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

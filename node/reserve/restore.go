@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// restoreMargin is the minimum remaining lifetime, in seconds, of a restored record that owes tokens, so that its owner has time to apply it.
+// restoreMargin is the minimum remaining lifetime, in seconds, of a restored record with a pending charge or refund, so that a node has time to apply
+// it.
 const restoreMargin = 10
 
 // Backup holds the records of a backup that is being restored. It is for use within this module.
@@ -21,8 +22,8 @@ type Backup struct {
 	live  []*reservation // the decoded records that Merge merges
 	owing map[bucketName][]debt
 
-	// There can be millions of records, so those that owe nothing, in this cluster or in the backup, stay encoded in batches. The others are in
-	// decoded.
+	// There can be millions of records, so those with no pending charge or refund, in this cluster or in the backup, stay encoded in Backup.batches.
+	// The others are in Backup.decoded.
 	batches [][]byte
 	decoded map[Part]*reservation
 
@@ -30,11 +31,11 @@ type Backup struct {
 	joined map[bucketName]bool // for each bucket with such a record, whether Joined was called
 }
 
-// debt is a record's part of a crdt.Owed, in tokens.
+// debt is what one record has yet to refund to its bucket, in tokens. See crdt.Owed for the fields ended, open and known.
 type debt struct {
 	rec                *reservation
 	ended, open, known int64
-	pending            int64 // what this node's copy owes
+	pending            int64 // what this node's copy of the record has yet to refund
 }
 
 // ReadBackup decodes batches that Save has made. A record may occur in several batches.
@@ -92,8 +93,8 @@ func (b *Backup) each(visit func(*reservations.Reservation)) {
 	}
 }
 
-// owedBefore looks up this node's copy of a backup's record. tokens is what that copy would owe its bucket without the changes that this cluster has
-// made to it, and pending is what it owes with them. Both are 0 if there is no copy.
+// owedBefore looks up this node's copy of a backup's record. The first result is what that copy would have to refund to its bucket without the
+// changes that this cluster has made to it, and the second is what it has to refund with them. Both are 0 if there is no copy.
 func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,7 +113,7 @@ func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 	return tokens, ours.Net() - ours.Target(math.MaxInt64)
 }
 
-// Owed returns what the records owe a bucket of the backup.
+// Owed returns what the backup's records have yet to refund to one of its buckets.
 func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	var sum debt
 	for _, d := range b.owing[bucketName{limit, key}] {

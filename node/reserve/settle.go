@@ -14,22 +14,23 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// SettleTogether records the actual usage of a reservation, for each limit that has a part in it. It calls used to get the tokens for a limit. That
-// limit is nil if the reservation is for a single limit and has not reached this node. Either all parts are settled, or none. Repeating a settlement
-// changes nothing. The error is an *api.Refusal.
+// SettleTogether records the actual usage of a reservation, for each limit that has a part in it. It gets the tokens for a limit from the callback.
+// The callback's limit is nil if the reservation is for a single limit and has not reached this node. Either all parts are settled, or none.
+// Repeating a settlement changes nothing. The error is an *api.Refusal.
 func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	r.awaitStart()
 	return r.settle(id, used, true)
 }
 
-// awaitStart waits until an isolated node has loaded the reservations of its previous run.
+// awaitStart waits until a node that runs without gossip has loaded the reservations it saved before its restart.
 func (r *Reservations) awaitStart() {
-	if r.draft == nil { // the leader's working copy is used under a lock that the start needs
+	if r.draft == nil { // the leader's working copy must not wait, as it is used under a lock that startup needs
 		private.StartGate(r.Takes).Wait()
 	}
 }
 
-// TrySettle settles a known reservation of one limit. name is "used", or the limit's amount. It returns false if it has done nothing.
+// TrySettle settles a known reservation of one limit. The parameter name is "used", or the name of the amount that the limit counts. TrySettle
+// returns false if it has done nothing.
 //
 // Deprecated: Use [Reservations.SettleTogether].
 func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool {
@@ -72,7 +73,7 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(make([]part, 0, usualParts), id, now, used)
-	// This takes precedence over err, because without a record, this node cannot know which amounts the caller has to report.
+	// errUnknown takes precedence over err, because without a record, this node cannot know which amounts the caller has to report.
 	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil {
 		return nil, nil, errUnknown
 	}
@@ -87,7 +88,7 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 		}
 		before, again := p.usedBefore()
 		switch {
-		case again && (p.unreported || p.reservedOn != nil && p.reservedOn.InFlight): // a slot has no amount that could differ
+		case again && (p.unreported || p.reservedOn != nil && p.reservedOn.InFlight): // a concurrency limit has no amount that could differ
 			p.used = before
 		case p.unreported && p.rec != nil:
 			p.used = p.rec.Cost // without a reported amount, the estimate counts as the usage
@@ -145,7 +146,7 @@ func (r *Reservations) describe(out *Settled, rec *reservation, now int64) {
 	out.Applied = r.isApplied(rec, now)
 }
 
-// ReservedOn returns the limits for which SettleTogether may call used, or none if the ID is invalid.
+// ReservedOn returns the limits whose usage SettleTogether may ask its callback for, or none if the ID is invalid.
 func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
 	// This wrapper is inlined, so the slice can be on the caller's stack.
 	return r.appendReservedOn(make([]*limiter.Limit, 0, usualParts), id)
@@ -166,7 +167,8 @@ func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*l
 	return limits
 }
 
-// end records the usage of a reservation. If this table may, it also charges or credits the difference to the bucket.
+// end records the usage of a reservation. If this node is responsible for the reservation's bucket changes, it also charges or credits the difference
+// from the estimate.
 func (r *Reservations) end(rec *reservation, used, now int64) {
 	if rec.Settle(used) {
 		if rec.duplicate {
@@ -218,7 +220,7 @@ func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, er
 	return parts, nil
 }
 
-// parts is like findParts, and also calls used to set the usage of each part.
+// parts is like findParts, and also gets the usage of each part from the callback.
 func (r *Reservations) parts(room []part, id string, now int64, used func(l *limiter.Limit) (int64, error)) ([]part, error) {
 	_, group, _ := strings.Cut(id, ".")
 	parts, err := r.findParts(room, id, now)
@@ -290,7 +292,8 @@ func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group 
 	return limits
 }
 
-// readUsed sets p.used and p.reservedOn from the first candidate for which the caller has an amount. If there is none, it returns the first error.
+// readUsed sets p.used and p.reservedOn from the first candidate version of the limit for which the callback returns an amount. If there is none, it
+// returns the first error.
 func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit) (int64, error)) (first error) {
 	if len(candidates) == 0 {
 		p.used = p.rec.Cost // this node does not know the name of the limit's amount, so the estimate counts as the usage
@@ -307,7 +310,7 @@ func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit)
 	return first
 }
 
-// partAt returns the part with an ID. current is the active version of its limit, or nil if the caller does not know it.
+// partAt returns the part with an ID. The parameter current is the active version of its limit, or nil if the caller does not know it.
 func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
 	p := part{limit: limit, id: id, rec: r.find(id), reservedOn: current}
 	if p.rec != nil && p.rec.Known() {
@@ -322,8 +325,8 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 // groupParts fills an empty slice with the parts of a group's reservation, sorted by limit. It returns the limits that were reserved, even if the
 // group has changed since.
 //
-// A member of the group may have no part here because the part is still on its way from another node, because the member was added later, or
-// because the part's customer was erased. If other parts are here, and there was an edit or an erasure since, no more parts are expected.
+// A limit of the group may have no part on this node because the part is still on its way from another node, because the limit was added later, or
+// because the part's customer was erased. If this node has other parts, and there was an edit or an erasure since, no more parts are expected.
 func (r *Reservations) groupParts(parts []part, base reservations.ID, group string) []part {
 	set := r.Takes.InForce()
 	r.noteLimits(set)
@@ -343,7 +346,7 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 	return parts
 }
 
-// doubtfulParts returns the members of a group that groupParts has left out, although this node has not seen an edit that added them. Their records
+// doubtfulParts returns the limits of a group that groupParts has left out, although this node has not seen an edit that added them. Their records
 // may not have arrived yet, so they are settled too, if the caller has an amount for them.
 func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) {
 	_, group, _ := strings.Cut(id, ".")

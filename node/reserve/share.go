@@ -19,13 +19,13 @@ type shares struct {
 	of map[string]*limitShares
 }
 
-// limitShares has the shares of one limit.
+// limitShares holds the keyShare of each key of one limit.
 type limitShares struct {
 	keys   map[string]*keyShare
 	tokens int64 // tokens that open reservations hold, or the running calls of a concurrency limit
 }
 
-// find returns a share, or nil. Caller holds mu.
+// find returns the keyShare of a limit's key, or nil. Caller holds mu.
 func (s *shares) find(limit, key string) *keyShare {
 	if l := s.of[limit]; l != nil {
 		return l.keys[key]
@@ -42,14 +42,14 @@ type keyShare struct {
 	held  int    // number of unfinished reservations
 	open  []hold // sorted by deadline
 
-	unsettled *reservation // head of the list of records that are not final; guarded by Reservations.mu
+	unsettled *reservation // head of the list of records that may still change the bucket; guarded by Reservations.mu
 }
 
 // spareShares is a pool of empty keyShares. Most keys need one only for the duration of a call.
 var spareShares = sync.Pool{New: func() any { return new(keyShare) }}
 
-// hold is the sum of the tokens of a key's open reservations that have the same deadline, creation time and source. until and made are in Unix
-// seconds.
+// hold is the sum of the tokens of a key's open reservations that have the same deadline, creation time and source. The fields until (the deadline)
+// and made (the creation time) are in Unix seconds.
 type hold struct {
 	until, made, tokens int64
 	source
@@ -93,7 +93,8 @@ func (rec *reservation) made() int64 {
 	return math.MaxInt64
 }
 
-// count adds a reservation to the share of its key, unless it is counted there already, and records whether it is open. Its estimate must be known.
+// count adds a reservation to the keyShare of its key, unless it is counted there already, and records whether it is open. Its estimate must be
+// known.
 func (s *shares) count(rec *reservation, open bool) {
 	if rec.share != nil && (rec.open.tokens > 0) == open {
 		return
@@ -117,7 +118,7 @@ func (s *shares) count(rec *reservation, open bool) {
 	s.hold(rec, open)
 }
 
-// hold adds a reservation's tokens to its share when it opens, and removes them when it is no longer open. Caller holds s.mu.
+// hold adds a reservation's tokens to its keyShare when it opens, and removes them when it is no longer open. Caller holds s.mu.
 func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
@@ -137,7 +138,7 @@ func (s *shares) hold(rec *reservation, open bool) {
 	}
 }
 
-// forget removes a reservation from the share of its key, if it is counted there. Caller holds Reservations.mu.
+// forget removes a reservation from the keyShare of its key, if it is counted there. Caller holds Reservations.mu.
 func (s *shares) forget(rec *reservation) {
 	if rec.share == nil {
 		return
@@ -175,7 +176,7 @@ func (s *shares) appendKeys(keys []string, limit string) []string {
 	return keys
 }
 
-// largest returns the maximum of held over all keys.
+// largest returns the highest number of unfinished reservations on any one key.
 func (s *shares) largest() (held int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -188,7 +189,7 @@ func (s *shares) largest() (held int) {
 }
 
 // Reserved returns the tokens that open reservations hold in a key's bucket, or the number of running calls for a concurrency limit. It leaves out
-// estimates from a window that has ended, and those that a reset has removed or a config edit has set aside.
+// estimates from a window that has ended, those that a reset has removed, and those in a bucket that is out of use since a config edit.
 func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	r.walkOpen(l, key, func(h hold) bool {
 		tokens += h.tokens
@@ -232,15 +233,15 @@ func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)
 	}
 }
 
-// FreedBy returns the time by which expiring reservations will have refunded at least tokens to a key's bucket, if none of them is settled. ok is
-// false if they hold fewer tokens.
+// FreedBy returns the time by which expiring reservations will have refunded at least the given number of tokens to a key's bucket, if none of them
+// is settled. ok is false if they hold fewer tokens.
 func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at time.Time, ok bool) {
 	if r.held.Load()+r.committed().held.Load() == 0 { // the usual case for a denied take
 		return at, false
 	}
 	r.walkOpen(l, key, func(h hold) bool {
 		if l.Sliding > 0 && time.Unix(h.until+1, 0).Sub(time.UnixMilli(h.takenAt)) >= l.Sliding {
-			return true // the estimate leaves the window before it expires
+			return true // skip it: the estimate leaves the sliding window before the reservation expires
 		}
 		tokens -= h.tokens
 		at, ok = time.Unix(h.until+1, 0), tokens <= 0
@@ -249,7 +250,8 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 	return at, ok
 }
 
-// walkOpen calls visit for each hold that counts in a key's current bucket, in the order of their deadlines, until visit returns false.
+// walkOpen calls visit for each hold (open reservations with the same deadline) that counts in a key's current bucket, in the order of their
+// deadlines, until visit returns false.
 func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold) (more bool)) {
 	if r.shares.held(l.Name, key) == 0 && (r.draft == nil || r.draft.base.shares.held(l.Name, key) == 0) {
 		return
@@ -270,7 +272,8 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		if !h.apart && (h.takenAt <= resetAt || mayBeSetAside && r.isSetAside(l, h.source)) {
 			continue
 		}
-		// A hold that is not in a bucket records only the second in which it was made, so compare the end of that second with the edit.
+		// A reservation that took nothing from a bucket records only the second in which it was made, so compare the end of that second with the time
+		// of the config edit.
 		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) {
 			continue
 		}

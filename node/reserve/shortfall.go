@@ -10,8 +10,8 @@ import (
 // A refund stops at a usage of zero, so it returns less than its take if a reset or a credit came in between. That shortfall is stored in a record
 // for each quota, so that a repeated refund reports the same amounts on any node.
 //
-// If the bucket also holds open estimates, they keep the usage above zero, and the refund would remove them too. In that case the shortfall is
-// charged to the bucket first. In this file, callers hold mu.
+// If the bucket also holds the estimates of open reservations, they keep the usage above zero, and the refund would remove them too. In that case the
+// shortfall is charged to the bucket first. In this file, callers hold mu.
 
 func shortfallID(refund Part, limit string) Part { return xorLimit(refund, "shortfall "+limit) }
 
@@ -65,7 +65,7 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	}
 	creditedAt := max(b.EpochAt(), b.CreditedAt())
 	mayLack := creditedAt >= take.TakenAt() || l.Strict && creditedAt > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
-	if !b.IsQuota() || !mayLack { // without a credit or a reset, missing usage has only not been replicated yet
+	if !b.IsQuota() || !mayLack { // without a credit or a reset, any missing usage is just not replicated yet
 		return
 	}
 	if b.ResetAt() < take.TakenAt() {
@@ -77,7 +77,7 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 			r.Takes.AdjustAt(l, take.Key, charged)
 		}
 	}
-	// Record even a shortfall of 0, because that voids the shortfall of an earlier attempt.
+	// Record even a shortfall of 0, because the new record cancels the shortfall that an earlier attempt of this refund has recorded.
 	r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, charged)
 }
 

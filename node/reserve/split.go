@@ -11,7 +11,8 @@ import (
 // A settlement of a spending chain replicates only its total usage. One node then divides that among the quotas of the chain, and moves all the
 // tokens in one step. In this file, callers hold mu.
 
-// awaitsSplit reports whether the usage of a record has yet to be divided. A plain record needs that if its usage exceeds what it has paid.
+// awaitsSplit reports whether the usage of a record has yet to be divided among the quotas of its spending chain. If the first quota has paid the
+// whole estimate, that is needed only when the usage exceeds what it has paid.
 func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	if rec.Split != nil {
 		return rec.AwaitsSplit()
@@ -25,11 +26,13 @@ func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	return l != nil && l.Then != ""
 }
 
-// leaderVersion is a bit that is set in the version of each split that the leader of strict limits makes, so that those outrank all others.
+// leaderVersion is a bit that the leader of strict limits sets in the version of each split (a division of usage among a chain's quotas) that it
+// makes. The highest version wins a merge, so the leader's splits outrank all others.
 const leaderVersion = 1 << 62
 
-// resolveChain divides a record's usage if this table may do so, and updates its links. It returns false if the usage still has to be divided.
-// settledHere is true if this node has just received the settlement from the client.
+// resolveChain divides a record's usage among the quotas of its spending chain if this node may do so (see maySplit), and updates the records of the
+// later quotas. It returns false if the usage still has to be divided. settledHere is true if this node has just received the settlement from the
+// client.
 func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere bool) bool {
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
@@ -38,13 +41,13 @@ func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere boo
 		r.payReplacement(rec, now)
 	}
 	if rec.Split != nil {
-		r.follow(rec, now, now < rec.lastChance(), false) // after lastChance, a missing link may have been paid and forgotten
+		r.follow(rec, now, now < rec.lastChance(), false) // near the end of retention, a missing record may have been applied and forgotten
 	}
 	return true
 }
 
-// payReplacement charges the links of the attempt that has replaced a void head. That must happen before the void head is refunded, because a refund
-// can stop at a usage of zero.
+// payReplacement is called for a duplicate attempt of a request, which is about to be undone. It charges the later quotas of the spending chain for
+// the attempt that counts instead. That must happen before the duplicate is refunded, because a refund can stop at a usage of zero.
 func (r *Reservations) payReplacement(void *reservation, now int64) {
 	for _, head := range r.activeAttempts(void.ID) {
 		if head.Void || !r.resolveChain(head, now, false) {
@@ -58,7 +61,7 @@ func (r *Reservations) payReplacement(void *reservation, now int64) {
 	}
 }
 
-// portion is the state of one quota while the usage of a head is being divided.
+// portion is the state of one quota while a settlement's usage is being divided among the quotas of a spending chain.
 type portion struct {
 	reservations.Share
 	limit *limiter.Limit // nil if the quota is no longer in the chain
@@ -66,9 +69,10 @@ type portion struct {
 	past  int64          // tokens of the estimate in a bucket whose window has ended, or that was reset
 }
 
-// maySplit reports whether this table may try to divide a head's usage. Normally the owner does that, or the leader if the chain has a strict quota.
-// If no strict quota is involved yet, the owner also tries when it has received the settlement itself or cannot reach a leader, because the ordinary
-// quotas may cover the usage.
+// maySplit reports whether this node may try to divide a settlement among the quotas of its spending chain. head is the first quota's record.
+// Normally the owner does that, which is the node that applies the reservation's charges and refunds, or the leader does if the chain has a strict
+// quota. If no strict quota is involved yet, the owner also tries when it has received the settlement itself or cannot reach a leader, because the
+// ordinary quotas may cover the usage.
 func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
 	isStrict := r.isStrict(head) || r.hasStrictShare(head) || head.isUnpaid()
 	if !r.leadsToStrict(head.Limit) && !r.hasStrictShare(head) {
@@ -81,7 +85,8 @@ func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
 	return (settledHere || !hasLeader) && r.answersFor(head)
 }
 
-// trySplit divides a head's usage and pays the shares. It returns false if that has to wait, or is up to another node.
+// trySplit divides a settlement among the quotas of its spending chain, and charges their buckets. head is the first quota's record. It returns false
+// if that has to wait, or is up to another node.
 func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) bool {
 	if !r.Takes.KnowsTime() || !r.maySplit(head, settledHere) {
 		return false
@@ -115,8 +120,8 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	return true
 }
 
-// splitVersion returns the version for a new split of a record that was created at made, in Unix seconds. The leader's splits have the highest
-// versions. The others are ordered by time, and a hash of the writer ID breaks ties.
+// splitVersion returns the version for a new split (a division of usage among a chain's quotas). The parameter made is the record's creation time in
+// Unix seconds. The leader's splits have the highest versions. The others are ordered by time, and a hash of the writer ID breaks ties.
 func (r *Reservations) splitVersion(made int64) uint64 {
 	version := uint64(min(max(1, r.Wall().UnixMilli()-made*1000), 1<<26-1))<<16 | crdt.Mix(uint64(r.Writer), 1)&0xffff
 	if r.draft != nil {
@@ -125,7 +130,8 @@ func (r *Reservations) splitVersion(made int64) uint64 {
 	return version
 }
 
-// portionsOf returns the quotas of a head's chain in order, and then others that hold a part of its estimate. It reports whether all links are known.
+// portionsOf returns the quotas of a reservation's spending chain in order, and then former quotas of the chain that hold a part of its estimate. It
+// reports whether this node has the records of all quotas with a share.
 func (r *Reservations) portionsOf(head *reservation) (portions []portion, complete bool) {
 	for _, l := range r.chainOf(head.Limit) {
 		portions = append(portions, portion{Share: reservations.Share{Limit: l.Name}, limit: l})
@@ -156,9 +162,9 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 	return portions, complete
 }
 
-// divide sets the Used of each portion, as if the estimate were released and used were then charged to the chain. It reports whether that charge
-// reaches a strict quota. What a quota has reserved stays available, even if the quota has gone into debt since. If a window has ended, the reserved
-// shares are filled first.
+// divide sets the field Used of each portion, as if the estimate were released and the actual usage were then charged to the chain. It reports
+// whether that charge reaches a strict quota. What a quota has reserved stays available, even if the quota has gone into debt since. If a window has
+// ended, the reserved shares are filled first.
 func (r *Reservations) divide(portions []portion, key string, used int64) (strict bool) {
 	if slices.ContainsFunc(portions, func(p portion) bool { return p.past > 0 }) {
 		for i := range portions {

@@ -72,8 +72,8 @@ func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{isLogged: true})
 }
 
-// Pack encodes the buckets of asks and the records in parts as one consistent snapshot. It includes the rest of their spending chains, and the bucket
-// of each record.
+// Pack encodes the buckets of the given asks and the records with the given IDs as one consistent snapshot. It includes the rest of their spending
+// chains, and the bucket of each record.
 func (s Strict) Pack(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
 	r := s.R
 	r.mu.Lock()
