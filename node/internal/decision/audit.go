@@ -11,10 +11,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Event returns the audit event for an operation on a bucket that is about to happen. given is Request.Key, which may be empty.
+// Event returns the audit event for an operation that is about to be applied to a bucket. The parameter given is Request.Key, which may be empty.
 //
-// The event is marked as routine for any refund, and for resets and credits of token buckets, because applications make those all the time. A short
-// window counts as a token bucket.
+// The event is marked as routine for any refund, and for resets and credits of token buckets, because applications make those all the time. A window
+// shorter than a minute counts as a token bucket.
 func (s *Service) Event(action audit.Action, a *limiter.Ask, given string) audit.Event {
 	routine := action == audit.Refund || a.Limit.Window == crdt.NoWindow
 	return audit.Event{Action: action, Customer: s.customerName(a, given), Limit: a.Limit.Name, Routine: routine}

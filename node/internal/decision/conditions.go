@@ -26,7 +26,7 @@ func (req *Request) checkVerifier(l *limiter.Limit) error {
 	return nil
 }
 
-// applying returns the limits whose conditions select the request. It may store them in room.
+// applying returns the limits whose conditions select the request. The result may use the slice room as its storage.
 func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
 	if !req.Preflight && !slices.ContainsFunc(limits, req.hasConditions) {
 		return limits

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// price applies the caller's size to one limit, and sets its cost.
+// price sets the cost of an ask, which is the request's take from one limit. It also applies the capacity and rate that the caller has supplied, if any.
 func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	if a.Limit.Shadow { // resolve has already checked the enforced limits
 		if err := a.Limit.Unsupported(); err != nil {
@@ -52,7 +52,8 @@ func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
 	return nil
 }
 
-// needsSize rejects a read without a size if the customer has used tokens at another rate. The default bucket would look unused.
+// needsSize rejects a read that gives no size if the customer has used tokens at a rate other than the limit's maximum. Each rate has its own bucket,
+// so the read would show the bucket of the maximum rate, which would wrongly look unused.
 func (s *Service) needsSize(largest *limiter.Limit, customer string) error {
 	for _, rate := range largest.Rates() {
 		l := largest.Clamped(limit.Size{Capacity: largest.Capacity, Rate: rate})
@@ -80,7 +81,7 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 	case req.Missing == MissingIsCost:
 		return req.cost(), nil
 	case l.Amount == "" && req.Op == Credit && slices.ContainsFunc(all, func(a limiter.Ask) bool { return a.Limit.Amount != "" }):
-		return 0, nil // a credit of amounts gives back no requests
+		return 0, nil // a credit that names amounts does not affect limits that count requests
 	case l.Amount == "":
 		return req.cost(), nil
 	}
@@ -95,7 +96,7 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.Cost, nil
 	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read || req.maySkip(l):
 		return 0, nil
-	// The only enforced limit accepts the cost as its amount, so adding limits in shadow mode to its group does not break callers.
+	// If the group has only one enforced limit, the cost is that limit's amount. Adding shadow limits to a group thus does not break its callers.
 	case req.HasCost && len(enforced(req.Set.Named(req.Name), nil)) == 1:
 		return req.Cost, nil
 	}

@@ -12,8 +12,8 @@ import (
 // The queues of waiting requests use this file to inspect a request before they execute it. Nothing here takes tokens, counts a denial or starts a
 // lockout.
 
-// Forecast returns how long a prepared ask has to wait, or 0 if it fits now. ahead is the number of tokens that other requests will use first, and
-// may be negative.
+// Forecast returns how long a prepared ask has to wait, or 0 if it fits now. The parameter ahead is the number of tokens that other requests will use
+// first, and may be negative.
 func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	if a.Exempt {
 		return 0
@@ -25,9 +25,9 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 		a.Allowed = a.Chain.Unlimited || a.Level.Whole() >= want
 	} else {
 		b := s.Bucket(a.Limit, a.Key)
-		b.Level -= crdt.Milli(want-1) * crdt.Token // Predict asks for one token
+		b.Level -= crdt.Milli(want-1) * crdt.Token // Predict tests for one token, so subtract the rest of the cost first
 		a = s.Limiter.Predict(&b, a.Key)
-		if a.Undecided { // a leader may be elected in time, so use the local level
+		if a.Undecided { // the strict limit has no leader now, but one may be elected during the wait, so use the local level
 			a.Undecided, a.Allowed = false, b.Level >= crdt.Token
 			s.Limiter.Waits(&a.Decision)
 		}
@@ -60,7 +60,7 @@ func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	return tokens
 }
 
-// Postpone turns a prepared result into a denial by the ask at index by, with wait as the time until a retry.
+// Postpone turns a prepared result into a denial. The parameter by is the index of the ask that denies, and wait is the time until a retry.
 func Postpone(s *Service, res *Result, by int, wait time.Duration) {
 	res.allow()
 	s.Refresh(res)

@@ -19,7 +19,7 @@ func (s *Service) skipFree(res *Result) {
 		return a.Exempt || a.Limit.Locks == nil || s.Limiter.LookAt(a.Limit, a.Key).LockedFor == 0
 	})
 	for i := range asks {
-		// If the lockout ends just now, a take that costs nothing must not start the next one.
+		// The lockout may end before the take is decided. Setting Report keeps a take that costs nothing from starting a new lockout.
 		asks[i].Report = asks[i].Report || asks[i].Cost == 0
 	}
 	res.skipped += res.n - len(asks)

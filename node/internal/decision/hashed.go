@@ -49,8 +49,8 @@ func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values 
 	}
 }
 
-// UnusedSecret reports whether a value that looks like a hash was read as a secret that no request has used yet. It replaces AssumedSecret for the
-// retry of a top-up, whose first attempt has made the customer known.
+// UnusedSecret reports whether a value that looks like a hash was read as a secret that no request has used yet. The retry of a top-up needs it in
+// place of AssumedSecret, which is false once the first attempt has made the customer known.
 func UnusedSecret(res *Result) bool { return res.unusedSecret }
 
 // AssumedSecret reports whether a value that looks like a hash was read as a secret only because it matches no known customer either as a hash or as

@@ -22,8 +22,8 @@ const (
 	NoKey      KeyStatus = iota
 	KeyFirst             // the request was carried out, or denied
 	KeyAgain             // the request is a retry, and was not carried out again
-	KeyUnknown           // a refund has found no take, and cancels it if it appears
-	KeyIgnored           // the request ran as if it had no key, because a member is too old or there is no room for the record
+	KeyUnknown           // a refund has found no take with this key; if that take arrives later, it is canceled
+	KeyIgnored           // the request ran as if it had no key, because a member's release is too old or there is no room for the record
 )
 
 // Again returns the value of the response field "again". It is nil unless an idempotency key was honored.
@@ -96,7 +96,7 @@ func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 var errEnded = &api.Refusal{Status: http.StatusConflict,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
-// operation is an Operation with room for the asks of a typical request. Service.once takes it from a pool to avoid allocations.
+// operation is a limiter.Operation with room for the asks of a typical request. Service.once takes it from a pool to avoid allocations.
 type operation struct {
 	limiter.Operation
 	asks [4]limiter.Ask
@@ -200,7 +200,7 @@ func (req *Request) hash(asks []limiter.Ask) (sum [12]byte) {
 	}
 	full := sha256.Sum256(text)
 	sum = [12]byte(full[:])
-	sum[0] &^= 8 // so that no reservation ID begins with '-'
+	sum[0] &^= 8 // the hash may become a reservation ID, whose base64 form must not begin with '-'
 	return sum
 }
 

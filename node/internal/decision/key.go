@@ -127,8 +127,8 @@ func (req *Request) example(keys []string) string {
 	return req.Example(req.Op, req.Name, slices.Clone(keys)) // a copy, so that the caller's list can stay on its stack
 }
 
-// HasAddressBlock reports whether a block covers the address in a request, although it does not cover the whole bucket of a limit. It is not a
-// method, because that would make it part of the public API.
+// HasAddressBlock reports whether the request's IP address is blocked although its bucket as a whole is not. That can happen if the limit counts a
+// whole network in one bucket. It is not a method, because that would make it part of the public API.
 func HasAddressBlock(req *Request, l *limiter.Limit) bool {
 	k, err := req.keyFor(l)
 	if err != nil && req.Keys != nil { // reads also accept a network in place of an address

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Portable is a take or a reservation that can be decided later, and on another node. It and Outcome are wire formats, in msgpack.
+// Portable is a take or a reservation that can be decided later, and on another node. Portable and Outcome are wire formats, in msgpack.
 type Portable struct {
 	Reserves       bool          `msgpack:"r,omitempty"`
 	Name           string        `msgpack:"n"`

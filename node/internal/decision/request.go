@@ -19,7 +19,7 @@ const (
 	Reserve    // take an estimate that is settled later
 	Charge     // count usage that has already happened, even if the bucket is empty
 	Credit     // give tokens back
-	TopUp      // a Read with the arguments of a top-up, which the account service carries out
+	TopUp      // check the arguments of a top-up and read its bucket; package account then adds the capacity
 	Read       // change nothing
 	Reset      // clear the usage and the lockout
 )
@@ -36,7 +36,8 @@ type Request struct {
 	Name string // name of the limit or group
 
 	// Set is where Name is looked up. The first lookup sets it if it is nil, so all steps of a request see the same limits, even across a reload. A front
-	// end that combines requests gives them all one set. Nothing may wait for the client afterwards, or the set could be long out of date.
+	// end that combines requests gives them all one set. Once Set is filled in, the front end must not wait for more input from the client, because
+	// the set could become outdated meanwhile.
 	Set *limit.InForce
 
 	// One of these three fields identifies the customer.
@@ -48,7 +49,7 @@ type Request struct {
 	// that differs between customers. If it is empty, the keys of the buckets are used.
 	SourceID string
 
-	AnyParts bool // the number of parts in Key need not match the limit, as in all Go calls; see key.FromPath
+	AnyParts bool // Key may have more or fewer parts than the limit's key; set by all Go calls; see key.FromPath
 
 	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
 	Attributes Attributes
@@ -60,7 +61,7 @@ type Request struct {
 	HasCost bool  // if false, the cost is 1
 	Amounts []Amount
 	Missing Missing
-	Report  bool // the take only checks whether tokens were left before a charge, so it starts no lockout
+	Report  bool // the take starts no lockout, for example because it only checks whether tokens were left before a charge
 
 	Size    limit.Size // for limits that the caller sizes
 	HasSize bool       // if false, such limits have their configured maximum
@@ -94,7 +95,7 @@ type Missing uint8
 const (
 	MissingIsError Missing = iota
 	MissingIsZero          // nothing is taken, but a token must be left: proxies and middleware do not know amounts in advance
-	MissingIsCost          // Envoy has one number for all limits
+	MissingIsCost          // the request's cost is used as the amount, because Envoy sends one number for all limits
 )
 
 // KeySource finds a limit's key in a request that a proxy describes.

@@ -26,14 +26,15 @@ func (s *Service) reserve(req *Request, res *Result) error {
 	return nil
 }
 
-// Settle replaces the estimates of a reservation by what was used. It returns one part for each limit that was reserved. Arguments that none
-// of these limits counts are ignored: the config may have changed during the call. If this node does not know the reservation, it asks the other
-// members, for up to a second.
+// Settle replaces the estimates of a reservation by what was used. It returns one part for each limit that was reserved. Arguments that none of these
+// limits counts are ignored, because the config may have changed since the reservation was made. If this node does not know the reservation, it asks
+// the other members, for up to a second.
 func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
 	return s.Reservations.SettleUnlessLost(id, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// Renew settles what was used so far, and reserves the rest of the estimate under a new ID. The argument "ttl" in used gives the new lifetime.
+// Renew settles what was used so far, and reserves the rest of the estimate under a new ID. The parameter used holds the usage, and may give the new
+// lifetime as "ttl".
 func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	ttl, err := used.TTL()
 	if err != nil {

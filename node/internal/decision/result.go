@@ -95,7 +95,7 @@ func (r *Result) noteBlock(c crdt.Customer) {
 	}
 }
 
-// conclude sets Allowed and Reason. The reason stays empty if none of this result's own limits denies.
+// conclude sets Allowed and Reason. A result can be denied because another request of its batch was. Reason then stays empty.
 func (r *Result) conclude(allowed bool) {
 	r.Allowed, r.Reason = allowed, ""
 	if !allowed && r.n > 0 {

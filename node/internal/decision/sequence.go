@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of strict limits share one wait for the coordinator.
+// TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of strict limits share one wait for the leader.
 func (s *Service) TakeEach(parts []Result) {
 	s.Limiter.DrawEach(func(yield func([]limiter.Ask, *bool) bool) {
 		for i := range parts {

@@ -137,7 +137,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	for i, l := range limits {
 		asks[i].Limit, asks[i].Report = l, req.Report
 	}
-	var unpriced error     // the first error from pricing a limit that may not be skipped
+	var unpriced error     // the first error in computing the cost for a limit that may not be skipped
 	var more []limiter.Ask // one ask for each additional value of a repeated cookie
 	for i, l := range limits {
 		a := &asks[i]
@@ -168,14 +168,15 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		s.skipFree(res)
 	}
 	if res.Customer != "" && req.Op.takes() {
-		// The customer is blocked, so ignore limits that could not be priced. An error would let the request pass if the caller fails open.
+		// The customer is blocked, so ignore the limits whose cost could not be computed. An error would let the request pass if the caller fails open.
 		return nil
 	}
 	return unpriced
 }
 
 // prepareAsk sets the key and the cost of an ask, and applies the customer's plan, block and exemption. It returns an error if the cost cannot be
-// determined. The ask is then exempt, unless it is a blocked customer's take.
+// determined. It then marks the ask as exempt, so that the ask takes nothing, unless the request is a take by a blocked customer, which must still be
+// denied.
 func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.Key) error {
 	a.Key = k.Bucket
 	err := s.price(req, res, a)
@@ -225,7 +226,7 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	if req.Op == Reset && isGroup(req, limits) {
 		return resetByGroup(limits)
 	}
-	if req.Op == Charge || req.Op == Credit { // the call has ended and holds no slot, so leave out the concurrency limits of a group
+	if req.Op == Charge || req.Op == Credit { // these report finished work, so leave out the concurrency limits of a group
 		others := slices.DeleteFunc(slices.Clone(limits), func(l *limiter.Limit) bool { return l.InFlight })
 		if len(others) > 0 {
 			return others, nil

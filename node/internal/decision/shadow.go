@@ -22,14 +22,14 @@ func (req *Request) maySkip(l *limiter.Limit) bool {
 	return req.Op.takes() || isGroupCharge || req.Missing == MissingIsCost
 }
 
-// onlySkipped reports whether all limits that use an argument may be skipped. uses reports whether a limit uses it.
+// onlySkipped reports whether all limits that use an argument may be skipped. The function uses reports whether a limit uses that argument.
 func (req *Request) onlySkipped(limits []*limiter.Limit, uses func(*limiter.Limit) bool) bool {
 	return !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return uses(l) && !req.maySkip(l) })
 }
 
 func isShadow(l *limiter.Limit) bool { return l.Shadow }
 
-// enforced returns the limits that are not in shadow mode. It may store them in room.
+// enforced returns the limits that are not in shadow mode. The result may use the slice room as its storage.
 func enforced(limits, room []*limiter.Limit) []*limiter.Limit {
 	if !slices.ContainsFunc(limits, isShadow) {
 		return limits

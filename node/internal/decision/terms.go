@@ -38,7 +38,8 @@ func quotaAt(set *limit.InForce, first *limiter.Limit, position int) *limiter.Li
 	return chain[min(position, len(chain)-1)]
 }
 
-// Shares yields the name and the share of each quota of a chain that has paid something, and then those of its former quotas.
+// Shares yields the name of each quota of a spending chain that has paid something, and the tokens that it paid. The parameter former holds the
+// payments of quotas that a config edit has since removed from the chain, which are yielded last.
 func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int64, former *api.Spent) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		for i, tokens := range spent {

@@ -23,7 +23,7 @@ type Query struct {
 type filter struct {
 	Query
 	set      *limit.InForce
-	readings map[string][]reading // cached interpretations of Query.Key, by a limit's key setting
+	readings map[string][]reading // cached interpretations of Query.Key, indexed by a limit's key setting
 }
 
 // reading is one interpretation of Query.Key: a value to compare with one part of a row's key, or with the whole key if part is negative.

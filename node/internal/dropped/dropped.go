@@ -17,7 +17,7 @@ type Cause struct{ Kind, Reason string }
 var (
 	BucketNoMemory      = cause("bucket", "no_memory")      // received from a peer or a store while the node is at max_buckets
 	BucketInvalid       = cause("bucket", "invalid")        // values that no node can have written
-	BucketLimitRemoved  = cause("bucket", "limit_removed")  // a config edit set it aside 30 days ago, or too many are set aside
+	BucketLimitRemoved  = cause("bucket", "limit_removed")  // a config edit made it unreachable 30 days ago, or too many are kept
 	ChargeLate          = cause("charge", "late")           // it reached the log of strict limits too late
 	ChargeNoMemory      = cause("charge", "no_memory")      // counted in a shared overflow bucket instead of the customer's own
 	ClockInvalid        = cause("clock", "invalid")         // the file with the refill clock is damaged
@@ -27,8 +27,8 @@ var (
 	ReservationNoMemory = cause("reservation", "no_memory") // received from a peer or a store while the table is full
 	ReservationInvalid  = cause("reservation", "invalid")   // its end is implausibly far in the future
 	SegmentInvalid      = cause("segment", "invalid")       // a stored value that is damaged, or of a newer version or another cluster
-	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with 202, and its reservation never arrived
-	TombstoneNoMemory   = cause("tombstone", "no_memory")   // forgotten before its 35 days were over
+	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with HTTP status 202, but its reservation never arrived
+	TombstoneNoMemory   = cause("tombstone", "no_memory")   // the record of a deletion was dropped before the usual 35 days
 	VoteInvalid         = cause("vote", "invalid")          // dated more than a day ahead
 	VoteNoMemory        = cause("vote", "no_memory")        // received from a peer or a store while the ratings are at their size limit
 )

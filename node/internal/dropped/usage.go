@@ -2,7 +2,7 @@ package dropped
 
 import "time"
 
-// maxUsageLines bounds the lines that LogUsage writes in logEvery.
+// maxUsageLines bounds the lines that LogUsage writes in each period of length logEvery.
 const maxUsageLines = 1000
 
 // LogUsage logs usage that a node could not count. Unlike Record, it writes a line for each item, because an operator may have to bill them all.

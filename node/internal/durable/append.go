@@ -21,7 +21,7 @@ type stage struct {
 	do        func(records []byte) error
 	hungAfter time.Duration
 
-	next  *Pending  // requests waiting for the next call of do, or nil
+	next  *Pending  // requests waiting for the next call of the function do, or nil
 	last  *Pending  // the most recently created Pending
 	began time.Time // start of the running call of do; zero if the stage has no goroutine
 	err   error     // result of the last call of do
@@ -65,7 +65,7 @@ func (s *stage) failure() error {
 
 // enqueue adds entries to the next call of a stage. Caller holds mu.
 func (j *Journal) enqueue(s *stage, entries [][]byte) *Pending {
-	if s.isHung() { // failing here also bounds the queue
+	if s.isHung() { // failing at once also keeps the queue from growing while the disk hangs
 		return failedWith(errHung)
 	}
 	if s.next == nil {
@@ -98,7 +98,7 @@ func (j *Journal) work(s *stage) {
 		}
 		j.mu.Lock()
 		s.err = p.err
-		if s == &j.writes && j.syncDue == nil && j.closed == nil { // also after a failure, to close the file
+		if s == &j.writes && j.syncDue == nil && j.closed == nil { // also after a failed write, because only a sync closes the file
 			j.syncDue = time.AfterFunc(syncAfter, func() { j.startSync() })
 		}
 		p.records = nil
@@ -139,7 +139,7 @@ func (j *Journal) retrySync() *Pending {
 	return j.enqueue(&j.syncs, nil)
 }
 
-// append returns once the entries are synced, or the disk counts as hung. Callers that arrive during a sync share the next one.
+// append writes entries, and returns once they are synced or the disk counts as hung. Callers that arrive during a sync share the next one.
 func (j *Journal) append(entries ...[]byte) error {
 	ctx, cancel := context.WithTimeout(context.Background(), syncHungAfter)
 	defer cancel()
@@ -152,8 +152,8 @@ func (j *Journal) append(entries ...[]byte) error {
 	return j.startSync().Wait(ctx)
 }
 
-// Err returns why the journal is failing, or nil. It does not wait for the disk. While there is an error, calls of Err make the journal try
-// again, as nothing else may write to it.
+// Err returns why the journal is failing, or nil. It does not wait for the disk. While there is an error, calls of Err make the journal retry the
+// disk, because there may be no other writes that would reveal its recovery.
 func (j *Journal) Err() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -180,6 +180,6 @@ func (j *Journal) Close() {
 	j.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), writeHungAfter)
 	defer cancel()
-	_ = last.Wait(ctx) // work logs a failure
+	_ = last.Wait(ctx) // the work method logs any failure
 	_ = j.startSync().Wait(ctx)
 }

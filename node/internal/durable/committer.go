@@ -27,7 +27,7 @@ const diskTimeout = 3 * time.Second
 // Config is what a Committer needs.
 type Config struct {
 	Journal *Journal       // nil if the node has no journal
-	Kinds   []replica.Kind // must have explicit IDs, and collections that only the Committer loads into
+	Kinds   []replica.Kind // each needs an explicit ID, and a collection that only the Committer loads data into
 	Refill  *refill.Clock
 	Wall    func() time.Time
 	View    func() *gossip.View
@@ -41,7 +41,7 @@ type Committer struct {
 	cfg     Config
 	opened  atomic.Bool
 	intact  atomic.Bool
-	stuck   atomic.Pointer[error] // see removeMark
+	stuck   atomic.Pointer[error] // the error from a failed removeMark, which Err reports from then on
 	loading sync.Mutex            // guards cfg.Kinds
 }
 
@@ -77,7 +77,7 @@ func (c *Committer) Open() {
 	}
 }
 
-// Intact reports whether Open has loaded everything that earlier runs had synced.
+// Intact reports whether Open has loaded everything that this node had synced before it last stopped.
 func (c *Committer) Intact() bool { return c.intact.Load() }
 
 // Commit journals the batches and sends them to the reachable peers. It implements the function type [Commit].
@@ -92,7 +92,7 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v := c.cfg.View()
 	for _, m := range v.Members {
-		// A call to a node that is too old fails immediately.
+		// Peers whose release does not support this call need no special case, because a call to them fails immediately.
 		if m.Node != v.Self && (v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease || c.cfg.Refill.State.Load().HasLinkTo(m.Node)) {
 			sending.Go(func() {
 				if c.send(ctx, m, entries) {
@@ -145,7 +145,7 @@ func (c *Committer) Sync(ctx context.Context) error {
 	return c.cfg.Journal.startSync().Wait(ctx)
 }
 
-// Err returns why the journal is failing. It is nil on a node that runs without one, unless Bypass has failed.
+// Err returns why the journal is failing. On a node without a journal it returns nil, unless Bypass could not delete markFile.
 func (c *Committer) Err() error {
 	if err := c.stuck.Load(); err != nil {
 		return *err

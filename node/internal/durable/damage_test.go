@@ -26,7 +26,7 @@ func TestAFlippedByteLosesAtMostItsOwnEntry(t *testing.T) {
 	j, whole := journalWith(t, entries...)
 	for i := range whole {
 		want := slices.Clone(entries)
-		if at := i - len(fileMagic); at >= 0 && at%size/4 != 1 { // a length can be repaired
+		if at := i - len(fileMagic); at >= 0 && at%size/4 != 1 { // damage loses the entry, except in the length field, which is repaired
 			want = slices.Delete(want, at/size, at/size+1)
 		}
 		for _, bits := range []byte{2, 255} {

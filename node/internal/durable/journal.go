@@ -38,7 +38,7 @@ type Journal struct {
 	large chan struct{}
 
 	manifest  manifest
-	inherited mark // set by open
+	inherited mark // the content of markFile, as the open method found it
 
 	syncFile func(*os.File) error // tests replace these two
 	syncDir  func(string) error
@@ -73,8 +73,8 @@ func (j *Journal) path(number uint64) string {
 	return filepath.Join(j.dir, fmt.Sprintf("%08d", number))
 }
 
-// open calls each with the entries that earlier runs have left, and then allows appends. A file that cannot be read is logged and left alone.
-// It returns the files that lack data which had been synced.
+// open passes the entries that earlier runs of the node have left to the callback each, and then allows appends. A file that cannot be read is logged
+// and left alone. It returns the files that lack data which had been synced.
 func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	j.files.Lock()
 	defer j.files.Unlock()
@@ -109,7 +109,7 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	return incomplete
 }
 
-// replay returns the number of bytes before the first damaged one.
+// replay passes the intact entries of one file to the callback each. It returns the number of bytes before the first damaged one.
 func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (intact int64, err error) {
 	f, err := os.Open(j.path(number))
 	if err != nil {
@@ -124,7 +124,7 @@ func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (
 	if err != nil {
 		return 0, err
 	}
-	if skipped > 0 && intact >= synced { // if synced bytes are missing, open reports the loss instead
+	if skipped > 0 && intact >= synced { // if synced bytes are missing, the open method reports the loss instead
 		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost", "file", f.Name(), "offset", intact, "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
@@ -222,7 +222,7 @@ func (j *Journal) writeProbe() error {
 	return errors.Join(os.WriteFile(path, make([]byte, probeSize), 0o600), os.Remove(path))
 }
 
-// Large receives a value when the journal has grown so much that a snapshot should not wait for its turn.
+// Large receives a value when the journal has grown so much that a snapshot should be saved ahead of schedule.
 func (j *Journal) Large() <-chan struct{} { return j.large }
 
 // Checkpoint must be called before a snapshot reads the state, which includes every entry appended so far. The returned function deletes the files

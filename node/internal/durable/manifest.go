@@ -15,7 +15,8 @@ import (
 const ManifestSuffix = ".manifest"
 
 // manifest is a file that records the synced size of each journal file. It lets the next run distinguish lost data from a write that a crash
-// interrupted. It is kept outside the journal's directory, which may be lost as a whole. It is encoded like a mark, with fileMagic as the note.
+// interrupted. It is kept outside the journal's directory, which may be lost as a whole. It is encoded like the type mark, with fileMagic in the
+// field note.
 type manifest struct {
 	path string
 

@@ -31,8 +31,8 @@ func appendRecord(dst, entry []byte) []byte {
 	return dst
 }
 
-// readRecords calls each with the intact entries of a file. skipped is the number of bytes that belong to no intact record, and intact is the offset
-// of the first such byte, or else the file's size. synced is the file's size in the manifest, or 0.
+// readRecords passes the intact entries of a file to the callback each. skipped is the number of bytes that belong to no intact record, and intact is
+// the offset of the first such byte, or else the file's size. synced is the file's size in the manifest, or 0.
 func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, skipped int64, err error) {
 	w := window{r: r, room: make([]byte, 4*maxRecord)}
 	if err := w.advance(0); err != nil || len(w.b) < len(fileMagic) {

@@ -26,7 +26,7 @@ func (j *Journal) syncFiles() (err error) {
 	j.unsynced, j.file = unsynced{}, nil
 	spare := j.current + 1
 	if u.dropped {
-		j.current = spare + 1 // stop using the current file, as an older release's replay would stop at a hole in it
+		j.current = spare + 1 // the failed sync may have left a gap in the current file, past which older releases do not read
 	}
 	j.files.Unlock()
 

@@ -7,7 +7,8 @@ const (
 	// AttrPreflight, if "1", skips the limits whose keys the request lacks.
 	AttrPreflight = "preflight"
 
-	// AttrRefundable, if "1", says that the take may be refunded. If a refund would need an idempotency key, the node asks for AttrKeyed.
+	// AttrRefundable, if "1", says that the take may be refunded. If a refund would need an idempotency key, the node lists AttrKeyed among the
+	// attributes that it needs from the client.
 	AttrRefundable = "refundable"
 
 	// AttrKeyed has no value. When a node asks for it, the client adds an idempotency key to its refundable takes.

@@ -86,8 +86,8 @@ func (l *list) end(name string, text []byte) {
 
 func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
 
-// encode returns the header fields for a result: the policies of all limits, and the state of the tightest limit. The caller must put the list back
-// into the pool lists.
+// encode returns the header fields for a result: the policies of all limits, and the state of the tightest limit. The caller must return the list to
+// its pool with lists.Put.
 func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
@@ -105,7 +105,7 @@ func encode(res *decision.Result, opts Options) *list {
 				l.add(f[0], f[1])
 			}
 		}
-	} else if t != nil && t.Chain.Unlimited && !res.Allowed && !t.Never() { // an earlier quota is undecided or withheld
+	} else if t != nil && t.Chain.Unlimited && !res.Allowed && !t.Never() { // the chain ends in an unlimited quota, but an earlier one cannot be spent for now
 		l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 	}
 	if warnings := res.Warnings(); warnings != nil {

@@ -15,7 +15,7 @@ const maxFile = 8 << 20
 // file is the stored history, as JSON. Unknown fields are ignored.
 type file struct {
 	Set     []byte    `json:"set"`              // see crdt.Set.Bytes
-	Before  []byte    `json:"before,omitempty"` // the set that Set has replaced
+	Before  []byte    `json:"before,omitempty"` // the limits that were active before those in Set
 	Retired []retired `json:"retired,omitempty"`
 	Edits   []edit    `json:"edits,omitempty"`
 }

@@ -1,5 +1,5 @@
-// Package history remembers which limits a node applied before, also across restarts. It warns of changes that affect customer data, and
-// knows what a limit counted when a running call was reserved.
+// Package history remembers which limits a node applied before, also across restarts. It warns of changes that affect customer data, and knows which
+// amount a limit counted when a reservation that is still open was made.
 //
 //	history.go  changes of the limits
 //	topups.go   which top-ups a change sets aside
@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// maxRetired bounds the remembered changes of what limits count. They are not dropped by age, because renewals can keep a call running for any time.
+// maxRetired bounds the remembered changes of what limits count. They are not dropped by age, because renewals can keep a reservation open for any
+// length of time.
 const maxRetired = 2 * crdt.MaxLimits
 
 // History is safe for concurrent use.
@@ -29,13 +30,13 @@ type History struct {
 	// Grantees returns the keys that have a top-up in a window of a limit. It may be nil, and must be set before Begin.
 	Grantees func(limit string, window uint32) []string
 
-	failing bool // the last write failed; Save owns it
+	failing bool // the last write failed; only Save uses this field
 
 	mu             sync.Mutex // guards what follows
 	path           string     // "": nothing is stored
 	begun          bool
 	current        *crdt.Set // the active set
-	recorded       *crdt.Set // the set that the next change is compared with: current, or before Begin that of the previous run. May be nil
+	recorded       *crdt.Set // the baseline for the next change: the field current or, until Begin, the previous run's set. May be nil
 	previous       *crdt.Set // the last set of the previous run
 	beforePrevious *crdt.Set
 	retired        []retired // oldest first
@@ -47,7 +48,7 @@ type History struct {
 	zones    map[string]*time.Location
 }
 
-// retired is what a limit counted before a change.
+// retired records what a limit counted before a config change: requests, a named amount or running calls.
 type retired struct {
 	Limit    string `json:"limit"`
 	Amount   string `json:"counts,omitempty"`
@@ -68,8 +69,8 @@ func (h *History) Previous() (last, before *crdt.Set) {
 // Applied records that a set has become active.
 func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) }
 
-// Begin compares the active set with that of the previous run, and from then on each set with the one before it. Call it when the node has
-// caught up: until then it may apply an outdated file that the cluster's limits are about to replace.
+// Begin compares the active set with that of the previous run, and from then on each set with the one before it. Call it once the node has caught up
+// with its peers: until then, the node may apply an outdated config file that the cluster's limits are about to replace.
 func (h *History) Begin() { h.update(func() { h.begun = true }) }
 
 // update calls change under the lock. If the active set has changed, it logs the warnings, and queues the set for Save.
@@ -113,7 +114,8 @@ func (h *History) appendRetired(list []retired, old *crdt.Definition) []retired 
 	return append(list, retired{Limit: old.Name, Amount: old.Amount, InFlight: old.InFlight, Until: h.now().Unix()})
 }
 
-// TakeWarnings returns the warnings of the last change, once. The file watcher often applies a change just before an operator asks for a reload.
+// TakeWarnings returns the warnings of the last change, and forgets them. They are kept for the response to an operator's reload, because the file
+// watcher has often applied the change just before that request.
 func (h *History) TakeWarnings() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,8 +124,8 @@ func (h *History) TakeWarnings() []string {
 	return warnings
 }
 
-// CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they have not changed since. There are
-// several if they changed within that second, oldest first.
+// CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they have not changed since. If they changed within that
+// second, it returns each version, oldest first.
 func (h *History) CountedAt(limit string, second int64) (all []crdt.Settings) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -8,10 +8,11 @@ import (
 	"github.com/openclaw/edge/node/internal/counter"
 )
 
-// A reservation records the counter that holds its estimate; see package counter. Those of older releases record only a time, and no reservation
-// records the second in which its window started. This file finds what is missing from the times at which limits were edited.
+// A settlement has to find the bucket that holds its reservation's estimate, even if the limit was edited in between. A reservation records that
+// bucket's kind and window (see package counter), but only the minute in which the window started, and reservations of older releases record only
+// when they were made. This file derives the missing information from the times at which limits were edited.
 
-// layout is the stored form of the settings that decide a limit's counters.
+// layout is the stored form of the settings that determine which buckets a limit counts in: its kind, partition policy and window.
 type layout struct {
 	InFlight bool          `json:"in_flight,omitempty"`
 	Policy   crdt.Policy   `json:"on_partition,omitempty"` // of a token bucket, including a sliding window or one shorter than a minute
@@ -36,10 +37,10 @@ func layoutOf(d *crdt.Definition) layout {
 type edit struct {
 	Limit string `json:"limit"`
 	layout
-	At int64 `json:"at_ms"` // Unix milliseconds; later than the edits of earlier sets
+	At int64 `json:"at_ms"` // Unix milliseconds; always later than the edits of earlier config changes
 }
 
-// noteEdits records the layouts of a former set that the current one does not have. Caller holds mu.
+// noteEdits records the old layout of each limit that the current set has removed, or has given another layout. Caller holds mu.
 func (h *History) noteEdits(before *crdt.Set) {
 	at := max(h.now().UnixMilli(), h.editedAt.Load()+1)
 	for i := range before.Limits {
@@ -52,12 +53,13 @@ func (h *History) noteEdits(before *crdt.Set) {
 	h.edits = slices.Delete(h.edits, 0, max(0, len(h.edits)-maxRetired))
 }
 
-// EditedAt returns when a limit's kind, window or refill clock last changed, in Unix milliseconds, or 0. IsSetAside is false for later times, once
-// Begin has been called.
+// EditedAt returns when a limit's kind, window or refill clock last changed, in Unix milliseconds, or 0. Once Begin has been called, IsSetAside
+// returns false for any later time.
 func (h *History) EditedAt() int64 { return h.editedAt.Load() }
 
-// IsSetAside reports whether a limit now counts in other buckets than it did at a time in Unix milliseconds. For a quota, start is that of its
-// present or previous window, whichever the caller asks about. A change in the same millisecond counts as later.
+// IsSetAside reports whether a limit now counts in other buckets than it did at a time in Unix milliseconds. For a quota, the parameter start is the
+// start of the window to compare with, which is its present or its previous one. An edit in the same millisecond as the given time counts as having
+// come after it.
 func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -75,7 +77,8 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	return h.windowOf(was, at) != crdt.Generation(start) // like a bucket, this compares only the minute of the start
 }
 
-// WindowAt returns the first generation of the window in which a limit counted at a time in Unix milliseconds, or 0 if it was not a quota.
+// WindowAt returns the number (see crdt.Generation) that identifies the window in which a limit counted at a time in Unix milliseconds, or 0 if it
+// was not a quota.
 func (h *History) WindowAt(limit string, at int64) uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -93,8 +96,9 @@ func (h *History) inForceAt(limit string, at int64) layout {
 	return was
 }
 
-// TookOver reports whether, at a time in Unix milliseconds, a limit counted in a window that is a sibling of the one with this start: it started in
-// another second of the same minute. If so, merged tells whether the two share their usage, because each was in force while both were running.
+// TookOver compares two windows of a limit: the one in which it counted at a time in Unix milliseconds, and the one that begins at start. The result
+// sibling is true if they began in different seconds of the same minute. The result merged is true if they also share their usage, which they do if
+// an edit switched from one to the other while both windows were open.
 func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sibling bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

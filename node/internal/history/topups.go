@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/counter"
 )
 
-// topUpWarnings returns one message for each limit whose present top-ups stop applying. After a revert, these are purchases from the interim.
+// topUpWarnings returns one message for each limit whose present top-ups stop applying because of a config change. If the change reverts an earlier
+// edit, these are the top-ups that were bought since that edit.
 func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 	now := h.now()
 	for i := range before.Limits {
@@ -25,7 +26,7 @@ func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 	return warnings
 }
 
-// presentWindow returns the first generation of a quota's window, or 0 for any other limit and for nil.
+// presentWindow returns the number (see crdt.Generation) that identifies a quota's current window, or 0 for any other limit and for nil.
 func presentWindow(d *crdt.Definition, now time.Time) uint32 {
 	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
 		return 0

@@ -139,7 +139,7 @@ var unusedKeys = limit.NewDerived(func(l *limit.Limit) string {
 	return ""
 })
 
-// IsSet reports whether a field of a description is "1".
+// IsSet reports whether a field is "1" in the description of a request that remote middleware has sent.
 func IsSet(r *caller.Request, field string) bool {
 	values, _ := r.Attribute(field)
 	return slices.Contains(values, "1")

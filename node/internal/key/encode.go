@@ -37,7 +37,7 @@ func appendParts[T string | []byte](b []byte, values []T) (_ []byte, hashed bool
 		}
 		b = AppendHash(b, v)
 	}
-	if len(b)-start > MaxBytes { // more than seven values
+	if len(b)-start > MaxBytes { // the hashes are still too long, which takes more than seven values
 		b = AppendHash(b[:start], b[start:])
 	}
 	return b, true

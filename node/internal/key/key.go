@@ -46,7 +46,7 @@ type Key struct {
 
 // rare holds what few keys have.
 type rare struct {
-	many   []string // used instead of few if a Go program defines a limit with more than MaxParts parts
+	many   []string // used instead of Key.few if a Go program defines a limit with more than MaxParts parts
 	others []Key    // see Others
 }
 
@@ -99,7 +99,7 @@ func (b *Buffer) Keep(text []byte) string {
 	return unsafe.String(unsafe.SliceData((*b)[start:]), len(text))
 }
 
-// keepUnless is like Keep, but avoids the copy by returning same if it equals text.
+// keepUnless is like Keep, but if the parameter same equals text, it returns that string and copies nothing.
 func (b *Buffer) keepUnless(same string, text []byte) string {
 	if string(text) == same {
 		return same
@@ -170,7 +170,7 @@ func FromPath(s Spec, text string) (Key, error) {
 	if err := Validate(k.Bucket); err != nil {
 		return Key{}, err
 	}
-	if IsOverflow(k.Bucket) { // unhashed, this key would drain an overflow bucket that other customers share
+	if IsOverflow(k.Bucket) { // hash it, or this key would drain an overflow bucket that other customers share
 		k.Bucket, k.Lossy = hash(k.Bucket, nil), len(s.parts) > 1
 	}
 	return k, nil
@@ -242,7 +242,7 @@ func IsBucket(s *Spec, text string) bool {
 	return isPlain && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 
-// Split appends the n parts of a bucket key to room. Hashed parts remain hashed. If the key does not have n parts, Split appends nothing,
+// Split appends the n parts of a bucket key to the slice room. Hashed parts remain hashed. If the key does not have n parts, Split appends nothing,
 // because it is unknown which part the key represents: the first if it came from a Go call, or any part if it came from an Envoy descriptor.
 // No plan or erasure therefore applies to such a bucket.
 func Split(n int, bucket string, room []string) []string {

@@ -26,7 +26,7 @@ import (
 // TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was away for longer can bring the value back.
 const TombstoneTTL = 35 * 24 * time.Hour
 
-// Register is a last-writer-wins value. An empty Value with a stamp is a tombstone.
+// Register is a last-writer-wins value. An empty Value with a timestamp in At is a tombstone, which records a removal.
 type Register struct {
 	Value    string
 	At       crdt.Stamp // 0: never written
@@ -44,8 +44,8 @@ type Terms struct {
 // never depends on a clock.
 func (t Terms) Ended(now crdt.Stamp) bool { return t.Until != 0 && t.Until <= now }
 
-// compare orders registers by stamp, and breaks ties by their other fields. A write ranks above its own copy in the legacy format, which has
-// the same stamp but lacks the terms.
+// compare orders registers by stamp, and breaks ties by their other fields. A write ranks above the copy of itself that an older node has relayed,
+// which has the same stamp but has lost its Terms.
 func (r Register) compare(o Register) int {
 	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Until, o.Until),
 		cmp.Compare(wire.Bit(r.Network), wire.Bit(o.Network)), cmp.Compare(r.Replaces, o.Replaces))
@@ -91,8 +91,8 @@ func (o Override) AsOf(now crdt.Stamp) Override {
 	return o
 }
 
-// replaces reports whether o wins against old in a merge. An override with an expiry wins against the tombstone that an older node turns it
-// into, which has the same stamp.
+// replaces reports whether o wins against old in a merge. An older node turns an override with an expiry into a tombstone with the same stamp, so in
+// such a tie the override wins.
 func (o Override) replaces(old Override) bool {
 	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Until, old.Until), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
 	if order != 0 {
@@ -101,7 +101,8 @@ func (o Override) replaces(old Override) bool {
 	return o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
 }
 
-// Account is a customer's registers. Each is merged on its own, so writes to different ones never conflict.
+// Account holds a customer's plan, block and overrides, each in a last-writer-wins register. Each is merged on its own, so writes to different ones
+// never conflict.
 type Account struct {
 	Name        string // a key name and its value, such as org=acme
 	Plan, Block Register
@@ -217,8 +218,8 @@ func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool)
 	return changed
 }
 
-// DropTombstones removes the tombstones with stamps up to until, and the block and overrides that had expired by then. It reports whether it
-// removed any.
+// DropTombstones removes the tombstones with stamps no later than the parameter until, and the block and overrides that had expired by then. It
+// reports whether it removed any.
 func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	if a.Block.Ended(until) && a.Block.At <= until {
 		a.Block, changed = Register{}, true

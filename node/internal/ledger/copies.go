@@ -6,12 +6,13 @@ import (
 )
 
 // maxCopies is the maximum length of Copies. A copy replaces the earlier copies that it makes redundant, so more than two are rare. At the
-// maximum, the oldest copy absorbs the second oldest. If an erasure falls between those two, the grant ends up in the window of the oldest
-// remaining retry, which ended long ago.
+// maximum, the oldest copy absorbs the second oldest. That loses information only if the customer was erased between those two: both are then
+// discarded, and the grant moves to the window of the next copy.
 const maxCopies = 8
 
 // Copies holds the versions of one grant that were written at different times, oldest first. Together they count as a single grant. They are
-// stored separately because the tombstone of an erasure between two of them may still arrive, and a merge could not be undone.
+// stored separately because this node may yet learn that the customer was erased between two of them. It must then discard only the earlier one,
+// which would be impossible after a merge.
 type Copies []Grant
 
 // Add returns c with g added, and reports whether the copies changed. It may modify c.

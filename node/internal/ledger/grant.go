@@ -25,9 +25,9 @@ type GrantName struct {
 type Grant struct {
 	GrantName
 	Owners  []Who  // the customers that make up the key; erasing any of them discards the grant
-	Source  Source // of the limit when the grant was made; see Erasure.Sources
+	Source  Source // where requests carried the limit's key when the grant was made; see Erasure.Sources
 	Amount  crdt.Milli
-	Window  uint32 // the first generation of its window, see crdt.Generation
+	Window  uint32 // identifies the quota window that the grant is for; see crdt.Generation
 	At      crdt.Stamp
 	Until   int64 // Unix time in seconds after which the grant is no longer needed for spending, reports or retries
 	Revoked bool
@@ -64,14 +64,15 @@ type Erasure struct {
 	Clock  crdt.Readings // the refill clock shortly before At; needed because buckets do not store wall-clock times
 	Steady crdt.Instant  // the clock of strict limits at that time; 0: an older release wrote or relayed the tombstone
 
-	// Sources has the limits whose key had the customer's name at that time. It tells a key that was renamed to this name before the erasure, whose
-	// older data is the customer's, from one that had another source or got the name later.
+	// Sources identifies the limits that counted by the customer's key name, such as org, at the time of the erasure. It decides about data that a
+	// limit stored under another key name. If the key was only renamed before the erasure, its Source is in the set, and the data is the customer's.
+	// If the key came from elsewhere in the request, or was renamed later, its Source is not in the set.
 	Sources Sources
 }
 
-// ErasureFor returns e adjusted for one bucket. If the bucket has recorded the erasure's reading of the quorum clock, it was used after the
-// erasure while its limit was not strict. The strict clock may have been ahead at that time and would wrongly cover that usage, so the
-// result has no Steady reading.
+// ErasureFor returns e adjusted for one bucket. If the bucket already records this erasure by its time on the refill clock (e.Clock), then the bucket
+// was used after the erasure, while its limit was not strict. The clock of strict limits may have been ahead of the refill clock, so comparing with
+// e.Steady could erase that newer usage too. In that case, ErasureFor sets Steady to 0.
 func ErasureFor(e Erasure, b *crdt.Bucket) Erasure {
 	const ms = crdt.Instant(time.Millisecond)
 	if e.Steady > 0 && b.ErasedBefore() > 0 && b.ErasedBefore()/ms == e.Clock[crdt.Quorum]/ms {

@@ -20,7 +20,7 @@ func SourceOf(limit string, places []string) Source {
 	return Source(xxhash.Sum64String(limit))>>1 | 1
 }
 
-// Sources is a set of Source. It is a Bloom filter, so that a tombstone has a fixed size: with 20 members, 1 in 200 others seems to be one too.
+// Sources is a set of Source. It is a Bloom filter, so that a tombstone has a fixed size: with 20 members, its false positive rate is 1 in 200.
 // The zero value is an unknown set, which may have any member.
 type Sources [32]byte
 

@@ -26,7 +26,7 @@ func confusesExpress(target string) bool {
 // expressRoutes finds the paths by which Express may route a target, for every way to nest routers.
 type expressRoutes struct {
 	paths []string
-	open  []string // prefixes at which a router skips the whole target, so that routing would continue in the query
+	open  []string // prefixes at which a router strips more than the whole target, so that routing would continue in the query
 	seen  map[[2]string]bool
 	work  int // bytes processed so far; above maxTotal, the result is incomplete
 }

@@ -51,8 +51,8 @@ func (r *Request) client() (address netip.Addr, mayBeProxy bool) {
 	return netip.Addr{}, false
 }
 
-// matchClaim matches a JWT claim. For a list, one matching element is enough for yes, because all elements come from the issuer. The values of a
-// repeated header, in contrast, must all match.
+// matchClaim matches a JWT claim. For a list, one matching element is enough for the outcome yes, because all elements come from the issuer. The
+// values of a repeated header, in contrast, must all match.
 func (c *clause) matchClaim(req *Request) (o outcome) {
 	values, known := req.claim(c.name)
 	if !known {
@@ -67,8 +67,8 @@ func (c *clause) matchClaim(req *Request) (o outcome) {
 	return o
 }
 
-// matchAddress matches the client's address. A match is only uncertain if the address may be an untrusted proxy, because it would otherwise exempt
-// everyone behind that proxy.
+// matchAddress matches the client's address. If the address may be that of an untrusted proxy, a match yields uncertain instead of yes. Otherwise an
+// unless condition would exempt everyone behind that proxy.
 func (c *clause) matchAddress(req *Request) outcome {
 	address, mayBeProxy := req.client()
 	if !address.IsValid() {

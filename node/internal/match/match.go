@@ -1,8 +1,8 @@
 // Package match decides whether a limit's conditions (when and unless) select an HTTP request.
 //
 // A clause evaluates to yes, no or uncertain. It is uncertain if the caller did not supply the attribute, if the attribute is too large, or if only
-// some of its readings match. A reading is one way in which a server may interpret the attribute. An uncertain clause counts as true under when, and
-// as false under unless.
+// some of its readings match. A reading is one way in which a server may interpret the attribute. An uncertain clause counts as true in a "when"
+// condition, and as false in an "unless" condition, so the limit applies in case of doubt.
 //
 //	match.go     rules and their evaluation
 //	request.go   the attributes of a request, each parsed at most once
@@ -105,7 +105,7 @@ func Compile(d *crdt.Definition) *Rule {
 	return r
 }
 
-// compile returns the clauses of each condition. places lists the sources of the limit's key, such as "query=user,hash".
+// compile returns the clauses of each condition. The parameter places lists the sources of the limit's key, such as "query=user,hash".
 func compile(conditions []crdt.Condition, places []string) (all []condition) {
 	for _, c := range conditions {
 		var clauses condition
@@ -275,7 +275,7 @@ func (c *clause) matchPath(req *Request) outcome {
 	return outcomeOf(some, all)
 }
 
-// matchReading is uncertain if the path matches only when case is ignored.
+// matchReading matches one interpretation of a path. The outcome is uncertain if the path matches only when case is ignored.
 func (c *clause) matchReading(segments []string, req *Request) (o outcome) {
 	for i := range c.patterns {
 		if p := &c.patterns[i]; p.matches(segments, true) {

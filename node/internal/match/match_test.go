@@ -25,7 +25,7 @@ func (a *attributes) Header(name string) ([]string, bool) {
 	return a.headers[name], a.headers != nil
 }
 
-// judge derives a condition's outcome from what it does under when and under unless.
+// judge derives a condition's outcome from its effect as a "when" condition and as an "unless" condition.
 func judge(t interface{ Errorf(string, ...any) }, c crdt.Condition, a attributes) outcome {
 	list, req := []crdt.Condition{c}, &Request{Attributes: &a}
 	selects, exempts := Compile(&crdt.Definition{When: list}).Applies(req), !Compile(&crdt.Definition{Unless: list}).Applies(req)

@@ -31,7 +31,7 @@ func (c *clause) matchQuery(query string) outcome {
 			continue
 		}
 		t.addText(value)
-		if key != c.name && !strings.Contains(c.name, "[") { // only brackets have a reason to be encoded
+		if key != c.name && !strings.Contains(c.name, "[") { // the name is needlessly percent-encoded, so a server may not recognize it
 			t.add(no)
 		}
 		if strings.Contains(encoded, "+") {

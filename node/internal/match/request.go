@@ -21,7 +21,7 @@ type Attributes interface {
 }
 
 // AppView is implemented by Attributes that know how the application's framework sees the request, where that differs. Such a view can make a
-// clause uncertain, but never certain: it counts for when, and cannot exempt a request through unless.
+// clause uncertain, but never certain: it can satisfy a "when" condition, but cannot exempt a request through an "unless" condition.
 type AppView interface {
 	AppHost() string // "": the same as Host
 	AppPaths() []string

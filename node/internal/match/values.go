@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/param"
 )
 
-// Described is implemented by Attributes that may come from a request description. The query parameters and cookies of any other request are
-// in its Target and its Cookie header, and Attribute returns only the conflicting values of its method, host or path.
+// Described is implemented by Attributes that may come from a request description, in which middleware sends the node selected attributes by name.
+// For a description, Attribute returns the values of the named attribute. For any other request, it returns values only for a method, host or path
+// that has several conflicting ones; query parameters and cookies are then read from Target and the Cookie header.
 type Described interface {
 	Attribute(name string) (values []string, described bool)
 }
@@ -20,8 +21,8 @@ func (r *Request) attribute(name string) (values []string, described bool) {
 	return nil, false
 }
 
-// tally combines the outcomes of a clause for all values that an application may read. The result is yes if all match, no if none does, and otherwise
-// uncertain.
+// tally combines the outcomes of a clause for all values that an application may read. The outcome is "yes" if all values match, "no" if none does,
+// and otherwise "uncertain".
 type tally struct {
 	*clause
 	seen, some, notAll bool
@@ -42,7 +43,8 @@ func (t *tally) fits(value string) bool {
 	return true
 }
 
-// addUnlikely adds a value that few servers would read. The value can satisfy a when condition, but does not prevent an exemption by unless.
+// addUnlikely adds a value that few servers would read. The value can satisfy a "when" condition, but does not prevent an exemption by an "unless"
+// condition.
 func (t *tally) addUnlikely(value string) { t.some = t.some || t.matchValue(value) != no }
 
 func (t *tally) outcome() outcome {
@@ -54,8 +56,8 @@ func (t *tally) outcome() outcome {
 
 func (c *clause) requiresOnlyPresence() bool { return len(c.values)+len(c.expressions) == 0 }
 
-// matchValue matches one value. An empty value also stands for a missing one, because a description does not distinguish them. An empty value never
-// exempts a request, and never selects a limit that would then reject the request for lack of a key.
+// matchValue matches one value. An empty value also stands for a missing one, because middleware's description of a request does not distinguish
+// them. An empty value never exempts a request, and never selects a limit that would then reject the request for lack of a key.
 func (c *clause) matchValue(value string) outcome {
 	switch {
 	case value == "" && c.isKey:

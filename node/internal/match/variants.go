@@ -42,7 +42,7 @@ func (r *Request) variantsOf(f field) []Request {
 	if f != pathField && values != nil {
 		values = strings.SplitN(strings.Join(values, ","), ",", maxVariants+1)
 	}
-	if len(values) < 2 || len(values) > maxVariants || described && f == pathField { // a description's path has no query
+	if len(values) < 2 || len(values) > maxVariants || described && f == pathField { // middleware sends paths without the query, so they are not full targets
 		return nil
 	}
 	r.variants[f] = make([]Request, len(values))

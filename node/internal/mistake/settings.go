@@ -8,7 +8,7 @@ import (
 
 // Setting is the part of the limits that a mistake affects.
 type Setting interface {
-	// isReplaced reports whether the setting has a value in working that it does not have in file.
+	// isReplaced reports whether the setting has a value in the limits now in use (working) that it lacks in the new config (file).
 	isReplaced(working, file *crdt.Set) bool
 }
 
@@ -71,19 +71,22 @@ func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	if nextDefault == nil {
 		return false
 	}
-	// A new limit may be a renamed allowance. If the plan's entry were ignored, the next quota of the chain would be spent instead.
+	// A new limit may be the renamed first quota of a spending chain. If the plan's entry for it were ignored, the plan's customers would lose that
+	// allowance and spend the next quota instead.
 	if oldDefault == nil {
 		return nextDefault.Then != "" && working.Find(nextDefault.Then) != nil && plansOf(working)[e.Plan]
 	}
 	name := oldDefault.ForPlan(e.Plan).Name
 	if old := working.Find(name); old != nil {
-		// An empty entry is stored as a copy of the defaults, and may go on following them.
+		// An empty plan entry is stored as a copy of the limit's defaults. If it is still such a copy and the file keeps the entry,
+		// no value of its own is lost.
 		isCopy := old.Capacity == oldDefault.Capacity && old.Rate == oldDefault.Rate
 		if !isCopy || file.Find(name) == nil {
 			return true
 		}
 	}
-	// The edit may move an allowance from the limit into the plan. The next quota of the chain would pay the difference.
+	// The edit may lower the limit's default capacity and grant the difference in the plan. If that entry were ignored, the next quota of the chain
+	// would pay the difference.
 	spendsNextSooner := nextDefault.Then != "" && nextDefault.Capacity < oldDefault.Capacity
 	return spendsNextSooner && plansOf(working)[e.Plan]
 }

@@ -71,8 +71,8 @@ func (m *Model) maxUsed(b *Bucket) int64 {
 	case l.Shadow, b.Overflow:
 		return size.Capacity * Token
 	case l.Carries():
-		return math.MaxInt64 // the real bound is a day's worth of windows, which histories do not reach
+		return math.MaxInt64 // the real bound is a day's worth of windows, which the generated tests never reach
 	}
-	const milli = Token / 1000 // the product counts in thousandths of a token
+	const milli = Token / 1000 // real nodes count in thousandths of a token
 	return size.Capacity*Token + max(size.Capacity*Token, size.Rate.Over(24*time.Hour)/milli*milli)
 }

@@ -57,7 +57,8 @@ func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict 
 	return v
 }
 
-// ByQuota replaces the verdict of each chain that covers its cost by its shares. A denial belongs to the first quota.
+// ByQuota replaces the verdict of each spending chain that allows its request with one verdict per quota. A chain that denies keeps its single
+// verdict, which is attributed to its first quota.
 func ByQuota(verdicts []Verdict) (all []Verdict) {
 	for _, v := range verdicts {
 		if v.Shares != nil && v.Outcome == Allowed {

@@ -28,8 +28,8 @@ type Size struct {
 // Rate is a number of tokens per week, a unit in which 1/m, 5/15m and 3/7m are all whole numbers.
 type Rate int64
 
-// ticks is how early or late a refill may be. It covers one tick of the refill clock, the early refill of two ticks, and the delay until a new rate
-// reaches all nodes.
+// ticks is how early or late a refill may be. It covers one tick of the refill clock, the two ticks by which nodes may refill early, and the delay
+// until a new rate reaches all nodes.
 const ticks = 250 * time.Millisecond
 
 const week = 7 * 24 * time.Hour
@@ -42,7 +42,8 @@ func (r Rate) Over(d time.Duration) int64 {
 	return int64(r) * d.Milliseconds() / (week.Milliseconds() / Token)
 }
 
-// Tolerance returns how far the product may differ on a partly refilled bucket: see RefillTicks. The product counts in thousandths of a token.
+// Tolerance returns how far real nodes may differ from the model on a partly refilled bucket: see RefillTicks. It includes a rounding error, because
+// nodes count in thousandths of a token.
 func (r Rate) Tolerance() int64 {
 	if r == 0 {
 		return 0
@@ -72,7 +73,7 @@ type Limit struct {
 	Shadow     bool
 	Strict     bool
 	WarnAt     []int64 // percent, ascending
-	MaxBuckets int     // 0 means the default, which histories never reach
+	MaxBuckets int     // 0 means the default, which the generated tests never reach
 
 	OnPartition  string // empty means quorum
 	When, Unless []Condition

@@ -107,8 +107,8 @@ func (m *Model) belongsTo(b *Bucket, c Customer) bool {
 	return slices.ContainsFunc(m.customersOf(b), func(part Customer) bool { return part.String() == c.String() })
 }
 
-// resize calls change, which may alter the sizes of buckets, and adapts the buckets. A lower capacity creates no new debt on a limit that refills or
-// whose window carries debts over. Other quotas keep their usage.
+// resize calls the function change, which may alter the sizes of buckets, and adapts the buckets. A lower capacity creates no new debt on a limit
+// that refills or whose window carries debts over. Other quotas keep their usage.
 func (m *Model) resize(change func()) {
 	before, config := map[*Bucket]Size{}, m.Config
 	for _, b := range m.buckets {
@@ -136,8 +136,8 @@ func (m *Model) resize(change func()) {
 	}
 }
 
-// MayHaveResizedApart records that a customer was changed during a partition. Each side has refilled and forgiven usage by the sizes that it knew,
-// which can only lower the usage. before is a copy of the model from before the partition.
+// MayHaveResizedApart records that a customer was changed during a partition. Each side has refilled and forgiven usage by the capacity and rate that
+// it knew, so the real usage may be lower than the model's. The parameter before is a copy of the model from before the partition.
 func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	for id, was := range before.buckets {
 		if b := m.buckets[id]; m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 && m.belongsTo(b, c) && m.Tolerates(PartitionedAccount) {
@@ -211,7 +211,7 @@ func (m *Model) SizeOf(b *Bucket) Size {
 		return l.Size // an overflow bucket is shared by callers with any rate
 	}
 	if l.Sized {
-		return size // ignore overrides that remain from before callers sized the limit
+		return size // ignore overrides that were set before the limit got sized_by: caller
 	}
 	for _, c := range slices.Backward(m.customersOf(b)) {
 		a := m.Account(c)
@@ -233,7 +233,7 @@ func (m *Model) SizeOf(b *Bucket) Size {
 	return size
 }
 
-// with returns s with the fields that other sets.
+// with returns a copy of s in which each field that is set in the parameter other has that value.
 func (s Size) with(other Size) Size {
 	if other.Capacity != Inherited {
 		s.Capacity = other.Capacity

@@ -26,7 +26,7 @@ type Request struct {
 	Report       bool // the request accompanies a report of usage, and has no effect on lockouts
 	Keyed        bool // the request has an idempotency key
 
-	served bool // the request was sent to the product, and is not only a prediction
+	served bool // the request was sent to a real node, and is not only a prediction
 }
 
 // Outcome is the result of a request. When its limits disagree, the highest one applies.
@@ -55,7 +55,7 @@ type Verdict struct {
 	Exempt   bool
 	Report   bool  // see Request
 	Locked   bool  // an earlier denial has locked the key out
-	Unsure   bool  // the product may answer either Allowed or RateLimited
+	Unsure   bool  // a real node may answer either Allowed or RateLimited
 	Cost     int64 // tokens
 	Capacity int64 // tokens, without top-ups
 	ToppedUp int64 // tokens
@@ -91,7 +91,7 @@ type Decision struct {
 	keyed bool
 }
 
-// Judge decides on requests that pass or fail together, and that the product has just served. It does not take tokens or count the decision; Apply
+// Judge decides on requests that pass or fail together, and that a real node has just served. It does not take tokens or count the decision; Apply
 // does.
 func (m *Model) Judge(requests ...Request) Decision {
 	requests = slices.Clone(requests)
@@ -101,7 +101,7 @@ func (m *Model) Judge(requests ...Request) Decision {
 	return m.Predict(requests...)
 }
 
-// Predict is Judge for requests that were not sent. Like a bucket's view, it ignores overflow buckets.
+// Predict is Judge for requests that were not sent. Like the API that shows a bucket's state, it ignores overflow buckets.
 func (m *Model) Predict(requests ...Request) (d Decision) {
 	chains := map[int]Request{} // the requests of spending chains, by index in d.Verdicts
 	var earlier []Verdict
@@ -171,7 +171,7 @@ func (r Request) lacksKey(l Limit) bool {
 	return !l.hasKeys(r.Keys) || slices.Contains(l.Key, r.Repeated)
 }
 
-// judge applies the decision order to one limit. earlier holds the verdicts so far, which may be about the same bucket.
+// judge returns one limit's verdict on a request. The parameter earlier holds the verdicts so far, which may be about the same bucket.
 func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
@@ -251,14 +251,14 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 	return tokens, true
 }
 
-// Follow adopts the product's outcome if an unsure verdict can explain it.
+// Follow changes an allowed decision into a denial if the real node has denied the request, and a verdict that is marked Unsure can explain that.
 func (d *Decision) Follow(got Outcome) {
 	if d.Outcome == Allowed && got == RateLimited && slices.ContainsFunc(d.Verdicts, Verdict.mayDeny) {
 		d.Outcome = RateLimited
 	}
 }
 
-// mayBeReplay reports whether the coordinator of strict limits is asked although the cost exceeds the capacity. That happens for a request with an
+// mayBeReplay reports whether the leader of strict limits is asked although the cost exceeds the capacity. That happens for a request with an
 // idempotency key, because the capacity may have been lowered since its first attempt.
 func (d *Decision) mayBeReplay() bool { return d.keyed && d.Outcome == ExceedsCapacity }
 
@@ -322,7 +322,7 @@ func (m *Model) Apply(node int, d Decision) {
 		taken := d.Outcome == Allowed && v.takes()
 		switch {
 		case d.Outcome != Allowed || !v.counts() || v.Cost == 0, !taken && b.Overflow:
-		case !taken: // a shadow quota counts its excess like a charge
+		case !taken: // a shadow quota also counts a request that it would have denied, like a charge
 			m.adjust(b, v.Cost)
 		default:
 			b.Used += v.Cost * Token
@@ -336,7 +336,7 @@ func (m *Model) Apply(node int, d Decision) {
 		rejectedByOther := d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies())
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked
-		case rejectedByOther && d.isStrict() && !d.mayBeReplay(): // the request is rejected before the coordinator is asked
+		case rejectedByOther && d.isStrict() && !d.mayBeReplay(): // the request is rejected before the leader is asked
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++
 		case v.Denies():
@@ -350,13 +350,13 @@ func (m *Model) Apply(node int, d Decision) {
 	}
 }
 
-// applyLock stores the lock that a decision leaves on the bucket of one verdict.
+// applyLock stores the lockout that a decision leaves on the bucket of one verdict.
 func (m *Model) applyLock(d Decision, v Verdict) {
 	lock := m.LockAfter(d, v)
 	if lock == v.Lock {
 		return
 	}
-	// Another verdict of this decision, or another node at the same moment, may have changed the lock since v was made.
+	// Another verdict of this decision, or another node at the same moment, may have changed the lockout since v was made.
 	if other := m.LockOf(&v.Bucket); other != v.Lock {
 		lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
 		lock.Steps = lock.Steps.join(other.Steps, m.Now)

@@ -1,4 +1,4 @@
-// Package model is a reference rate limiter for tests. It is written from the documentation, imports nothing of the product,
+// Package model is a reference rate limiter for tests. It is written from the documentation, imports nothing of the product (the real implementation),
 // and prefers obvious code to fast code. One Model stands for a whole cluster whose nodes have converged.
 //
 //	config.go        limits, groups and plans
@@ -29,5 +29,5 @@
 // The model is exact, except where a Limitation gives a bucket a Margin or makes it Unknown. A verdict that depends on that is Unsure,
 // and the model follows the product. Blocks, exemptions and costs above the capacity are never unsure.
 //
-// The tests that compare it with real nodes are in node/internal/tests/model.
+// The tests that compare it with real nodes are in node/internal/tests/model. They run histories, which are generated sequences of operations.
 package model

@@ -9,8 +9,8 @@ import (
 // keptAsideFor is how long nodes keep the data that an edit has made unreachable. A revert within that time brings the data back.
 const keptAsideFor = 30 * 24 * time.Hour
 
-// place identifies the counter that usage belongs to, together with the limit's name and the key. Two definitions of a limit share their usage if they
-// have the same place.
+// A place says where a limit keeps a key's usage: in a concurrency count, in a token bucket with a certain on_partition, or in one window of a quota.
+// Two definitions of a limit share their usage if they have the same place.
 type place struct {
 	window      int64 // the start of a quota's window: see Limit.windowAt
 	onPartition string
@@ -18,7 +18,7 @@ type place struct {
 	inFlight    bool
 }
 
-// placeAt returns the place in which the limit counts usage at time t.
+// placeAt returns the kind of counter, and for a quota the window, in which the limit counts usage at time t.
 func (l Limit) placeAt(t time.Time) place {
 	switch {
 	case l.InFlight:
@@ -29,12 +29,14 @@ func (l Limit) placeAt(t time.Time) place {
 	return place{window: l.windowAt(t)}
 }
 
-// shows reports whether p is the limit's current place, or its previous window if the limit keeps that. l may be nil.
+// shows reports whether usage that was counted in p is visible under the limit: p is where the limit counts now, or is its previous window if it
+// keeps that. l may be nil.
 func (l *Limit) shows(p place, now time.Time) bool {
 	return l != nil && (p == l.placeAt(now) || l.KeepsPrevious() && p == l.placeAt(l.lastOfPrevious(now)))
 }
 
-// counting holds the settings that determine how a limit counts. An edit of any of them sets the limit's usage aside.
+// counting holds the settings that determine how a limit counts. An edit of any of them sets the limit's usage aside: requests no longer see it, but
+// it is kept in case the edit is reverted.
 type counting struct {
 	window, zone string
 	starts       int
@@ -60,9 +62,9 @@ type aside struct {
 	size    Size
 	since   time.Time
 	ends    time.Time // the end of the longest window in which the usage was counted
-	expires time.Time // zero if only the key setting has changed; the usage then lasts as long as the limit shows its place
+	expires time.Time // zero if only the key setting has changed; the usage then lasts as long as Limit.shows is true for it
 
-	editedAt time.Time // when the nodes applied the edit: later than since if they were stopped
+	editedAt time.Time // when the nodes applied the edit; later than the field since if they were stopped at the time
 }
 
 type asideLockID struct {
@@ -82,7 +84,7 @@ func (m *Model) Reload(cfg Config) { m.ReloadAfter(cfg, 0) }
 func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	m.tallyEdit(cfg)
 	holds := m.Holds
-	m.Holds = nil // the node may not have this config yet
+	m.Holds = nil // do not ask the real node about its buckets, because it may not have this config yet
 	defer func() { m.Holds = holds }()
 	var edited []string
 	for _, was := range m.Config.Limits {
@@ -128,7 +130,7 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 	if !m.Tolerates(EditByRestart) {
 		return
 	}
-	for _, d := range before.deferred { // a deferred charge may have come before or after that refill
+	for _, d := range before.deferred { // a charge that waited for its limit to return may have come before or after that refill
 		if b := m.buckets[d.Bucket]; b != nil && m.Config.Limit(b.Limit).UsesRefillClock() {
 			b.Margin += max(d.tokens, -d.tokens) * Token
 		}
@@ -160,8 +162,8 @@ func (m *Model) catchUp() {
 	m.behind = 0
 }
 
-// setAside moves all buckets of a limit to m.aside, and its locks to m.asideLocks unless they still apply. next is the limit's new definition, or nil
-// if it was removed.
+// setAside moves all buckets of a limit to m.aside, and its lockouts to m.asideLocks unless they still apply. The parameter next is the limit's new
+// definition, or nil if it was removed.
 func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	for id, b := range m.buckets {
 		if id.Limit != was.Name {
@@ -188,7 +190,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		}
 	}
 	if next != nil && next.placeAt(m.Now).byMinute() == was.placeAt(m.Now).byMinute() && next.Sized == was.Sized {
-		return // the new definition continues the usage, so it keeps the locks too
+		return // the new definition takes over the usage, so it keeps the lockouts too
 	}
 	for id, lock := range m.locks {
 		if id.Limit == was.Name {
@@ -198,7 +200,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	}
 }
 
-// endsBefore reports whether the limit continues usage in a shorter window than it was counted in.
+// endsBefore reports whether the limit takes over the set-aside usage a in a window that ends earlier than the one in which it was counted.
 func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
 	if p != l.placeAt(now) {
 		now = l.lastOfPrevious(now)
@@ -206,8 +208,8 @@ func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
 	return l.windowEnd(now).Before(a.ends)
 }
 
-// bringBack restores the set-aside usage that belongs to the places that a limit shows. Usage that continues in a shorter window also stays aside, for
-// a return to the longer one.
+// bringBack restores usage that an earlier edit has set aside, if the limit's new definition counts in the same counter or window again. If the new
+// window is shorter than the original one, a copy stays aside, in case another edit returns to the longer window.
 func (m *Model) bringBack(l Limit) {
 	for id, a := range m.aside {
 		if id.Limit != l.Name || !l.shows(id.place, m.Now) {
@@ -287,14 +289,14 @@ func (m *Model) refillReturned(b *Bucket, a aside) {
 	}
 }
 
-// mayHaveRefilled widens the margin to include an unused bucket.
+// mayHaveRefilled widens the bucket's Margin so that any usage down to 0 is accepted.
 func (b *Bucket) mayHaveRefilled(r Rate) {
 	b.Used = (b.Used + b.Margin + 1) / 2
 	b.Margin = b.Used + r.Tolerance()
 }
 
-// bringLocksBack restores the locks that started when the limit had the same kind and window. A lock from another definition may or may not return, if
-// the limit continues that definition's usage.
+// bringLocksBack restores the lockouts that started when the limit had the same kind and window. If the limit takes over the usage of a different
+// definition, the model accepts both that a lockout of that definition returns and that it does not.
 func (m *Model) bringLocksBack(l Limit) {
 	for id, a := range m.asideLocks {
 		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now).byMinute() != l.placeAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
@@ -314,12 +316,12 @@ func (m *Model) bringLocksBack(l Limit) {
 	}
 }
 
-// outlast sets aside the usage of the window that contains at, if the key has a top-up there and the limit no longer shows that window at now. An edit
-// to a longer window with the same start brings back the usage and the top-up.
+// outlast keeps the usage of an ended window in m.aside if the key has a top-up in that window, because an edit to a longer window with the same
+// start would bring back both. The parameter at is a time within the window. Nothing is kept while the limit still reports that window.
 func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.placeAt(at)}
-	if a, known := m.aside[id]; known { // this window continued a longer one, whose usage is already aside
+	if a, known := m.aside[id]; known { // an edit shortened this window, and the longer one's usage is already set aside
 		a.Used, a.Unknown = used, b.Unknown
 		m.aside[id] = a
 		return
@@ -342,7 +344,7 @@ func (m *Model) expireAside() {
 	})
 }
 
-// eraseAside discards a customer's usage, locks, grants and reservations that belong to earlier definitions of limits.
+// eraseAside discards a customer's usage, lockouts, grants and reservations that belong to earlier definitions of limits.
 func (m *Model) eraseAside(c Customer) {
 	for id, a := range m.aside {
 		if m.erases(c, &a.Bucket, a.limit) {
@@ -363,7 +365,7 @@ func (m *Model) eraseAside(c Customer) {
 	}
 }
 
-// HasRekeyedPart reports whether a customer has a part in a reservation of a limit whose key setting has changed since.
+// HasRekeyedPart reports whether a customer has an open reservation on a limit whose key setting has changed since it was made.
 func (m *Model) HasRekeyedPart(c Customer) bool {
 	return slices.ContainsFunc(m.Reservations, func(res Reservation) bool {
 		return slices.ContainsFunc(res.Parts, func(p Part) bool {
@@ -373,7 +375,7 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 	})
 }
 
-// deferred is a charge or a refund for a reservation whose limit is missing.
+// deferred is a charge or a refund for a reservation whose limit was removed from the config. It is applied if the limit returns.
 type deferred struct {
 	Part
 	tokens int64
@@ -397,7 +399,8 @@ func (m *Model) applyDeferred(l Limit) {
 	}
 }
 
-// bucketOf returns the bucket that a part's settlement changes under the present definition, or nil if that has none for its key.
+// bucketOf returns the bucket that settling p, one limit's share of a reservation, would change under the present config. It returns nil if the limit
+// no longer has a bucket for p's key.
 func (m *Model) bucketOf(p Part) *Bucket {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil || l.InFlight != p.Limit.InFlight || l.Sized != p.Limit.Sized {
@@ -411,11 +414,11 @@ func (m *Model) bucketOf(p Part) *Bucket {
 	return m.buckets[p.Bucket]
 }
 
-// Unplaced reports whether the present definition has no bucket for a part: its limit is missing, or has another kind or key.
+// Unplaced reports whether the present config has no bucket for a part of a reservation: its limit is missing, or has another kind or key.
 func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
 
-// adjustUnplaced is adjustPart for a part that is Unplaced. It changes the set-aside usage of the window that contains at. If the limit is missing,
-// the change is deferred until the limit returns.
+// adjustUnplaced is adjustPart for a part that is Unplaced. It changes the set-aside usage of the window that contains the given time. If the limit
+// is missing, the change is deferred until the limit returns.
 func (m *Model) adjustUnplaced(p Part, tokens int64, at time.Time) {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil {

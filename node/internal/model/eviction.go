@@ -1,8 +1,8 @@
 package model
 
 // At max_buckets, a node may evict a bucket with at most one token used, and serves a key without a bucket from an overflow bucket.
-// Which keys that affects depends on a random hash. So the model asks Holds which of the permitted choices the node has made, and computes
-// all amounts itself. Histories have so few keys that each has an overflow bucket to itself.
+// Which keys that affects depends on a random hash. So the model calls Model.Holds to learn which of the permitted choices the node has made, and computes
+// all amounts itself. The generated tests use so few keys that each has an overflow bucket to itself.
 
 // Crowded reports whether a limit has ever had requests for more keys than max_buckets.
 func (m *Model) Crowded(l Limit) bool {
@@ -59,7 +59,8 @@ func (m *Model) servedBy(b *Bucket) *Bucket {
 	return b
 }
 
-// chargeRest charges the estimate of a renewal, and returns its part. If that goes to the overflow bucket, the part holds only what fits there.
+// chargeRest charges the estimate that a renewal reserves again, and returns the updated part. If the charge goes to the overflow bucket, the part's
+// estimate is reduced to what fits there.
 func (m *Model) chargeRest(p Part) Part {
 	b := m.bucketOf(p)
 	if p.taken && p.Estimate > 0 && b != nil && !m.Config.Limit(b.Limit).exempts(b.Keys) {
@@ -85,7 +86,7 @@ func (m *Model) FollowEvictions() {
 	}
 }
 
-// MayHaveEvicted records that the takes of one request have evicted buckets. Holds only shows the state after the request, so the model cannot know
+// MayHaveEvicted records that the takes of one request have evicted buckets. Model.Holds only shows the state after the request, so the model cannot know
 // which buckets each take found.
 func (m *Model) MayHaveEvicted(requests []Request) {
 	for _, v := range m.Predict(requests...).Verdicts {

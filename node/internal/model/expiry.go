@@ -66,7 +66,7 @@ func (m *Model) endOverrides() {
 				delete(a.Overrides, name)
 				delete(a.OverrideEnds, name)
 				if slices.ContainsFunc(m.Config.Limits, func(l Limit) bool { return l.Name == name && l.Carries() }) {
-					m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(time.Minute/2)) // wait until the short window has ended
+					m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(time.Minute/2)) // nodes may adapt until the short window ends
 				}
 			}
 			m.accounts[customer] = a

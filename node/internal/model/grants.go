@@ -31,7 +31,7 @@ func (m *Model) Grant(id GrantID) (g Grant, ok bool) {
 	return g, ok
 }
 
-// MayBeForgotten reports whether a grant is so old that the product need not know its id any more.
+// MayBeForgotten reports whether a grant is so old that real nodes need not know its id any more.
 func (m *Model) MayBeForgotten(id GrantID) bool {
 	g, ok := m.grants[id]
 	return ok && m.Now.Sub(g.Made) >= grantKeptFor && m.Tolerates(OldGrant)

@@ -17,8 +17,8 @@ const (
 	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
 	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
-	OldGrant           Limitation = "OldGrant"           // nodes may forget the id of an old top-up, so histories do not send it again
-	ShadowVerdict      Limitation = "ShadowVerdict"      // responses do not show whether a shadow limit with an unsure verdict took tokens
+	OldGrant           Limitation = "OldGrant"           // nodes may forget the id of an old top-up, so the tests do not send it again
+	ShadowVerdict      Limitation = "ShadowVerdict"      // responses do not show whether a shadow limit with an Unsure verdict took tokens
 	ShadowDebt         Limitation = "ShadowDebt"         // a shadow limit's debt from a burst may be canceled at any time
 	Eviction           Limitation = "Eviction"           // see eviction.go
 	LockRoom           Limitation = "LockRoom"           // a denial at max_buckets may start no lockout
@@ -32,7 +32,7 @@ const (
 	PartitionedAccount Limitation = "PartitionedAccount" // the sides of a partition refill and forgive usage by different sizes
 	EditByRestart      Limitation = "EditByRestart"      // the old or the new rate may apply during a restart with an edited config
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
-	EditedLock         Limitation = "EditedLock"         // a lockout and its steps may or may not follow usage to another definition
+	EditedLock         Limitation = "EditedLock"         // a lockout and the count of earlier ones may or may not survive an edit
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
 	SharedBucket       Limitation = "SharedBucket"       // an erasure may cover all of a bucket that was used under two key settings
 	RekeyedPart        Limitation = "RekeyedPart"        // a customer is not erased while it has a reservation from before an edit of the key
@@ -72,7 +72,7 @@ var Citations = map[Limitation]string{
 	RekeyedPart:       "D24",
 }
 
-// Tolerates counts the use of a tolerance, and reports true unless it is in m.Without.
+// Tolerates reports whether the model accepts the deviation that a limitation describes, which it does unless m.Without lists it. It also counts each use.
 func (m *Model) Tolerates(l Limitation) bool {
 	if _, cited := Citations[l]; !cited {
 		panic("no citation for the tolerance " + l)
@@ -89,5 +89,5 @@ func (m *Model) Slack(l Limitation, d time.Duration) time.Duration {
 	return d
 }
 
-// Forget makes a bucket Unknown because of a limitation, until Resume.
+// Forget marks a bucket's usage as unpredictable because of a limitation, until Resume sets it from what the real nodes report.
 func (m *Model) Forget(b *Bucket, why Limitation) { b.Unknown = b.Unknown || m.Tolerates(why) }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// lockTolerance is how far the end of a lock or a block may differ, as it is stored in whole seconds and read from a ticking clock.
+// lockTolerance is how far the end of a lockout or a block may differ from the model's, as it is stored in whole seconds and read from a ticking clock.
 const lockTolerance = 1300 * time.Millisecond
 
 // Lock is the lockout of a key. It certainly lasts until AtLeast, and has certainly ended at AtMost.
@@ -46,7 +46,7 @@ func (m *Model) keepsPurchase(r Request, l Limit) bool {
 	return l.Name != r.Target && l.Window == "lifetime" && m.SizeOf(b).Capacity == 0 && m.ToppedUp(b) > 0
 }
 
-// EndLockout is a reset that keeps the usage and the steps.
+// EndLockout is a reset that keeps the usage, and the count of earlier lockouts.
 func (m *Model) EndLockout(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
@@ -64,19 +64,19 @@ func (m *Model) resetBy(r Request) []Limit {
 	return slices.DeleteFunc(m.Config.Resolve(r.Target), func(l Limit) bool { return l.InFlight || len(l.Key) == 0 && l.Name != r.Target })
 }
 
-// anyRate returns the id without its rate and overflow flag. If callers size the limit, a key has one bucket per rate, and those share one lock.
+// anyRate returns the id without its rate and overflow flag. If callers size the limit, a key has one bucket per rate, and those share one lockout.
 func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id.Key} }
 
-// LockOf returns the lock of a bucket's key.
+// LockOf returns the lockout of a bucket's key.
 func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 
-// IsVague reports whether the bounds of a lock differ by more than the precision of its clock.
+// IsVague reports whether the earliest and the latest end of a lockout differ by more than the precision of its clock.
 func (l Lock) IsVague(now time.Time) bool {
 	return l.AtMost.Sub(latest(now, l.AtLeast)) > 2*lockTolerance
 }
 
-// NarrowLock narrows the bounds of a lock to the shortest and longest remaining lockout that any node reports. The caller has checked that both are
-// within the current bounds.
+// NarrowLock narrows the bounds on the end of a lockout to the shortest and longest remaining lockout that any node reports. The caller has checked
+// that both are within the current bounds.
 func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.AtMost = m.Now.Add(least-lockTolerance), m.Now.Add(most+lockTolerance)
@@ -86,7 +86,7 @@ func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {
 	m.locks[b.anyRate()] = lock
 }
 
-// MayLoseLock records that the lock of a bucket's key may have ended early.
+// MayLoseLock records that the lockout of a bucket's key may have ended early.
 func (m *Model) MayLoseLock(b *Bucket, why Limitation) {
 	if !m.Tolerates(why) {
 		return
@@ -114,7 +114,7 @@ func (m *Model) PauseClock(d time.Duration) {
 		if m.Now.Before(lock.AtMost) {
 			lock.AtMost = lock.AtMost.Add(d)
 		}
-		lock.RetryFrom, lock.RetryBy = time.Time{}, lock.RetryBy.Add(d) // a restore does not keep the time to retry
+		lock.RetryFrom, lock.RetryBy = time.Time{}, lock.RetryBy.Add(d) // snapshots do not store the retry time that a client was told
 		lock.Steps.By = lock.Steps.By.Add(d)
 		m.locks[id] = lock
 	}
@@ -130,7 +130,7 @@ func (v Verdict) locks() bool {
 	return v.Limit.Lockout > 0 && enforced && v.Capacity != Unlimited && v.Effective() > 0
 }
 
-// LockAfter returns the lock of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
+// LockAfter returns the lockout of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
 func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
 	switch {
@@ -140,14 +140,15 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 		return Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
 	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure:
 		return lock
-	case m.Now.Before(lock.RetryFrom) && (v.Limit.MaxBuckets == 0 || !m.Tolerates(LockRoom)): // near max_buckets, an ended lock may be evicted
+	case m.Now.Before(lock.RetryFrom) && (v.Limit.MaxBuckets == 0 || !m.Tolerates(LockRoom)): // near max_buckets, an ended lockout may be evicted
 		return lock
 	}
 	least, most := lock.Steps.At(m.Now)
 	end, retries := m.Now.Add(v.Limit.lockoutAfter(most)), m.Now.Before(lock.RetryBy)
-	// No lockout starts before an announced retry time if the client is still waiting. A lockout may also end with the limit's window.
+	// No lockout starts before the retry time that the last denial announced, unless a request was allowed since. A lockout may also end with the
+	// limit's window.
 	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))
-	// max_buckets also bounds the number of locks.
+	// max_buckets also bounds the number of lockouts.
 	canLock := d.deniedBy(v) && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom))
 	sure := canLock && m.Now.After(lock.AtMost) && !mayBeSpared
 	var slack time.Duration

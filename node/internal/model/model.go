@@ -64,11 +64,11 @@ type Bucket struct {
 	charged   int64 // the total ever taken or charged, which is an upper bound for an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
-	mayReturn int64 // usage that was cleared during the current short window: see MayMissErasure
+	mayReturn int64 // usage erased or cleared during the current sub-minute window: see MayMissErasure
 
 	log    []loggedTake // the takes of a sliding window, oldest first; never modified, so that copies can share it
 	left   []loggedTake // the takes that have left the window; never modified, like log
-	mayOwe bool         // Used may exceed the sum of the log: see sliding.go
+	mayOwe bool         // the key may be in debt, so Used may exceed the sum of the takes in log: see sliding.go
 
 	owners    owners
 	chargedAt time.Time
@@ -192,7 +192,7 @@ func (m *Model) StopAll() {
 	m.PauseClock(time.Second * 5 / 4)
 	m.behind += time.Second * 5 / 4
 	for _, b := range m.buckets {
-		b.mayOwe = true // the token bucket of a sliding window loses refill, while its takes leave on time
+		b.mayOwe = true // Used misses some refill while the logged takes expire on time, so Used may exceed their sum
 		m.reach(SlidingStopped, len(b.log) > 0)
 		m.reach(ShortWindowStopped, b.Used > 0 && m.Config.Limit(b.Limit).Carries())
 		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {

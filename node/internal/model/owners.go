@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// owners records whose usage a bucket has after edits of its limit's key. The model has no two key names with the same source.
+// owners records under which earlier key settings a bucket was used, so that an erasure can tell whose usage it holds. In the model, different key
+// names always read different parts of a request, so a new key name means different customers.
 type owners struct {
 	former  []Limit // the definitions with other keys under which the bucket was used
 	charged int64   // Bucket.charged at the last such edit
@@ -19,7 +20,7 @@ func usersOf(b *Bucket, l Limit) []Limit {
 	return append(slices.Clip(b.owners.former), l)
 }
 
-// ownersUnder returns the owners of usage that returns to l.
+// ownersUnder returns the owners that the set-aside usage a has once it is restored under the definition l.
 func (a *aside) ownersUnder(l Limit) owners {
 	if slices.Equal(l.Key, a.limit.Key) || a.charged == 0 {
 		return a.owners
@@ -27,7 +28,7 @@ func (a *aside) ownersUnder(l Limit) owners {
 	return owners{usersOf(&a.Bucket, a.limit), a.charged}
 }
 
-// erases reports whether the erasure of c discards all usage of a bucket of l. If only a part is c's, the usage becomes unknown.
+// erases reports whether the erasure of c discards all usage of a bucket of l. If only some of the usage is c's, it marks the bucket as Unknown.
 func (m *Model) erases(c Customer, b *Bucket, l Limit) bool {
 	users := usersOf(b, l)
 	isOwn := func(user Limit) bool { return !b.Overflow && user.isKeyOf(b.Key, c) }
@@ -40,7 +41,8 @@ func (m *Model) erases(c Customer, b *Bucket, l Limit) bool {
 	return false
 }
 
-// eraseRekeyed is Erase for a bucket that was used under another key. Its lockout may have started under any of them.
+// eraseRekeyed is Erase for a bucket that was used under an earlier key setting. Its lockout may have started under any of its key settings, so the
+// erasure may or may not end it.
 func (m *Model) eraseRekeyed(c Customer, b *Bucket) {
 	l := *m.Config.Limit(b.Limit)
 	isInvolved := m.belongsTo(b, c) || slices.ContainsFunc(b.owners.former, func(was Limit) bool { return was.isKeyOf(b.Key, c) })

@@ -34,12 +34,12 @@ type Part struct {
 	Erased   bool // its customer was erased, so a settlement does not count it
 	cleared  bool // a reset has cleared the estimate, so only usage above the estimate counts
 	late     bool // it is settled after its estimate was refunded
-	unnamed  bool // a restored cluster has no name for its amount, so the estimate stands
+	unnamed  bool // after a restore, the name of its amount is unknown, so the estimate counts as the usage
 	taken    bool // the estimate was taken from the bucket; false for an exempt address, a concurrency limit, or an empty shadow token bucket
 
-	unsure  Limitation // the limitation that makes the value of taken a guess, or ""
+	unsure  Limitation // the limitation because of which the field taken is only a guess, or ""
 	keys    Keys
-	counted place // where the estimate was taken
+	counted place // the kind of counter and the window from which the estimate was taken
 
 	followers int // how many of the following parts are later quotas of the same chain
 }
@@ -52,7 +52,7 @@ func (p Part) usage(used map[string]int64) int64 {
 	return used[p.Limit.Counts]
 }
 
-// own returns the part as if the key's own bucket had paid it.
+// own returns the part as if the key's own bucket had paid it, and not an overflow bucket.
 func (p Part) own() Part {
 	p.Bucket.Overflow = false
 	return p
@@ -93,7 +93,7 @@ func (m *Model) partOf(v Verdict) Part {
 	return p
 }
 
-// Settle replaces the estimates of the i-th reservation by the usage. used has an entry for each part's Limit.Counts.
+// Settle replaces the estimates of the i-th reservation by the usage. The map used has an entry for each part's Limit.Counts.
 func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
@@ -142,7 +142,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 				m.adjustPrevious(p, p.Estimate)
 			}
 		case aside, l == nil && !old.Expired, !old.Expired && hasNoDebt:
-			old.Parts[j].Estimate -= p.Estimate // the rest stays in its bucket, which is set aside or cannot hold it twice
+			old.Parts[j].Estimate -= p.Estimate // leave the renewed amount in its bucket, which is unreachable or cannot count it twice
 		case l == nil:
 			if !p.cleared {
 				late := p

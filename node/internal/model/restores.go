@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Restore adds the quotas of another cluster's backup. earlier is the latest backup of that cluster that was restored before, or an empty Model;
-// only the difference counts. Both must have been advanced to m.Now.
+// Restore adds the quotas of another cluster's backup. The parameter earlier is the latest backup of that cluster that was restored before, or an
+// empty Model; only the difference counts. Both must have been advanced to m.Now.
 func (m *Model) Restore(backup, earlier *Model) {
 	for _, theirs := range backup.Buckets() {
 		l, was := m.Config.Limit(theirs.Limit), Bucket{}
@@ -26,7 +26,8 @@ func (m *Model) Restore(backup, earlier *Model) {
 	}
 }
 
-// clearPartsBefore records that another cluster has reset a key. That also ends the refunds of this cluster's earlier reservations.
+// clearPartsBefore records that another cluster has reset a key. The reset also clears the estimates that this cluster had reserved before it, so
+// they are no longer refunded.
 func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 	for i, res := range m.Reservations {
 		parts := slices.Clone(res.Parts)

@@ -2,11 +2,11 @@ package model
 
 import "slices"
 
-// Vague returns the buckets whose usage a tolerance has made uncertain, and that one reading from the nodes would make certain. They include overflow
-// buckets.
+// Vague returns the buckets whose usage the model no longer knows precisely because of a Limitation, but could learn by reading it from the real
+// nodes. They include overflow buckets.
 func (m *Model) Vague() []*Bucket {
 	return slices.DeleteFunc(m.allBuckets(), func(b *Bucket) bool {
-		isNarrow := b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.Config.Limit(b.Limit).Sliding > 0 // a reading does not show the times of takes
+		isNarrow := b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.Config.Limit(b.Limit).Sliding > 0 // the reported usage lacks the times of takes
 		return !b.Unknown && isNarrow || m.hasUnsureEstimate(b)
 	})
 }
@@ -17,8 +17,8 @@ func (m *Model) hasUnsureEstimate(b *Bucket) bool {
 	})
 }
 
-// Resume continues a vague bucket from the usage that all nodes report, so that a tolerance does not excuse what happens later.
-// It reports false if the tolerance still applies.
+// Resume sets a bucket that Vague has returned to the usage that all real nodes report, so that later decisions are checked exactly again. It reports
+// false, and changes nothing, if the cause of the uncertainty persists.
 func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	tolerance := m.SizeOf(b).Rate.Tolerance()
 	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance {

@@ -19,7 +19,7 @@ func (m *Model) RetryAfter(d Decision) Wait {
 	return m.longestWait(d, func(v Verdict) Lock { return m.LockAfter(d, v) })
 }
 
-// PredictedWait is RetryAfter for a bucket's view, which has no random part and starts no lockout.
+// PredictedWait is RetryAfter for the API that shows a bucket's state, which adds no random delay and starts no lockout.
 func (m *Model) PredictedWait(d Decision) Wait {
 	w := m.longestWait(d, func(v Verdict) Lock { return v.Lock })
 	w.Spread = 0
@@ -66,7 +66,7 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 	if v.AfterUnsure {
 		low = 0
 	}
-	if !v.locks() || m.Now.After(v.Lock.AtMost) { // only a lack of tokens explains the denial
+	if !v.locks() || m.Now.After(v.Lock.AtMost) { // no lockout can explain the denial, so too few tokens were left
 		low = max(low, room+1)
 	}
 	least, most = m.untilFits(v, low), m.untilFits(v, max(low, high))

@@ -8,8 +8,9 @@ import (
 // A sliding window is modeled as an exact log of takes. A take certainly counts for one window, and certainly does not after 33/32 of one.
 // That span is the documented behavior, so it is not a Limitation.
 //
-// Bucket.Used and Bucket.Margin hold a token bucket that refills one capacity per window. It repays debts, and continues after an edit to a
-// refill rate. While the takes stay within the capacity it never has more usage than the log, so it only counts while Bucket.mayOwe is set.
+// Bucket.Used and Bucket.Margin hold a token bucket that refills one capacity per window. That bucket repays debts, and takes over if an edit gives
+// the limit a refill rate instead. While the takes stay within the capacity, its usage never exceeds the log's, so the model consults it only while
+// Bucket.mayOwe is set.
 
 // slidingRetryMargin is the most that a sliding window adds to Retry-After.
 const slidingRetryMargin = 60 * time.Millisecond
@@ -18,7 +19,7 @@ const slidingRetryMargin = 60 * time.Millisecond
 type loggedTake struct {
 	at          time.Time
 	least, most int64         // bounds on the tokens that have not been given back, in units of Token
-	cell        time.Duration // the width of the cell that the take shares with its neighbors
+	cell        time.Duration // real nodes group takes into time slices (cells) of this width
 }
 
 // countsUntil returns the time before which the take certainly counts in a window of the given length.
@@ -83,7 +84,7 @@ func (m *Model) logTake(b *Bucket, least, most int64) {
 	b.mayOwe = b.mayOwe || logged > m.SizeOf(b).Capacity*Token
 }
 
-// slide moves the takes that have left the window at m.Now to b.left. passed is the time since the last call.
+// slide moves the takes that have left the window at m.Now to b.left. The parameter passed is the time since the last call.
 func (m *Model) slide(b *Bucket, passed time.Duration) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == 0 {
@@ -98,7 +99,7 @@ func (m *Model) slide(b *Bucket, passed time.Duration) {
 	b.mayOwe = b.mayOwe && b.Used+b.Margin > 0
 }
 
-// undoNewest removes between least and most units of Token from the log, starting with the newest take.
+// undoNewest removes usage from the log, starting with the newest take. The parameters least and most bound the amount, in units of Token.
 func (b *Bucket) undoNewest(least, most int64) {
 	b.log = slices.Clone(b.log)
 	for i := len(b.log) - 1; i >= 0; i-- {
@@ -110,7 +111,7 @@ func (b *Bucket) undoNewest(least, most int64) {
 
 // chargeSliding counts a charge from now on, up to the bound on debts.
 func (m *Model) chargeSliding(b *Bucket, amount int64) {
-	bounded, bound := *b, m.maxUsed(b) // the bound is that of a token bucket
+	bounded, bound := *b, m.maxUsed(b) // debt is capped as for a token bucket
 	if m.Config.Limit(b.Limit).Shadow {
 		bounded = m.Visible(b)
 	}
@@ -138,7 +139,7 @@ func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
 	if !m.Now.Before(own.countsUntil(window)) {
 		certain = 0
 	}
-	// What the take no longer has can come from the other takes of its cell.
+	// Real nodes keep one sum per time slice (cell), so a refund above what is left of the take may reduce other takes in that slice.
 	fromMost, fromLeast, rest := certain, amount, amount-certain
 	b.editLog(func(t *loggedTake) {
 		switch {
@@ -153,7 +154,7 @@ func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
 	b.written, b.credited = true, true
 }
 
-// adaptLog applies an edit of a bucket's limit. was is the length of its sliding window before the edit, or 0.
+// adaptLog applies an edit of a bucket's limit. The parameter was is the length of its sliding window before the edit, or 0.
 func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == was {
@@ -170,8 +171,8 @@ func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	})
 }
 
-// keepOnlyDebt applies another capacity or length to the token bucket of a sliding window. The log has the takes, so the bucket keeps only the
-// usage above the former capacity. Unless that is certain, it may also keep all its usage.
+// keepOnlyDebt adapts Bucket.Used when the capacity or length of a sliding window changes. The log already has the takes, so Used keeps only the
+// debt, which is the usage above the former capacity. If the parameter certain is false, the margin also allows for all of the usage being kept.
 func (m *Model) keepOnlyDebt(b *Bucket, former int64, certain bool) {
 	least, most := max(0, b.Used-b.Margin-former*Token), b.Used+b.Margin
 	if certain {
@@ -180,10 +181,11 @@ func (m *Model) keepOnlyDebt(b *Bucket, former int64, certain bool) {
 	b.setBounds(min(least, m.maxUsed(b)), min(most, m.maxUsed(b)))
 }
 
-// setBounds sets Used and Margin to cover the range from least to most.
+// setBounds sets Used and Margin to cover the range between the two given bounds.
 func (b *Bucket) setBounds(least, most int64) { b.Used, b.Margin = (least+most)/2, (most-least+1)/2 }
 
-// LoseTake records that a crash has lost the last take of a sliding window. without is the bucket in a copy of the model that never had the take.
+// LoseTake records that a crash has lost the last take of a sliding window. The parameter without is the bucket in a copy of the model that never had
+// the take.
 func (b *Bucket) LoseTake(without *Bucket) {
 	b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 	b.log, b.left = without.log, without.left
@@ -221,7 +223,8 @@ func (m *Model) waitForSliding(v Verdict) (least, most time.Duration) {
 	return least, most
 }
 
-// untilSlides returns bounds on the time until enough takes have left the window, and enough debt is repaid, for need units of Token.
+// untilSlides returns bounds on the time until enough takes have left the window, and enough debt is repaid, for the parameter need, in units of
+// Token, to fit.
 func (m *Model) untilSlides(v Verdict, need int64) (least, most time.Duration) {
 	b, room := v.Bucket, v.Capacity*Token-need
 	if room < 0 {
@@ -245,7 +248,7 @@ func (m *Model) untilSlides(v Verdict, need int64) (least, most time.Duration) {
 	return least, most + slidingRetryMargin
 }
 
-// tallySliding counts the features of a decision that involves sliding windows.
+// tallySliding records, for test coverage, which situations (see Feature) a decision on sliding windows has reached.
 func (m *Model) tallySliding(d Decision) {
 	for _, v := range d.Verdicts {
 		if v.Limit.Sliding == 0 || v.Exempt {

@@ -9,7 +9,7 @@ import (
 // same minute, in two cases: it had already begun when that usage was set aside, or the key has a top-up. Top-ups identify their window only by the
 // minute.
 
-// byMinute returns the place without the second in which its window starts.
+// byMinute returns p with the start of its window rounded down to the minute.
 func (p place) byMinute() place {
 	p.window -= p.window % 60
 	return p
@@ -45,7 +45,7 @@ func (m *Model) takesOver(l Limit, id asideID, a aside) bool {
 	return m.granted(id.BucketID, to) > 0 || m.Now.Before(a.ends) && !a.editedAt.Before(time.Unix(to.window, 0))
 }
 
-// moveParts records that the estimates within some set-aside usage have moved to another place.
+// moveParts updates the open reservations whose estimates were in some set-aside usage, after another window has taken over that usage.
 func (m *Model) moveParts(from asideID, to place) {
 	move := func(p *Part) {
 		if (asideID{p.Bucket, p.counted}) == from {

@@ -1,6 +1,6 @@
 package model
 
-// Feature is a situation that histories must reach often enough for the comparison to say something about it.
+// Feature is a situation that the generated tests must reach often enough for their comparison of the model with real nodes to cover it.
 type Feature string
 
 // The features.
@@ -38,7 +38,7 @@ const (
 	SlidingRestored        Feature = "a sliding window with takes is restored into an empty cluster"
 )
 
-// Tally counts what has happened in a history. Copies of a Model share it.
+// Tally counts the situations and limitations that one generated test has reached. Copies of a Model share it.
 type Tally struct {
 	Reached   map[Feature]int
 	Tolerated map[Limitation]int
@@ -53,7 +53,7 @@ func (m *Model) reach(f Feature, reached bool) {
 	}
 }
 
-// tallyEdit counts the features of a reload that is about to happen.
+// tallyEdit records, for test coverage, which situations (see Feature) a reload that is about to happen reaches.
 func (m *Model) tallyEdit(cfg Config) {
 	for _, b := range m.buckets {
 		was, l, locked := m.Config.Limit(b.Limit), cfg.Limit(b.Limit), m.locks[b.BucketID].AtLeast.Sub(m.Now)

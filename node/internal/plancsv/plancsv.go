@@ -95,7 +95,7 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	h.warnOfExpiryColumns()
 	rows, badLine := h.rows(text)
 	file := &File{Ignored: h.ignored}
-	file.Rows, err = h.withoutRepeats(rows) // an error here comes first, because these rows precede the bad line
+	file.Rows, err = h.withoutRepeats(rows) // this error takes precedence over badLine, because these rows come earlier in the file
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 	for i := range rows {
 		hashes[i] = maphash.Comparable(seed, [2]string{rows[i].Key, rows[i].Value})
 	}
-	seen, kept := make(map[uint64]int32, len(rows)), rows[:0] // by hash, the index in kept
+	seen, kept := make(map[uint64]int32, len(rows)), rows[:0] // seen maps a customer's hash to its index in kept
 	for i, hash := range hashes {
 		row := &rows[i]
 		j, ok := seen[hash]
@@ -228,7 +228,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 		if i >= len(h.columns) {
 			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.delimiter)
 		}
-		if long && h.columns[i].role != ignoredColumn { // all cells of a line share one string, which the row would keep in memory
+		if long && h.columns[i].role != ignoredColumn { // copy the cell, or it would keep its whole long line in memory
 			cell = strings.Clone(cell)
 		}
 		switch c := h.columns[i]; c.role {

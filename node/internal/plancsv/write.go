@@ -37,7 +37,7 @@ func Write(w io.Writer, customers []api.Customer) error {
 	for i := range customers {
 		c := &customers[i]
 		key, value, _ := strings.Cut(c.Customer, "=")
-		if c.Hashed { // a cluster that does not know the customer cannot tell a bare hash from a key
+		if c.Hashed { // without the prefix, a cluster that does not know the customer would read the hash as a secret key
 			value = "sha256:" + value
 		}
 		clear(row)

@@ -19,7 +19,8 @@ var (
 	Denials func(limiter any) *denials.Table
 	// StartGate returns the gate at which the calls of a *limiter.Limiter wait for the node's start.
 	StartGate func(limiter any) *startup.Gate
-	// Charge is AdjustAt of a *limiter.Limiter. It reports whether the charge went to an overflow bucket, and if so, how many tokens fit there.
+	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
+	// how many tokens fit there.
 	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
 	// reservations.
@@ -39,13 +40,13 @@ func (e Effects) IsEmpty() bool { return len(e.Buckets)+len(e.Records) == 0 }
 
 // State is a node's buckets and records. It is safe for concurrent use.
 type State interface {
-	// Apply merges committed effects in one step, and returns an error unless it has stored all of them. If spread is set, the node also gossips
-	// them.
+	// Apply merges committed effects in one step, and returns an error unless it has stored all of them. If the parameter spread is set, the node
+	// also gossips them.
 	Apply(e Effects, made time.Time, spread bool) error
-	// Owed returns the IDs of the records that are waiting for the leader to apply them to a bucket. most limits the length of the result.
+	// Owed returns the IDs of the records that are waiting for the leader to apply them to a bucket. The parameter most limits the length of the result.
 	Owed(most int) []reservations.ID
 	// NextHorizon returns the Unix time in seconds up to which ended records could now be forgotten, and whether any record is kept only because the
-	// horizon has not advanced yet.
+	// horizon has not advanced yet. The horizon is the time, set by the leader through the log, before which nodes may forget records.
 	NextHorizon() (at int64, isDue bool)
 	// NewDraft returns an empty working copy.
 	NewDraft() Draft
@@ -53,8 +54,9 @@ type State interface {
 
 // Draft is the leader's working copy. Reads fall through to the State, and changes stay in the Draft. It is not safe for concurrent use.
 type Draft interface {
-	// Edit calls change with a *reserve.Reservations whose Takes is the working copy's limiter. It returns all buckets and records that change has
-	// used, and whether a record has changed. The State's records are locked during the call. number must increase with each call.
+	// Edit calls the function change with a *reserve.Reservations whose field Takes is the working copy's limiter. It returns all buckets and records
+	// that the function has used, and whether a record has changed. The State's records are locked during the call. The parameter number must
+	// increase with each call.
 	Edit(number uint64, change func(reservations any)) (e Effects, changed bool)
 	// Release discards the effects of the edits up to number, once they have been applied to the State.
 	Release(number uint64)

@@ -54,7 +54,7 @@ func (r *Replica) apply(ctx context.Context, e *pb.Entry) error {
 		return err
 	}
 	// Sync the commit index before applying a membership change, so that a restart cannot revert to the earlier members. Entries up to
-	// replayTo need no sync here, because they are synced before the first session.
+	// replayTo need no sync here, because the replica syncs them at startup, before it runs Raft.
 	if isChange(e) && e.GetIndex() > r.replayTo {
 		if err := r.store.sync(ctx); err != nil {
 			return err

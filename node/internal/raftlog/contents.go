@@ -116,7 +116,8 @@ func (c *contents) update(u update) {
 	c.size += sizeOf(u.entries...)
 }
 
-// rebase truncates the log up to an applied position. Up to keep bytes of the truncated entries stay in memory until the next call.
+// rebase truncates the log up to an applied position. The newest truncated entries stay in memory until the next call, up to the number of bytes in
+// the parameter keep.
 func (c *contents) rebase(to position, keep int) {
 	if to.index < c.base.index {
 		return

@@ -19,11 +19,11 @@ const (
 
 	heartbeatTicks = 2
 	leaseTicks     = 10 // ticks of silence after which a follower forgets its leader, and a leader resigns
-	settleTicks    = 2  // ticks between a majority's announcements and the first campaign, so that the others can arrive
+	settleTicks    = 2  // ticks from a majority's announcements to the first campaign, so that the other announcements can arrive
 	turnTicks      = 3  // ticks between the campaigns of two voters: time for a cross-region message and one tick of skew
 	retryTicks     = 4  // minimum ticks between two rounds of PreVote
 	electionTicks  = 12 // ticks allowed for one election or handover; also the period of CheckQuorum
-	impairedTicks  = 10 // ticks after which an impaired leader resigns; see session.impaired
+	impairedTicks  = 10 // ticks after which a leader resigns if Apply keeps failing or its log stays full
 )
 
 // election holds a session's election timers and the announcements of the other candidates.
@@ -31,7 +31,7 @@ type election struct {
 	silence  int // ticks since the last message from a leader
 	wait     int // ticks until the first voter may campaign; negative while earlier voters have their turns
 	yield    int // ticks for which this replica, having resigned, still does not campaign
-	impaired int // ticks for which this replica has been impaired
+	impaired int // ticks for which this replica has been unable to lead; see session.impaired
 
 	leaderless map[uint64]candidate // recent announcements, by Raft ID
 	announced  candidate            // this replica's last announcement
@@ -129,8 +129,9 @@ func (s *session) hearLeader(m *pb.Message) {
 	}
 }
 
-// turn returns the number of ticks that this replica waits so that the voters that precede it can campaign first. All voters that are not
-// ready share one turn, because each is either about to become ready, or can send but not receive.
+// turn returns the number of ticks that this replica waits so that the voters that precede it can campaign first. Voters that have not yet heard a
+// majority announce the loss of the leader (see candidate.ready) share a single turn, because each of them either is about to hear that, or cannot
+// receive messages and will never campaign.
 func (s *session) turn(own candidate) int {
 	ready, unready := 0, 0
 	for id, other := range s.election.leaderless {
@@ -170,8 +171,8 @@ func (s *session) tickElection() {
 	}
 }
 
-// tickLeader advances a leader's timers, and resigns if the leader is impaired or has lost contact with a majority. It does not rely on
-// CheckQuorum, which takes up to two periods. During that time, the heartbeats of a leader that can send but not receive would keep the
+// tickLeader advances a leader's timers, and resigns if the leader cannot apply entries, has a full log, or has lost contact with a majority. It does
+// not rely on CheckQuorum, which takes up to two periods. During that time, the heartbeats of a leader that can send but not receive would keep the
 // others from replacing it.
 func (s *session) tickLeader() {
 	e := &s.election

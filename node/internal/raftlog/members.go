@@ -31,7 +31,7 @@ type membership struct {
 	wanted   *map[string]bool // the last values of Replica.voters and Replica.leaving that were seen
 	leaving  bool
 	helloDue bool
-	keptIn   uint64 // the term whose leader has told this replica to keep its vote
+	keptIn   uint64 // the term whose leader has told this replica that it remains a voter when it stops
 
 	// A new round begins with each new leader and each request to leave. Only peers that have sent a message in the current round count as
 	// live, so that a voter is not allowed to leave on the assumption that a peer that has just died is still there.
@@ -100,8 +100,8 @@ func (s *session) tickMembers() {
 	}
 }
 
-// invite asks the wanted voters to introduce themselves if the leader is not one of them. They announce themselves only to each other, so
-// the leader would not learn of them otherwise.
+// invite asks the nodes that should vote (see Replica.SetVoters) to introduce themselves if the leader is not one of them. They announce themselves
+// only to each other, so the leader would not learn of them otherwise.
 func (s *session) invite() {
 	wanted := *s.membership.wanted
 	if s.leads() && len(wanted) > 0 && !wanted[s.self.Node] {
@@ -126,7 +126,7 @@ func (s *session) manageMembers() {
 	}
 	m.helloDue = false
 
-	kept := m.keptIn == s.hard.term // also true for a replica that has never heard a leader
+	kept := m.keptIn == s.hard.term // the leader said to stop without being removed; also true if this replica has never heard a leader
 	if m.leaving && (kept || s.election.silence >= leaveTicks) {
 		s.finishLeave(false)
 	}
@@ -137,7 +137,7 @@ func (s *session) manageMembers() {
 	}
 }
 
-// broadcast sends a message to all members and wanted voters.
+// broadcast sends a message to all members, and to the nodes that should vote (see Replica.SetVoters).
 func (s *session) broadcast(m message) {
 	wanted := *s.membership.wanted
 	for node := range wanted {
@@ -209,7 +209,7 @@ func (s *session) changeMembers() {
 		m.handoverEnds = s.ticks + electionTicks
 	}
 	allLeave := !slices.ContainsFunc(replicas, func(r replicaState) bool { return r.joined && r.wanted })
-	final := allLeave || s.ticks-m.roundBegan > liveTicks // every live member has been heard
+	final := allLeave || s.ticks-m.roundBegan > liveTicks // if enough ticks have passed, every live member has been heard
 	s.sendVerdicts(replicas, next == noAction && final)
 }
 
@@ -232,7 +232,7 @@ func (s *session) sendVerdicts(replicas []replicaState, keepVotes bool) {
 	for _, r := range replicas {
 		switch {
 		case r.leader && r.leaving && keepVotes:
-			s.broadcast(kept) // no leader will be left to remove the others
+			s.broadcast(kept) // the leader is stopping too, so nobody could remove the others; they all remain voters
 			s.finishLeave(false)
 		case !r.live || !r.leaving || r.leader:
 		case !r.joined:

@@ -12,10 +12,10 @@ const (
 	kindHello           // announces the sender's ID and flags
 	kindInvite          // from the leader, which the recipient may not know: asks for a hello
 	kindRemoved         // from the leader: the recipient is not a member
-	kindKept            // from the leader: the recipient has to keep its vote when it stops
-	kindCopied          // to the leader: the copy for index is complete
-	kindCopyValid       // the response, if the leader still leads in that term
-	kindCopying         // to the leader: the copy for index is in progress
+	kindKept            // from the leader: the recipient cannot be removed, and remains a voter when it stops
+	kindCopied          // to the leader: the follower has copied the state for the snapshot at message.index
+	kindCopyValid       // the response to kindCopied, if the leader still leads in that term
+	kindCopying         // to the leader: the follower is still copying the state for the snapshot at message.index
 	kindLeaderless      // a hello from a replica without a leader; see candidate for term and index
 	kindCandidate       // like kindLeaderless, but the sender is ready to campaign
 	kinds

@@ -9,7 +9,7 @@ import (
 // snapshots, a copy that takes longer than two snapshots would be repeated for as long as requests arrive. The leader therefore pins those
 // entries in memory. Its file is truncated as usual.
 
-// pinTicks is how long a pin outlasts its copy, so that the follower can fetch the entries.
+// pinTicks is how long entries stay pinned after a follower has finished copying the state, so that it can fetch them.
 const pinTicks = 100
 
 // pin keeps the entries after an index in memory.

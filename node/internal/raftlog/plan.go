@@ -38,7 +38,7 @@ func nextChange(replicas []replicaState) (action, Member) {
 			return promote, r.Member
 		}
 	}
-	// Remove dead members first, because that can make a live one dispensable.
+	// Remove dead members first, because that shrinks the majority, and so may allow a live one to be removed.
 	for _, live := range []bool{false, true} {
 		for _, r := range replicas {
 			unwanted := r.joined && !r.wanted && !r.leader
@@ -67,8 +67,8 @@ func nextChange(replicas []replicaState) (action, Member) {
 }
 
 // isDispensable reports whether a member can be removed, which requires a live majority among the other voters. A voter that is stopping
-// also requires a live majority among the voters that stay. Without one the log stops anyway, and keeping the vote allows more combinations
-// of nodes to restart it.
+// also requires a live majority among the voters that stay. Without that majority the log will stop anyway, and if the stopping node remains a voter,
+// more combinations of restarted nodes can form a majority later.
 func isDispensable(member replicaState, replicas []replicaState) bool {
 	if member.Learner {
 		return true

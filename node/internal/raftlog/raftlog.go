@@ -41,7 +41,7 @@ type Entry struct {
 type Origin struct {
 	Log  uint64 // the log's ID
 	Self Member // with an ID that has never been used in this log
-	Note []byte // stored for the caller, which keeps its ballot there
+	Note []byte // opaque data that the Store keeps for the caller; see Info.Note
 
 	// Voters and Term must be the same on all founding voters, and each of those must already have the founding state on its disk. The first
 	// leader gets a term higher than Term. If Voters is empty, the replica starts empty and gets the state through Config.Copy. It then asks
