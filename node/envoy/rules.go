@@ -177,6 +177,9 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 		return key.OfBucket(l.KeySpec, key.NoValue)
 	}
 	bucket := key.FromStored(l.KeySpec, string(key.Append(nil, values...))) // it is unknown which value is which part
+	if len(bucket) > key.MaxBytes {                                         // lowercasing has made it longer, and peers and stores would reject the whole batch that has it
+		bucket = string(key.AppendHash(nil, bucket))
+	}
 	if len(l.Keys) < 2 {
 		return key.OfBucket(l.KeySpec, bucket)
 	}

@@ -7,7 +7,7 @@
 //	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys -run TestKeysAreThoseOfTheRelease
 //
 // testdata/corrected.golden replaces the lines on which the release misapplied a block or an exemption, or guessed whom a top-up was for. No key
-// differs there, except that a Bearer credential ends at white space.
+// differs there, except that a Bearer credential ends at white space, and that a key that lowercasing makes too long is hashed.
 package keys
 
 import (
