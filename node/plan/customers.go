@@ -54,7 +54,8 @@ type Customers struct {
 	grantsOf  grantLists
 	granted   map[grantedTo]crdt.Milli
 	revoked   map[grantedTo]crdt.Milli
-	keysOf    func(limit string) []string // see Purge
+	keysOf    func(limit string) []string                                   // see Purge
+	isRename  func(g *ledger.Grant, part int, erasedIn ledger.Sources) bool // see SetRenames
 	erasures  keyed[ledger.Who, erasure]
 	byTag     map[uint64]*erasure   // the erasures, by ledger.Who.Tag
 	dirty     [itemKinds]bitset.Set // for each kind of record, the table indexes of the changes to send to peers

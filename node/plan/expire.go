@@ -196,6 +196,14 @@ func (c *Customers) Purge(keysOf func(limit string) []string) {
 	})
 }
 
+// SetRenames sets the function that decides whether an erasure under the present name of a key part covers a grant that was made under another
+// name. Without it, every such erasure does. isRename must not call c. SetRenames is for use within this module.
+func SetRenames(c *Customers, isRename func(g *ledger.Grant, part int, erasedIn ledger.Sources) bool) {
+	c.table.Lock()
+	defer c.table.Unlock()
+	c.isRename = isRename
+}
+
 // Owners returns the customers that a bucket's key consists of, given the names of its limit's keys.
 func Owners(keys []string, key string) (all []ledger.Who) {
 	for i, value := range api.Values(key, len(keys)) {

@@ -158,8 +158,8 @@ func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	if c.keysOf == nil || !c.HasErased() {
 		return at
 	}
-	for _, who := range Owners(c.keysOf(g.Limit), g.Key) {
-		if e := c.erasures.get(who); e != nil && e.Sources.MayHave(g.Source) {
+	for part, who := range Owners(c.keysOf(g.Limit), g.Key) {
+		if e := c.erasures.get(who); e != nil && (c.isRename == nil || c.isRename(g, part, e.Sources)) {
 			at = max(at, e.At)
 		}
 	}

@@ -88,6 +88,7 @@ func (s *Service) FinishErasures() uint64 {
 
 // purge discards the grants, reservations and buckets that erased customers had before their erasure.
 func (s *Service) purge() {
+	plan.SetRenames(s.Customers, s.isRename)
 	s.Customers.Purge(func(limit string) []string {
 		if l := s.Limiter.Find(limit); l != nil {
 			return l.Keys
@@ -98,4 +99,20 @@ func (s *Service) purge() {
 		s.Reservations.PurgeErased() // before the buckets, because reservations charge buckets
 	}
 	s.Limiter.PurgeErased()
+}
+
+// isRename reports whether the present name of one part of a grant's key stands for the customer who got the grant. erasedIn has the limits that
+// used that name when it was erased. It does if the key still has the same source. It also does if no limit has the grant's own name any more,
+// because the customer could not be erased otherwise.
+func (s *Service) isRename(g *ledger.Grant, part int, erasedIn ledger.Sources) bool {
+	if g.Source != 0 && erasedIn.MayHave(g.Source) { // older releases record no source
+		return true
+	}
+	l := s.Limiter.Find(g.Limit)
+	if l == nil || part >= len(g.Owners) || !erasedIn.MayHave(ledger.SourceOf(l.Name, l.Places)) {
+		return false
+	}
+	return !slices.ContainsFunc(s.Limiter.KeyNames(), func(name string) bool {
+		return slices.Contains(plan.Owners(slices.Repeat([]string{name}, len(g.Owners)), g.Key), g.Owners[part])
+	})
 }

@@ -126,7 +126,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	case was != nil && !b.aside:
 		s.prepare(b, s.resolve(b, was)) // record any erasure in terms of the old limit's clock, because a limit that becomes strict changes clocks
 		if l := e.next.bySeries[b.series]; changesOwners(namingOf(was), l, b.key()) {
-			handOver(&b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.place])
+			handOver(e.next, &b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.place])
 		}
 		r := e.recordOf(was, b.key(), &b.Bucket)
 		if to := s.claimant(e.next, &r); to != nil && to.Series != b.series && !was.Stale(&b.Bucket) {

@@ -37,7 +37,7 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 		b.Touched = min(b.Touched, to.Reading())
 	}
 	if changesOwners(was, to, r.key) {
-		handOver(&b, r.key, was, to, false)
+		handOver(h, &b, r.key, was, to, false)
 	}
 	if merged, learned := s.mergeLocked(sh, own, r.key, &b, fromStore); learned {
 		return merged

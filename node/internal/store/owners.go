@@ -39,7 +39,7 @@ func changesOwners(was naming, l *Limit, key string) bool {
 
 // handOver records in a bucket which customers its usage belongs to, when an edit changes the key names to those of l. The parameter was has the former
 // names. isMixed says that the bucket may already have takes under the new names.
-func handOver(b *crdt.Bucket, key string, was naming, l *Limit, isMixed bool) {
+func handOver(h *holders, b *crdt.Bucket, key string, was naming, l *Limit, isMixed bool) {
 	former := was.ownersOf(key)
 	if len(former) > 0 && !b.IsOwned() {
 		for _, who := range former {
@@ -50,12 +50,15 @@ func handOver(b *crdt.Bucket, key string, was naming, l *Limit, isMixed bool) {
 		}
 	}
 	source, renamed := ledger.SourceOf(l.Name, l.Places), namingOf(l).ownersOf(key)
-	if source != ledger.SourceOf(l.Name, was.places) || len(renamed) != len(former) {
+	if len(renamed) != len(former) {
 		return
 	}
+	sameSource := source == ledger.SourceOf(l.Name, was.places)
 	owners := slices.Collect(b.Owners())
 	for i, who := range renamed {
-		if slices.ContainsFunc(owners, func(o crdt.Owner) bool { return o.Tag == former[i].Tag() }) {
+		// If no limit of h has the former name any more, the customer can only be erased under the new one. So that also counts as a rename.
+		isRename := sameSource || !h.hasKeyName(was.names[i])
+		if isRename && slices.ContainsFunc(owners, func(o crdt.Owner) bool { return o.Tag == former[i].Tag() }) {
 			b.AddOwner(crdt.Owner{Tag: who.Tag(), Claim: uint32(source)})
 		}
 	}
@@ -86,7 +89,7 @@ func (s *Store) handOverCopy(in *crdt.Entry, of crdt.Edition, set *crdt.Set) {
 	var was naming
 	was.names, was.places = d.KeyNames()
 	if changesOwners(was, l, keyOf(in)) {
-		handOver(&in.Bucket, keyOf(in), was, l, false)
+		handOver(h, &in.Bucket, keyOf(in), was, l, false)
 	}
 }
 
@@ -146,4 +149,14 @@ func (s *Store) ownersErasure(named ledger.Erasure, b *crdt.Bucket) ledger.Erasu
 		}
 	}
 	return named
+}
+
+// hasKeyName reports whether any limit has a key part with this name, in any letter case.
+func (h *holders) hasKeyName(name string) bool {
+	for other := range h.keyNames {
+		if strings.EqualFold(other, name) {
+			return true
+		}
+	}
+	return false
 }

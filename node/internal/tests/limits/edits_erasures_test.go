@@ -187,3 +187,16 @@ func TestUsageThatReturnsUnderAnotherKeyKeepsItsCustomer(t *testing.T) {
 		})
 	}
 }
+
+// After this edit, no limit has the former name, so the customer can only be erased under the new one.
+func TestAnErasureCoversAKeyThatHasMovedToAnotherHeader(t *testing.T) {
+	const settings = "key: {header: %s}, capacity: 100, window: lifetime"
+	withEdits(t, fmt.Sprintf(settings, "X-A"), func(e *editor) {
+		e.OK("POST /v1/topup/a/bob?tokens=50", "POST /v1/take/a/bob?cost=120")
+		e.edit(fmt.Sprintf(settings, "X-B"))
+		e.wantLeft("bob", 30)
+		e.OK("POST /-/erase/X-B=bob")
+		time.Sleep(3 * time.Second)
+		e.wantLeft("bob", 100)
+	})
+}
