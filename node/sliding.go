@@ -9,11 +9,12 @@ import (
 // slidingSince is the first gossip version with sliding windows.
 const slidingSince = 9
 
-// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows.
+// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows. It shares the prefix of the other
+// buckets, because each prefix costs every starting node a call of KV, and many nodes that start together have few calls each.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storedOnly{limiter.SlidingBuckets(l)},
-		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_sliding", Since: slidingSince,
+		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket", Since: slidingSince,
 	}
 }
 

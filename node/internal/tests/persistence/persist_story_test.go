@@ -116,7 +116,7 @@ func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 		m.Launch()
 		began := time.Now()
 		time.Sleep(5 * time.Second)
-		if ok, why := m.Ready(); ok || why != "restoring: 0 of 168 segments" {
+		if ok, why := m.Ready(); ok || why != "restoring: 0 of 232 segments" {
 			t.Errorf("%v: %q", ok, why)
 		}
 		if m.CaughtUp() {
