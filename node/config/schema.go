@@ -166,7 +166,7 @@ type jwtSchema struct {
 	SecretEnv  at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation."`
 	Issuer     oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss'."`
 	Audience   oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'."`
-	Header     at[string]            `yaml:"header" default:"Authorization" doc:"Request header that has the token."`
+	Header     at[string]            `yaml:"header" unset:"'Authorization'" doc:"Request header that has the token."`
 	Cookie     at[string]            `yaml:"cookie" doc:"Cookie that has the token, instead of a header."`
 	VerifiedBy at[string]            `yaml:"verified_by" enum:"gateway" doc:"Skip the signature, because a gateway in front has verified it. Not allowed with keys."`
 }
