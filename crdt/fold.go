@@ -23,9 +23,13 @@ var (
 	foldedTopUps = SlotID{Serial: topUps}
 )
 
-// A tagged serial is
+// Once a bucket has started a compaction round (step 1 above), each new slot records its round in SlotID.Serial, so that a merge can tell whether the
+// slot has already been folded. The 32 bits of such a "tagged" serial are, from the highest:
 //
-//	| top-up: 1 bit | 1 | 0 | round: low 13 bits | the writer's serial: low 16 bits |
+//	1 bit     set if the slot holds top-ups
+//	2 bits    always binary 10, which marks the serial as tagged
+//	13 bits   the low bits of the round's number
+//	16 bits   the low bits of the serial that the writer would use without a tag
 const (
 	tagMask, tagged = 3 << 29, 2 << 29
 	roundShift      = 16

@@ -47,7 +47,8 @@ func (n *Node) merge(es []Entry) {
 	n.out.Roster, n.out.Rival = n.entries, me.Writer != n.cfg.Writer
 }
 
-// updatePeers rebuilds the list of peers from the roster. It keeps the state of each peer whose writer is unchanged.
+// updatePeers rebuilds n.peers from the roster, the replicated list of members. A member that still has the same writer ID has not restarted, so it
+// keeps its peer value, with the changes that are queued for it. A new or restarted member gets a new one.
 func (n *Node) updatePeers() {
 	n.entries = n.roster.sorted()
 	n.rosterHash, n.memberHash = hashEntries(n.entries)

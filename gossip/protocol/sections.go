@@ -16,7 +16,10 @@ const (
 	maxPoint    = 4096 // maximum size of State.AuditPoint, in bytes
 )
 
-// auditMessage is the body of audit sums (with sums) or of an audit diff (with ranges and items).
+// auditMessage is one of the first two messages of an audit, in which two nodes compare checksums of their items to find and repair differences. The
+// first, "audit sums", sets sums to one checksum for each range of items. The answer, "audit diff", sets ranges to the indexes of the ranges whose
+// checksums differ, and items to the answering node's items in them. Both carry the audit's id, and in point the moment for which the checksums are
+// computed (see State.AuditPoint).
 type auditMessage struct {
 	id     uint64
 	point  []byte

@@ -35,7 +35,8 @@ func Stored(places []string, text string) string { return key.FromStored(key.Par
 // AsGiven reports whether InPath leaves every key unchanged for a limit whose key setting has these parts (places).
 func AsGiven(places []string) bool { return len(places) == 0 || key.IsVerbatim(key.Parse(places)) }
 
-// NoValue stands for an empty key where a request cannot be rejected. No header can contain it.
+// NoValue is the key that is used when a request's key is empty and the request has to be counted anyway, instead of being rejected as invalid. Such
+// requests share one bucket. It is a NUL byte, which HTTP headers cannot contain, so it never equals a key that was read from a header.
 const NoValue = key.NoValue
 
 // ParseAddr reads an IP address, with or without brackets and a port. It unmaps an IPv4-mapped address and drops the zone.

@@ -280,7 +280,9 @@ func (s *scheduler) update(changed *line) {
 	}
 }
 
-// file moves a line to the heap that matches its state, and deletes a line that has neither jobs nor open waits.
+// file puts l, a queue of jobs, into the heap from which it will be served next: tenant.holdingBack if it is backing off after a denial, tier.first if
+// it has no wait (a request that waits for tokens) open on a node, or tier.further if it may open another one. A line that has no job left to send, or
+// that may open no more waits, is in no heap. A line with neither jobs nor open waits is deleted.
 func (s *scheduler) file(l *line) {
 	l.entry.remove()
 	j, t := l.held.first(), &s.tiers[l.id.tenant.rank]

@@ -98,7 +98,8 @@ func (l *Limit) setCapacity(capacity crdt.Milli) {
 	}
 }
 
-// refillsPer returns the length of a sliding or short window, in which its token bucket refills one capacity. It returns 0 for other limits.
+// refillsPer returns the length of the limit's window if the window is sliding or shorter than a minute, and otherwise 0. Those two kinds of window are
+// implemented with a token bucket, whose refill rate is the limit's capacity divided by this length.
 func (l *Limit) refillsPer() time.Duration {
 	if l.step != nil {
 		return l.step.window.Length()

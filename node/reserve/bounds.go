@@ -23,7 +23,9 @@ type bounds struct {
 // counts as one more frozen record. See finished.go.
 const frozenPerFull = 5
 
-// defaultBounds has enough placeholders to settle all reservations that a peer can hold, even if none of them has arrived here.
+// defaultBounds holds the budgets that a node uses. A settlement that arrives before its reservation is kept as a placeholder record. A peer can hold up
+// to all*frozenPerFull reservations in compacted form, so waiting allows as many placeholders: every one of those reservations can then be settled on
+// this node before gossip has delivered any of them.
 var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 * frozenPerFull, share: 1_000_000 / 4, keys: 500_000}
 
 // ofPeers returns the bounds for records that another node has already accepted.

@@ -44,8 +44,10 @@ type renewalRest struct {
 	forward *limiter.Operation // if not nil, the leader has to execute the renewal, and nothing was changed here
 }
 
-// renewHere renews a reservation in this table, or sets todo.forward if the leader has to do it. Each new part is created and gossiped before the
-// part that it replaces is settled, so that no node sees the slot of a concurrency limit as free in between.
+// renewHere renews a reservation on this node. If the leader of strict limits has to do that instead, it only sets todo.forward.
+//
+// A reservation has one record (a part) for each limit, and a renewal replaces each record with a new one. The new record is created and gossiped before
+// the old one is settled. Otherwise a concurrency limit, which counts open reservations, would briefly count one too few and could admit an extra call.
 func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), todo *renewalRest) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)

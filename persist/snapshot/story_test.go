@@ -346,7 +346,8 @@ func TestASnapshotWaitsForOneThingOnly(t *testing.T) {
 	})
 }
 
-// Rounds still run when reconciles take longer than the interval between them.
+// Manager.Run alternates between saving changes (a round) and scanning the stores for values that other processes left behind (a reconcile). Here a
+// reconcile is due every second but takes 3 s, so one is always overdue. Changes must still be saved.
 func TestRoundsAreNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)

@@ -302,9 +302,12 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 	return out, nil
 }
 
-// IsOrphaned reports whether part of an account has no effect under the current config. That applies to a key that no limit uses, a plan
-// that does not exist, a blocked network whose key is no longer an address, an override whose limit is gone or has another key, and a plan
-// or an override of a network that is no longer one client.
+// IsOrphaned reports whether an account holds a setting that has no effect under the current config. That is the case if:
+//   - no limit uses the customer's key name, such as org;
+//   - its plan does not exist;
+//   - it overrides a limit that was removed, or that no longer uses that key name;
+//   - it blocks an IP network, but no limit reads that key as an IP address any more; or
+//   - it has a plan or an override for an IP network, such as a /64, but the limits now group addresses by another prefix length, such as /48.
 func (s *Service) IsOrphaned(a *ledger.Account) bool {
 	key, value, _ := strings.Cut(a.Name, "=")
 	if a.Block.Network && !s.networkOf(key, value).IsValid() {

@@ -32,7 +32,7 @@ const (
 	// A message of the following kinds is the only one in its call, and gets a response.
 	kindPause  // to all members; the response is the time left, or 0 if the member has too many pauses
 	kindPauses // from a starting node; the response has the time left of each pause
-	kindReport // to the owner: see onReport
+	kindReport // to the owner, to lower the bucket to the Remaining tokens that a caller has reported; the response is the number of tokens removed
 	kindRelay  // to a peer that reaches the node To; the response is that node's response to Body
 )
 

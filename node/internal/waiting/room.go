@@ -10,8 +10,9 @@ const (
 	placeBytes = 4 << 10 // a request takes one more place for each placeBytes of its size, so maxPlaces bounds memory
 )
 
-// room limits how many callers may wait on this node. Each caller takes one or more places. When the room is full, a newcomer with a better
-// standing displaces the newest caller of the batch with the worst standing.
+// room limits how many callers may wait on this node. It has maxPlaces units of capacity, called places, and each caller uses one or more, depending on
+// the size of its request. Callers with the same queue, tenant, source address and priority form a batch. When the room is full, a newcomer can evict
+// the newest caller of the largest batch of the lowest priority, if its own batch ranks better: see standing and victimFor.
 type room struct {
 	places  int
 	batches map[batchID]*batch

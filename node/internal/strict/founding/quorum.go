@@ -18,8 +18,12 @@ func (s *survey) hasMajority(configs [][]Voter) bool {
 	return !slices.ContainsFunc(configs, func(voters []Voter) bool { return !isMajority(voters, s.isIntact) })
 }
 
-// hasEveryone reports whether all members that may have decisions are present. It is the quorum rule for when too few voters are intact. It
-// uses the cluster's member list rather than the log's voters, so that an operator can end the wait by forgetting a member.
+// hasEveryone is the fallback rule for creating a new Raft log when a majority of the old log's voters no longer have their data. Any single member may
+// then hold the only copy of a decision, so it reports whether every such member is present. It goes by the cluster's member list, so that an operator
+// can stop the wait for a dead member with the forget command.
+//
+// It also returns false if a majority of an old log's voters have failing disks. They cannot record that they have stopped that log, and could resume it
+// after a restart.
 func (s *survey) hasEveryone() bool {
 	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 {
 		return false

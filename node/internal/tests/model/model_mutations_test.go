@@ -105,14 +105,14 @@ var mutations = []mutation{
 	{"save what is set aside", "internal/store/saved.go", "\t\t\tadd(r)\n", ""},
 	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
 
-	// Steps with "sliding" in their name are tried on the histories with sliding windows.
+	// The names of these mutations must contain "sliding". That makes playUntilFailure run TestSlidingWindowsMatchModel to detect them.
 	{"refund the own take of a sliding window", "limiter/sliding.go", "b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount},",
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
 	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
-	// Steps with "chain" in their name are tried on the histories with a chain.
+	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
 	{"count no debt in a chain", "limiter/chain.go", "a.Level += max(0, c.levels[i])", "a.Level += c.levels[i]"},
 	{"release the estimate of a chain", "reserve/split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
 	{"fill the reserved shares of a chain first", "reserve/split.go", "return p.past > 0", "return false"},
