@@ -6,7 +6,6 @@ linters:
     - bodyclose
     - copyloopvar
     - errorlint
-    - gocognit
     - gocritic
     - intrange
     - misspell
@@ -18,10 +17,6 @@ linters:
       exclude-functions: # nobody could do better with these errors
         - (net/http.ResponseWriter).Write
         - github.com/coreos/go-systemd/v22/daemon.SdNotify
-    gocognit:
-      min-complexity: 30
-    gocritic:
-      enabled-checks: [initClause] # in addition to the defaults; testnet/internal/conditions covers assignments
     staticcheck:
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023] # staticcheck's own default
   exclusions:

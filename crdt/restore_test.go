@@ -41,7 +41,7 @@ func (h *quotaCopy) change(r *rand.Rand) {
 		h.Regenerate(&h.quota, 0)
 	case 4: // a restart
 		h.Bucket = h.Clone()
-		h.writer = h.writer + 1
+		h.writer++
 	default:
 		h.charge(n)
 	}

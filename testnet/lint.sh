@@ -40,9 +40,17 @@ golangci() {
 	fi
 }
 
-# The rules that golangci-lint cannot express apply to the files that the first release did not have.
-conditions() {
-	git diff --name-only --no-renames --diff-filter=A "$first_release" -- '*.go' | xargs go run ./testnet/internal/conditions --
+# The rules for readable code apply to the files that the first release did not have.
+added_files() { git diff --no-renames --diff-filter=A "$@" "$first_release" -- '*.go'; }
+
+readability() {
+	local patch failed=0
+	patch=$(mktemp) || return
+	added_files >"$patch"
+	golangci --config testnet/readability.yml --new-from-patch="$patch" || failed=1
+	added_files --name-only | xargs go run ./testnet/internal/conditions -- || failed=1
+	rm "$patch"
+	return $failed
 }
 
 javascript() (cd node/client/js && npm run --silent check && npm test --silent)
@@ -68,9 +76,9 @@ check 'vet of the Go recipes' go -C testnet/recipes vet ./...
 check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
 	check golangci-lint golangci --new-from-rev="$first_release"
-	check conditions conditions
+	check readability readability
 else
-	echo "golangci-lint and conditions: skipped; they check what has changed since commit $first_release, which this clone lacks"
+	echo "golangci-lint and readability: skipped; they check what has changed since commit $first_release, which this clone lacks"
 fi
 if [[ -d node/client/js/node_modules/oxlint ]]; then check javascript javascript; else skip javascript 'its npm packages are not installed'; fi
 if has_python_tools; then check python python; else skip python 'its tools are not installed'; fi

@@ -184,13 +184,14 @@ func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 	arrived.Add(waiters)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
-		if strings.HasPrefix(r.URL.Path, "/v1/wait/") {
+		switch {
+		case strings.HasPrefix(r.URL.Path, "/v1/wait/"):
 			arrived.Done()
 			<-r.Context().Done()
-		} else if r.Header.Get("X-RateLimit-Replay") == "only" {
+		case r.Header.Get("X-RateLimit-Replay") == "only":
 			replays.Add(1)
 			api.Problem{Status: http.StatusConflict, Detail: "it has ended"}.Write(w)
-		} else {
+		default:
 			io.WriteString(w, `{"id":"r"}`)
 			if r.URL.Path != "/v1/settle/r" {
 				t.Error("unexpected call to", r.URL)

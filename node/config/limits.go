@@ -101,7 +101,8 @@ func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 	if ways == 0 && l.Sliding.value {
 		r.fail(l.position, "%s.window: missing; add the length of the sliding window, such as `window: 15m`", path)
 		return
-	} else if ways == 0 && isZeroOrUnlimited(l.Capacity) {
+	}
+	if ways == 0 && isZeroOrUnlimited(l.Capacity) {
 		l.Window = at[crdt.Interval]{value: crdt.Interval{Window: crdt.Lifetime}, pos: l.position, set: true, good: true}
 	} else if ways == 0 {
 		r.fail(l.position, "%s.refill_rate: missing; add `refill_rate: 10` for a token bucket, `window: day` for a quota, or `in_flight: true` for a concurrency limit", path)

@@ -22,6 +22,8 @@ type minuteLimit struct {
 	tb   testing.TB
 	keys []string
 	now  time.Time // the time of day
+
+	systemTime time.Time // only written
 }
 
 // newMinuteLimit returns a sliding window, or a token bucket with the same capacity and average rate.
@@ -34,9 +36,9 @@ func newMinuteLimit(tb testing.TB, sliding bool, capacity int64, keys []string) 
 			tb.Fatal(err)
 		}
 	}
-	m := &minuteLimit{n, tb, keys, time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	m := &minuteLimit{n, tb, keys, time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), time.Time{}}
 	n.clock.Wall = func() time.Time {
-		time.Now() // a real node reads the system clock here, and the benchmark has to include that cost
+		m.systemTime = time.Now() // a real node reads the system clock here, and the benchmark has to include that cost
 		return m.now
 	}
 	alone := &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-1"}}}

@@ -181,7 +181,7 @@ func TestTheReadersErrorIsItsOwn(t *testing.T) {
 	for _, own := range []error{errors.New("full"), &persist.Error{Store: "redis", Op: "put", Kind: persist.Rejected, Err: errors.New("full")}} {
 		calls := 0
 		err := c.Get(t.Context(), entries(values(3, 10)), func(persist.Value) error { calls++; return own })
-		if err != own || calls != 1 {
+		if err != own || calls != 1 { //nolint:errorlint // it must be the same error, and not a wrapper
 			t.Errorf("got %v after %d calls, want %v", err, calls, own)
 		}
 	}

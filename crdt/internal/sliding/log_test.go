@@ -193,7 +193,7 @@ func TestTheFormatIsStableAndCanBeExtended(t *testing.T) {
 	if l, err := Decode(append(encoded, 9, 2, 0xff, 0xff)); err != nil || !same(l, goldenLog()) {
 		t.Errorf("with a field of a later version: %+v, %v", l, err)
 	}
-	for n := range len(encoded) {
+	for n := range encoded {
 		if _, err := Decode(encoded[:n]); err == nil {
 			t.Errorf("the first %d bytes were accepted", n)
 		}
