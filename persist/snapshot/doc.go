@@ -8,7 +8,8 @@
 //	                              what Primary does not take   │ Fallback │ of the cluster. It compares
 //	                                                           └──────────┘ versions
 //
-// A writer is one run of a node, so a restart creates a new writer. A key names the segment, node, writer and part. Only that writer writes the key,
+// A writer is one run of a node, so a restart creates a new writer. A segment that is too large for one value is stored in numbered parts.
+// A key names the segment, node, writer and part. Only that writer writes the key,
 // with an increasing sequence number. So any value that a store returns, however stale, is a state that its writer once had, and can safely be joined.
 //
 // Values of writers that are gone, and values in Fallback, are never copied to Primary. That would give a key a second writer, and in a store without
@@ -17,7 +18,8 @@
 //
 // What was acknowledged is never lost, unless a store loses it:
 //
-//   - A single value replaces an older one of the same writer, which it contains. The parts of a larger segment never replace a complete copy.
+//   - A segment that fits into one value overwrites the same writer's older value, whose data it contains. One with several parts is written under
+//     unused part numbers, so that an interrupted write leaves the previous copy whole.
 //   - A key is deleted only after a copy that contains its value is stored, and visible to all nodes. See isObsolete.
 //   - A write or a delete that got no answer may still be applied. So its part number is not used for two minutes.
 //

@@ -108,7 +108,8 @@ func (m *Model) usageByPart(res Reservation, used map[string]int64) (usage []int
 }
 
 // divide splits the usage of a chain's reservation among its quotas, as a charge would. A quota's balance includes the share of the estimate that it
-// still holds. If any share belongs to an ended window or was reset, the reserved shares are filled first.
+// still holds. If any share belongs to an ended window or was reset, the usage first goes to each quota up to its share of the estimate, and only
+// the rest is split by balance.
 func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	isPast := func(p Part) bool { return p.Estimate > 0 && (p.cleared || m.WindowEnded(p)) }
 	reservedFirst := slices.ContainsFunc(parts, isPast)

@@ -15,7 +15,7 @@ import (
 // descriptor is one shape of Envoy descriptor. Each has its own domain, with one rule.
 type descriptor struct {
 	domain   string
-	match    []config.EnvoyEntry // nil: the rule for limit overrides
+	match    []config.EnvoyEntry // nil: the descriptor brings its own limit, and is handled by envoy.overrides instead of a rule
 	entries  func(values []string) (keys, sent []string)
 	override bool // it carries its own limit
 }

@@ -95,7 +95,7 @@ func TestReservationRefundsOnlyUnderItsOwnDefinition(t *testing.T) {
 		a.WantUsage("org=acme", 200, 0)
 		a.Reload(3, fmt.Sprintf(limits, "quorum"))
 		a.OK("POST /v1/settle/" + late + "?used=0")
-		a.WantUsage("org=acme", 200, 0) // the reservation named first was refunded while the edit had made its bucket inactive
+		a.WantUsage("org=acme", 200, 0) // of the two estimates under quorum, one was already refunded while the limit was open
 		a.OK("POST /v1/settle/" + second + "?used=0")
 		a.WantUsage("org=acme", 0, 0)
 	})
