@@ -25,6 +25,7 @@ from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
+from ._socket import DeadlineResponse, connect
 from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
 from ._types import Amounts, Key, Queue, Result, UnavailableError, Usage
 from ._wakeup import Hold
@@ -81,7 +82,7 @@ class Pool:
         cancel = cancel if send.hold else None  # other requests are short, and their outcome is worth knowing
         try:
             if not pooled:
-                connection.connect()
+                self._connect(connection, send.timeout)
             left = max(send.timeout / 2, deadline - time.monotonic())  # other threads may have held this one up
             connection.sock.settimeout(send.hold or left)
             sent = True
@@ -115,6 +116,12 @@ class Pool:
         if self.tls:
             return http.client.HTTPSConnection(self._address, timeout=timeout, context=self.tls)
         return http.client.HTTPConnection(self._address, timeout=timeout)
+
+    def _connect(self, connection: http.client.HTTPConnection, timeout: float) -> None:
+        connection.response_class = DeadlineResponse
+        connection.sock = connect(connection.host, connection.port, timeout)
+        if self.tls:
+            connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=connection.host)
 
     def _take_idle(self) -> http.client.HTTPConnection | None:
         while True:

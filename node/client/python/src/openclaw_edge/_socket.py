@@ -1,0 +1,96 @@
+"""Timeouts that the socket module lacks: its own does not cover name resolution, and starts again with every read."""
+
+import http.client
+import io
+import ipaddress
+import os
+import socket
+import threading
+import time
+from concurrent.futures import Future, wait
+from contextlib import suppress
+from typing import Any
+
+# Tuples from getaddrinfo: the family, type, protocol, canonical name and socket address.
+_Addresses = list[tuple[Any, ...]]
+
+_lookups: dict[tuple[int, str, int], Future[_Addresses]] = {}  # the latest one by process, host and port, as a fork keeps no thread
+_known: dict[tuple[str, int], _Addresses] = {}  # the latest successful result by host and port
+
+
+def _look_up(host: str, port: int, lookup: Future[_Addresses]) -> None:
+    try:
+        found = _known[host, port] = list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+        lookup.set_result(found)
+    except Exception as error:
+        lookup.set_exception(error)
+
+
+def _resolve(host: str, port: int, timeout: float) -> _Addresses:
+    """Resolves a name in a thread that concurrent callers share, because getaddrinfo cannot be interrupted.
+
+    If the lookup is slow, it returns the previous result, so that a slow name server does not make a healthy node unreachable.
+    """
+    with suppress(ValueError):
+        ipaddress.ip_address(host)
+        return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))  # an IP address needs no name server
+    key = os.getpid(), host, port
+    lookup = _lookups.get(key)
+    if lookup is None or lookup.done():
+        lookup = _lookups[key] = Future()
+        try:
+            threading.Thread(target=_look_up, args=(host, port, lookup), name="openclaw-edge-resolve", daemon=True).start()
+        except RuntimeError:  # Python 3.12 starts no threads during its exit, when open reservations are settled
+            _look_up(host, port, lookup)
+    if wait([lookup], timeout / 2 if (host, port) in _known else timeout).done:
+        return lookup.result()
+    if (host, port) not in _known:
+        raise TimeoutError(f"timed out resolving {host}")
+    return _known[host, port]
+
+
+def connect(host: str, port: int, timeout: float) -> socket.socket:
+    """Like socket.create_connection, but the timeout also applies to name resolution."""
+    failure = OSError(f"{host} has no address")
+    for family, kind, protocol, _, address in _resolve(host, port, timeout):
+        sock = None
+        try:
+            sock = socket.socket(family, kind, protocol)
+            sock.settimeout(timeout)
+            sock.connect(address)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+            return sock
+        except OSError as error:
+            failure = error
+            if sock:
+                sock.close()
+    raise failure
+
+
+class _DeadlineReader(io.RawIOBase):
+    """Reads from a socket, whose current timeout becomes the time for all reads together."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock, self._raw = sock, sock.makefile("rb", buffering=0)
+        self._deadline = time.monotonic() + (sock.gettimeout() or 0)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:
+        # Data that has already arrived is read even after the deadline, because this process may have been the slow one.
+        self._sock.settimeout(max(1e-6, self._deadline - time.monotonic()))
+        return self._raw.readinto(buffer)
+
+    def close(self) -> None:
+        self._raw.close()
+        super().close()
+
+
+class DeadlineResponse(http.client.HTTPResponse):
+    """A response that has to arrive completely within the timeout of its socket."""
+
+    def __init__(self, sock: socket.socket, *args: Any, **options: Any) -> None:
+        super().__init__(sock, *args, **options)
+        self.fp.close()
+        self.fp = io.BufferedReader(_DeadlineReader(sock))
