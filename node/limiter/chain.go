@@ -19,7 +19,7 @@ type Chain struct {
 	Former             *api.Spent           // for a retry or a refund: the shares of quotas that a config edit has removed from the chain
 	Capacity, ToppedUp crdt.Milli           // sums over all quotas; Capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
-	Overflow           [crdt.MaxChain]bool  // the quota's tokens were taken from an overflow bucket
+	Overflow           [crdt.MaxChain]bool  // an overflow bucket has paid all of the quota's tokens
 	Unlimited          bool                 // at least one quota is unlimited
 	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
@@ -310,7 +310,8 @@ func ChargeChain(n *Limiter, a *Ask) {
 	c := n.balancesOf(a)
 	shares, strict := c.split(a.Cost)
 	for i, l := range c.limits[:c.n] {
-		n.AdjustAt(l, a.Key, shares[i])
+		fitted, overflowed := n.adjustAt(l, a.Key, shares[i])
+		a.Chain.Overflow[i] = overflowed && fitted == shares[i]
 	}
 	a.Chain.Spent = shares
 	a.Chain.ReachesStrict = a.Chain.ReachesStrict || strict

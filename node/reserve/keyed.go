@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -278,15 +279,30 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 		if r.isApart(a) {
 			return 0
 		}
-		if rec.Request == reservations.Charge && a.IsChain() {
-			limiter.ChargeChain(r.Takes, a)
-		} else if rec.Request == reservations.Charge {
-			r.Takes.AdjustAt(a.Limit, a.Key, a.Cost)
+		if rec.Request == reservations.Charge {
+			return r.charge(a)
 		}
 		return a.Cost
 	}
 	r.credit(rec, a)
 	return -a.Cost
+}
+
+// charge applies a charge, and notes in the ask which overflow buckets have paid, so that a duplicate is taken back from them. It returns the tokens
+// that can be taken back. That is 0 if the record cannot say what an overflow bucket has paid: the bucket has no debt and may have dropped a part of
+// the cost, and older members do not understand the mark.
+func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
+	if a.IsChain() {
+		limiter.ChargeChain(r.Takes, a)
+		r.noteOverflow(a)
+		return a.Cost
+	}
+	fitted, overflowed := private.Charge(r.Takes, a.Limit, a.Key, a.Cost)
+	if overflowed && (fitted < a.Cost || !r.marksOverflow()) {
+		return 0
+	}
+	a.Chain.Overflow[0] = overflowed
+	return a.Cost
 }
 
 // record fills in and settles the record of an ask. The parameter moved is the number of tokens that the bucket has been charged. It then voids the

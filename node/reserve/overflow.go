@@ -22,8 +22,8 @@ func (r *Reservations) marksOverflow() bool {
 	return !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < overflowMarksSince })
 }
 
-// noteOverflow is called after a take. It leaves a.Chain.Overflow true for each quota whose record has to be marked as paid by an overflow bucket. A
-// limit without a spending chain uses the first element.
+// noteOverflow is called after a take, or the charge of a spending chain. It leaves a.Chain.Overflow true for each quota whose record has to be marked
+// as paid by an overflow bucket. A limit without a spending chain uses the first element.
 func (r *Reservations) noteOverflow(a *limiter.Ask) {
 	if !a.IsChain() {
 		a.Chain.Overflow = [crdt.MaxChain]bool{a.Shared && !a.Untaken}

@@ -203,6 +203,62 @@ func TestUnusedTokensReturnToTheOverflowBucket(t *testing.T) {
 	}
 }
 
+// chargeTwice makes the same charge on both sides of a partition, and calls meanwhile before it heals. Attempts in the same second share a record.
+func (c crowded) chargeTwice(usd int, apart time.Duration, meanwhile func()) {
+	c.isolateOwner(true)
+	for _, n := range c.nodes[:2] {
+		n.OK("POST /v1/charge/a/ann?idempotency_key=k&ttl=10m&usd=" + strconv.Itoa(usd))
+		time.Sleep(apart)
+	}
+	meanwhile()
+	c.isolateOwner(false)
+}
+
+func TestDuplicateChargeReturnsToTheOverflowBucket(t *testing.T) {
+	stories := map[string]func(c crowded, apart time.Duration){
+		"fits": func(c crowded, apart time.Duration) {
+			c.chargeTwice(20, apart, c.admit)
+			c.want("a", 30, 20)
+		},
+		"fits in part": func(c crowded, apart time.Duration) {
+			c.chargeTwice(500, apart, c.admit)
+			c.want("a", 190, 20) // the duplicate stays (D50), and ann's own usage does not pay for it
+		},
+		"does not fit": func(c crowded, apart time.Duration) {
+			c.nodes[0].OK("POST /v1/take/a/ann?usd=90")
+			time.Sleep(time.Second)
+			c.chargeTwice(5, apart, c.admit)
+			c.want("a", 100, 20)
+			c.nodes[2].Want("POST /v1/charge/a/ann?idempotency_key=k&ttl=10m&usd=5", `"cost":5,.*"again":true|"again":true.*"cost":5,`)
+			c.want("a", 100, 20)
+		},
+	}
+	for _, kind := range []string{"window: month", "refill_rate: 1/h", "window: 12h, sliding: true"} {
+		for _, apart := range []time.Duration{0, 2 * time.Second} {
+			for name, story := range stories {
+				t.Run(fmt.Sprint(kind, "/", apart, "/", name), func(t *testing.T) {
+					withCrowded(t, kind, "", func(c crowded) { story(c, apart) })
+				})
+			}
+		}
+	}
+}
+
+func TestDuplicateChargeOfChainReturnsWhereItPaid(t *testing.T) {
+	const limits = `limits: [{name: a, key: org, capacity: 100, window: month, counts: usd, then: b},
+  {name: b, key: org, capacity: 100, window: lifetime, counts: usd, max_buckets: 1}]`
+	for _, apart := range []time.Duration{0, 2 * time.Second} {
+		harness.Story(t, 3, limits, func(net *memnet.Network, nodes []*harness.Operator) {
+			c := crowded{nodes[0].T, net, nodes}
+			nodes[0].OK("POST /v1/take/b/first?usd=90", "POST /v1/take/b/ann?usd=10", "POST /v1/take/a/ann?usd=95")
+			time.Sleep(time.Second)
+			c.chargeTwice(25, apart, func() {})
+			c.want("a", 0, 100)
+			c.want("b", 30, 0)
+		})
+	}
+}
+
 func TestGroupRefundsEachLimitWhereItPaid(t *testing.T) {
 	for _, strict := range []string{"false", "true"} {
 		other := "{name: b, key: org, capacity: 100, window: month, counts: usd, strict: " + strict + "}"
