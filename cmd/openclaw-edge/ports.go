@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -38,10 +39,18 @@ func withFreePorts(err error, c *config.Config) error {
 		}
 		busy, free = append(busy, p.address), append(free, p.flag+"="+next)
 	}
-	if len(busy) == 0 {
+	if !preventsStart(busy, c) {
 		return err
 	}
 	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
+}
+
+// preventsStart reports whether the node needs any of the busy addresses. Without an envoy section, it can do without the default gRPC address.
+func preventsStart(busy []string, c *config.Config) bool {
+	if c.Envoy == nil && c.GRPC == config.Default().GRPC && slices.Equal(busy, []string{c.GRPC}) {
+		return false
+	}
+	return len(busy) > 0
 }
 
 // nextFree returns address with the next higher port that is free and not in the set ours, which holds this node's ports. It adds the chosen port to

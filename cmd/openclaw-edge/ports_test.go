@@ -56,3 +56,18 @@ func namesAllBusyPorts(t *testing.T) bool {
 	}
 	return withFreePorts(failed, &c) == failed //nolint:errorlint // with no busy port, the error is returned unwrapped
 }
+
+// An error that has another cause, such as the node's removal from its cluster, must not blame a port that the node does not need.
+func TestUnneededGRPCPortIsNotBlamed(t *testing.T) {
+	c := config.Default()
+	if preventsStart([]string{c.GRPC}, &c) {
+		t.Error("the default gRPC address is blamed without an envoy section")
+	}
+	if !preventsStart([]string{c.HTTP, c.GRPC}, &c) {
+		t.Error("the HTTP address is not blamed")
+	}
+	c.Envoy = map[string][]config.EnvoyRule{}
+	if !preventsStart([]string{c.GRPC}, &c) {
+		t.Error("the gRPC address is not blamed with an envoy section")
+	}
+}
