@@ -104,12 +104,17 @@ func (k *keeper) checkSnapshot() {
 
 // loadLog reads the log of strict limits after the restore. The log counts as lost unless the journal and the snapshot that it builds on are complete.
 func (k *keeper) loadLog() {
-	clocks := k.n.logStore.Load(func(needed raftlog.Snapshot) bool {
+	isVoid := k.n.strict.IsLogVoid() // asked first, because the log can be discarded as soon as it is loaded
+	clocks, err := k.n.logStore.Load(func(needed raftlog.Snapshot) bool {
 		found, usable := k.snapshots.LocalValues(needed.Writer)
 		restored := usable && found >= needed.Values && len(k.n.unreadStores(true)) == 0
 		return k.n.committer.Intact() && (restored || needed.Values == 0)
 	})
 	k.n.copier.RaiseClocks(clocks)
+	if err != nil && !isVoid {
+		k.n.log.Error("this node's log of strict decisions is incomplete, so the node votes again only as a new member; "+
+			"unless another voter has the rest, strict limits can allow those takes again", "part", "persist", "err", err)
+	}
 }
 
 func (n *Node) snapshotIntact() bool {

@@ -123,3 +123,25 @@ func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
 	restartAs(last, today)
 	c.spend(c.nodes...)
 }
+
+func TestASecondUpgradeOfStrictLimitsReportsNoLoss(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	before, today := releasedBinary(t, fifthRelease), process.Binary(t)
+	c := startStrictCluster(t, before)
+	n := c.nodes[0]
+	replace := func(binary string, nodes ...*process.Node) {
+		for _, n := range nodes {
+			n.Stop()
+			restartAs(n, binary)
+			c.spend(c.nodes...)
+		}
+	}
+	replace(today, c.nodes...)
+	replace(before, n)
+	replace(today, n)
+	if logs := n.Logs(); strings.Contains(logs, "is incomplete") {
+		t.Errorf("the node reports a loss:\n%s", logs)
+	}
+}

@@ -71,13 +71,15 @@ func (s *Store) SetExtra(encode func() []byte) { s.extra = encode }
 
 // Load reads the log from the directory and returns the extra state (see SetExtra) that was saved last. It must be called before any change. The function
 // intact reports whether the snapshot that the log builds on was restored. If it is nil, the store ignores the directory and keeps the log only in memory.
-func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
+//
+// An error says why Info.Lost has been set. The store is still usable, and has what could be read.
+func (s *Store) Load(intact func(Snapshot) bool) (extra []byte, err error) {
 	defer close(s.loaded)
 	if intact == nil {
 		s.file.dir = ""
 	}
 	if s.inMemory() {
-		return nil
+		return nil, nil
 	}
 	c, err := s.file.read()
 	s.syncInherited()
@@ -89,13 +91,11 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	}
 	if err != nil {
 		c.lost = true
-		s.log.Error("this node's log of strict decisions is incomplete, so the node votes again only as a new member; "+
-			"unless another voter has the rest, strict limits can allow those takes again", "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.contents, s.applied, s.writtenCommit = c, c.base, c.commit
-	return c.extra
+	return c.extra, err
 }
 
 // syncInherited syncs the file of the previous run before it is replayed. A process that crashed before its sync may have written an early

@@ -80,9 +80,9 @@ func TestTruncationRemovesDataAndSavesWhatReplacesIt(t *testing.T) {
 		t.Error("the truncated entry is still on disk")
 	}
 	next := NewStore(s.file.dir, s.log)
-	extra := next.Load(func(needed Snapshot) bool { return needed == saved })
-	if string(extra) != "horizon" || next.Info().Lost {
-		t.Errorf("%q, %+v", extra, next.Info())
+	extra, err := next.Load(func(needed Snapshot) bool { return needed == saved })
+	if string(extra) != "horizon" || err != nil || next.Info().Lost {
+		t.Errorf("%q, %v, %+v", extra, err, next.Info())
 	}
 }
 

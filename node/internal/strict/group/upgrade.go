@@ -47,6 +47,9 @@ func (g *Group) Open(termFile string, ranBefore bool) {
 	g.advice = legacy.Advice{Term: opened.Term, Hold: true}
 }
 
+// IsLogVoid reports whether an older release has run on the data directory since the stored log was written. Such a log is discarded unused.
+func (g *Group) IsLogVoid() bool { return g.upgrade.void.Load() }
+
 // discardVoidLog discards the stored log if an older release has run on the data directory since the log was written. It must be called
 // before every write to the store.
 func (g *Group) discardVoidLog(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,4 +88,34 @@ func TestALogStaysInMemoryWithoutSnapshots(t *testing.T) {
 			t.Error("the log is stored, although nothing would truncate it")
 		}
 	})
+}
+
+// An older release replaces the snapshot that the log builds on, and saves the file "term" without the stamp at its end.
+func TestAReplacedSnapshotIsAnErrorUnlessAnOlderReleaseHasRun(t *testing.T) {
+	for _, rolledBack := range []bool{false, true} {
+		t.Run(fmt.Sprint("rolledBack=", rolledBack), func(t *testing.T) {
+			harness.Story(t, 3, loggedQuota, func(_ *memnet.Network, nodes []*harness.Operator) {
+				o := nodes[2]
+				o.OK("POST /v1/take/credits/acme", "POST /-/snapshot")
+				before := raftID(o)
+				harness.Kill(o.Machine)
+				err := os.RemoveAll(filepath.Join(o.Config.DataDir, "snapshots"))
+				if err == nil && rolledBack {
+					err = editFile(filepath.Join(o.Config.DataDir, "term"), func(b []byte) []byte { return bytes.TrimSuffix(b, []byte("log")) })
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				o.Start()
+				time.Sleep(5 * time.Second)
+				if logged := strings.Contains(o.Log.String(), "level=ERROR"); logged == rolledBack {
+					t.Errorf("an error was logged: %v\n%s", logged, o.Log)
+				}
+				if raftID(o) == before {
+					t.Error("the node has kept its Raft ID")
+				}
+				o.Want("GET /v1/buckets/credits/acme", `"used":1,`)
+			})
+		})
+	}
 }
