@@ -151,11 +151,12 @@ func (r *Reservation) TakenAt() int64 {
 	return math.MaxInt64
 }
 
-// SetTakenAt sets TakenAt of a new reservation whose estimate was taken from a bucket.
+// SetTakenAt raises TakenAt of a reservation whose estimate was taken from a bucket. An earlier time has no effect.
 func (r *Reservation) SetTakenAt(at int64) {
 	at = min(at, maxMoved)
 	if at > r.TakenAt() {
-		r.account.Raise(takenSlot, at, at)
+		s, _ := r.account.Slot(takenSlot)
+		r.account.Raise(takenSlot, at-s.P, at-s.P)
 	}
 }
 

@@ -113,14 +113,23 @@ func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 	return tokens, ours.Net() - ours.Target(math.MaxInt64)
 }
 
-// Owed returns what the backup's records have yet to refund to one of its buckets.
+// Owed returns what the backup's records have yet to refund to one of its buckets. It must be called before that bucket is restored, and also
+// prepares the records for Merge: see orderAfter.
 func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
+	debts := b.owing[bucketName{limit, key}]
+	if len(debts) == 0 {
+		return crdt.Owed{}
+	}
 	var sum debt
-	for _, d := range b.owing[bucketName{limit, key}] {
+	resetAt := b.resetInOtherHistory(limit, key, bucket)
+	for _, d := range debts {
 		l := b.r.Takes.Find(limit)
 		switch {
 		case !b.r.belongsTo(d.rec, bucket):
 		case bucket.ResetAt() < d.rec.TakenAt():
+			if b.orderAfter(resetAt, d.rec) {
+				d.known = max(0, d.open) // cancels d.open, so the cleared estimate is neither added again nor subtracted from newer usage
+			}
 			sum.ended += d.ended
 			sum.open += d.open
 			sum.known += d.known
@@ -133,6 +142,33 @@ func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	}
 	ended := min(bucket.Used(), milli(sum.ended))
 	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, milli(sum.open)), Known: milli(sum.known)}
+}
+
+// resetInOtherHistory returns when this cluster last reset the quota to which a bucket of the backup will be added, in Unix milliseconds. It returns 0
+// if there was no reset, or if the two buckets have the same history and will be merged.
+func (b *Backup) resetInOtherHistory(limit, key string, bucket *crdt.Bucket) int64 {
+	l := b.r.Takes.Find(limit)
+	if l == nil || l.Window == crdt.NoWindow || l.Holding(bucket.Gen) == nil {
+		return 0
+	}
+	_, live := b.r.Takes.CopyBucket(l.Holding(bucket.Gen), key)
+	if live.HasHistoryOf(bucket) {
+		return 0
+	}
+	return live.ResetAt()
+}
+
+// orderAfter orders another cluster's record against a reset in this cluster, and reports whether the reset has cleared its estimate. That depends
+// on when the estimate arrived here, and not on when it was taken. So a record that is new here is dated after the reset, which would otherwise
+// block its refund.
+func (b *Backup) orderAfter(resetAt int64, theirs *reservation) (isCleared bool) {
+	b.r.mu.Lock()
+	defer b.r.mu.Unlock()
+	if ours := b.r.peek(theirs.ID); ours != nil && ours.Known() {
+		return ours.TakenAt() <= resetAt
+	}
+	theirs.SetTakenAt(resetAt + 1)
+	return false
 }
 
 // Joined records that a bucket of the backup shares its history with the live bucket of the same limit and key.

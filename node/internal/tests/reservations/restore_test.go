@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -120,4 +121,65 @@ func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
 		nodes[0].WantUsage("org=ann", 3000, 0)
 		nodes[0].Stop()
 	})
+}
+
+// A reset clears what the cluster holds at that time, which includes a restored estimate only if the restore came first.
+func TestAResetAffectsOnlyTheEstimatesThatWereRestoredBeforeIt(t *testing.T) {
+	seeds.SkipSlow(t)
+	const limits = "limits: [{name: quota, key: org, capacity: 100000, window: lifetime, counts: tokens, strict: %v}]"
+	// The origin has used 3000, reserved 1500 and made a backup. The target has used 100. Each reset is followed by a take of 2000.
+	for steps, want := range map[string]float64{
+		"reset restore":                                     5000,
+		"reset restore settle":                              5020,
+		"reset restore renew":                               5020,
+		"reset restore settle restore":                      5020,
+		"reset restore settle-there backup restore":         5020,
+		"reset restore renew-there backup restore":          5020,
+		"reset restore backup restore settle":               5020,
+		"reset restore reset restore settle":                2000,
+		"reset restore reset backup restore settle":         2000,
+		"restore reset backup restore":                      2000,
+		"restore reset renew-there backup restore":          2020,
+		"restore reset settle-there backup restore restore": 2020,
+		"restore settle reset backup restore":               2000,
+	} {
+		for _, strict := range []bool{false, true} {
+			t.Run(fmt.Sprint(steps, " strict=", strict), func(t *testing.T) {
+				harness.Story(t, 2, fmt.Sprintf(limits, strict), func(_ *memnet.Network, target []*harness.Operator) {
+					others, _ := harness.Operators(t, memnet.New(2), 1, fmt.Sprintf(limits, strict))
+					origin := others[0]
+					defer origin.Stop()
+					time.Sleep(5 * time.Second)
+					target[0].OK("POST /v1/take/quota/ann?cost=100")
+					origin.OK("POST /v1/take/quota/ann?cost=3000")
+					id := newID(origin, "POST /v1/reserve/quota/ann?cost=1500&ttl=30s")
+					file := origin.Do("GET /-/backup", "")
+					for i, step := range strings.Fields(steps) {
+						time.Sleep(2 * time.Second)
+						action, isThere := strings.CutSuffix(step, "-there")
+						o := target[i%2]
+						if isThere {
+							o = origin
+						}
+						switch action {
+						case "reset":
+							o.OK("POST /v1/reset/quota/ann", "POST /v1/take/quota/ann?cost=2000")
+						case "backup":
+							file = origin.Do("GET /-/backup", "")
+						case "restore":
+							o.Do("POST /-/restore", file)
+						case "settle":
+							o.OK("POST /v1/settle/" + id + "?used=20")
+						case "renew":
+							o.OK("POST /v1/renew/" + id + "?used=20&ttl=15s")
+						}
+					}
+					time.Sleep(time.Minute)
+					for _, o := range target {
+						o.WantUsage("org=ann", want, 0)
+					}
+				})
+			})
+		}
+	}
 }
