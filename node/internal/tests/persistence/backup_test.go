@@ -269,3 +269,19 @@ func TestASlowAndLargeUpload(t *testing.T) {
 		t.Errorf("%s: %s", resp.Status, got)
 	}
 }
+
+func TestABackupWithALargeCreditReturnsToItsOrigin(t *testing.T) {
+	const limits = "limits: [{name: quota, key: org, capacity: 1000, window: lifetime}]"
+	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		others, _ := harness.Operators(t, memnet.New(2), 1, limits)
+		origin, other := nodes[0], others[0]
+		defer other.Stop()
+		origin.OK("POST /v1/charge/quota/ann?cost=5300")
+		other.Do("POST /-/restore", origin.Do("GET /-/backup", ""))
+		other.OK("POST /v1/credit/quota/ann?tokens=5000")
+		origin.OK("POST /v1/charge/quota/ann?cost=40")
+		time.Sleep(5 * time.Second)
+		origin.Do("POST /-/restore", other.Do("GET /-/backup", ""))
+		origin.WantUsage("org=ann", 340, 0)
+	})
+}
