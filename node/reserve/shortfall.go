@@ -3,12 +3,13 @@ package reserve
 import (
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // A refund stops at a usage of zero, so it returns less than its take if a reset or a credit came in between. That shortfall is stored in a record
-// for each quota, so that a repeated refund reports the same amounts on any node.
+// for each limit, so that a repeated refund reports the same amounts on any node.
 //
 // If the bucket also holds the estimates of open reservations, they keep the usage above zero, and the refund would remove them too. In that case the
 // shortfall is charged to the bucket first. In this file, callers hold mu.
@@ -24,7 +25,7 @@ func paidShares(take *reservation) []reservations.Share {
 	return []reservations.Share{{Limit: take.Limit, Used: used}}
 }
 
-// recordShortfalls calls recordShortfall for each quota that has paid for a take. It is called just before a refund voids the take, which may be nil.
+// recordShortfalls calls recordShortfall for each limit that has paid for a take. It is called just before a refund voids the take, which may be nil.
 func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int64) {
 	if take == nil || take.Request != reservations.Take || take.Void || take.Apart {
 		return
@@ -42,7 +43,7 @@ func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int6
 	}
 }
 
-// recordShortfall records how many of a take's tokens its quota no longer holds.
+// recordShortfall records how many of a take's tokens its limit no longer holds.
 func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservation, tokens, now int64) {
 	if !r.isInWindow(l.For(take.bucketKey()), take.made(), take.source()) {
 		l = l.Previous()
@@ -54,8 +55,9 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	var from source
 	var charged int64
 	_, b := r.Takes.CopyBucket(l, take.bucketKey())
-	if l.Sliding > 0 {
-		if b.ResetAt() >= take.TakenAt() || r.Takes.Now().Sub(time.UnixMilli(take.TakenAt())) >= l.Sliding {
+	if l.Window == crdt.NoWindow {
+		hasLeftWindow := l.Sliding > 0 && r.Takes.Now().Sub(time.UnixMilli(take.TakenAt())) >= l.Sliding
+		if b.ResetAt() >= take.TakenAt() || hasLeftWindow {
 			r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, 0)
 		}
 		return

@@ -86,3 +86,24 @@ func TestARefundCancelsOnlyTheUsageThatItReports(t *testing.T) {
 		})
 	}
 }
+
+// A reset has already returned the take, so the refund returns and reports nothing, on any node.
+func TestARefundAfterAResetReportsNothing(t *testing.T) {
+	for _, kind := range []string{"refill_rate: 1/h", "refill_rate: 1/h, strict: true", "window: 12h, sliding: true", "window: lifetime"} {
+		t.Run(kind, func(t *testing.T) {
+			harness.Story(t, 3, "limits: [{name: a, key: org, capacity: 100, "+kind+"}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+				for _, request := range []string{"take/a/ann?cost=60&idempotency_key=old", "reset/a/ann", "take/a/ann?cost=10&idempotency_key=new"} {
+					nodes[0].OK("POST /v1/" + request)
+					time.Sleep(time.Second)
+				}
+				for _, n := range nodes {
+					n.Want("POST /v1/refund/a/ann?cost=60&idempotency_key=old", `^200 .*"tokens":0,.*"remaining":90,`)
+					time.Sleep(time.Second)
+				}
+				nodes[1].Want("POST /v1/refund/a/ann?cost=10&idempotency_key=new", `^200 .*"tokens":10,`)
+				time.Sleep(time.Second)
+				nodes[2].ExpectLevel("after both refunds", "a", "ann", 100, 0)
+			})
+		})
+	}
+}
