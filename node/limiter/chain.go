@@ -19,7 +19,7 @@ type Chain struct {
 	Former             *api.Spent           // for a retry or a refund: the shares of quotas that a config edit has removed from the chain
 	Capacity, ToppedUp crdt.Milli           // sums over all quotas; Capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
-	Overflow           [crdt.MaxChain]bool  // an overflow bucket has paid all of the quota's tokens
+	Overflow           [crdt.MaxChain]bool  // the quota's tokens were taken from an overflow bucket
 	Unlimited          bool                 // at least one quota is unlimited
 	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
@@ -51,6 +51,25 @@ type balances struct {
 func (n *Limiter) balancesOf(a *Ask) (c balances) {
 	c.n = len(n.store.InForce().AppendChain(c.limits[:0], a.Limit))
 	n.store.ReadChain(c.limits[:c.n], c.levels[:], a.Key)
+	return c
+}
+
+// spendableBalances is balancesOf for an ask that is about to be paid. If an overflow bucket will pay for a quota, that bucket's level counts.
+// The asks in earlier belong to the same request, and are paid first.
+func (n *Limiter) spendableBalances(a *Ask, earlier []Ask) balances {
+	c := n.balancesOf(a)
+	rest := max(1, a.Cost)
+	for i := range earlier {
+		if earlier[i].Key == a.Key {
+			rest += earlier[i].Cost
+		}
+	}
+	for i := 0; i < c.n && rest > 0; i++ { // stop early, so that no bucket is evicted for a quota that pays nothing
+		if level, overflows := n.store.OverflowLevel(c.limits[i], a.Key); overflows {
+			c.levels[i] = level
+		}
+		rest -= c.left(i)
+	}
 	return c
 }
 
@@ -174,12 +193,18 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 			continue
 		}
 		a.capCost()
-		chains = append(chains, drawnChain{balances: n.balancesOf(a), ask: i, from: len(parts)})
+		chains = append(chains, drawnChain{ask: i, from: len(parts)})
 		c := &chains[len(chains)-1]
+		takesNothing := a.Blocked || a.Exempt || a.TooLarge
+		if takesNothing {
+			c.balances = n.balancesOf(a)
+		} else {
+			c.balances = n.spendableBalances(a, parts)
+		}
 		c.deduct(a.Key, parts)
 		shares, strict := c.split(max(1, a.Cost))
 		switch {
-		case a.Blocked || a.Exempt || a.TooLarge:
+		case takesNothing:
 			parts = append(parts, *a)
 		case strict && !a.Chain.ReachesStrict && !deniedOutright(asks):
 			a.Chain.ReachesStrict = true
@@ -208,7 +233,7 @@ func lostRace(parts []Ask, chains []drawnChain) bool {
 		c := &chains[i]
 		wasCovered := c.shares != [crdt.MaxChain]int64{}
 		deniedForOtherReason := func(a Ask) bool {
-			mayHaveRaced := wasCovered && a.hasBucket && !a.Shared && !a.Blocked
+			mayHaveRaced := wasCovered && a.hasBucket && !a.Blocked
 			return !a.Allowed && !mayHaveRaced
 		}
 		if slices.ContainsFunc(parts[c.from:c.to], deniedForOtherReason) {
@@ -295,7 +320,7 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 	if !a.IsChain() {
 		return false
 	}
-	c := n.balancesOf(a)
+	c := n.spendableBalances(a, nil)
 	_, strict := c.split(a.Cost)
 	return strict
 }
@@ -307,11 +332,10 @@ func ChargeChain(n *Limiter, a *Ask) {
 	}
 	n.charging.Lock()
 	defer n.charging.Unlock()
-	c := n.balancesOf(a)
+	c := n.spendableBalances(a, nil)
 	shares, strict := c.split(a.Cost)
 	for i, l := range c.limits[:c.n] {
-		fitted, overflowed := n.adjustAt(l, a.Key, shares[i])
-		a.Chain.Overflow[i] = overflowed && fitted == shares[i]
+		_, a.Chain.Overflow[i] = n.adjustAt(l, a.Key, shares[i])
 	}
 	a.Chain.Spent = shares
 	a.Chain.ReachesStrict = a.Chain.ReachesStrict || strict

@@ -289,8 +289,8 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 }
 
 // charge applies a charge, and notes in the ask which overflow buckets have paid, so that a duplicate is taken back from them. It returns the tokens
-// that can be taken back. That is 0 if the record cannot say what an overflow bucket has paid: the bucket has no debt and may have dropped a part of
-// the cost, and older members do not understand the mark.
+// that can be taken back. Outside a spending chain, that is 0 if the record cannot say what an overflow bucket has paid: the bucket has no debt and may
+// have dropped a part of the cost, and older members do not understand the mark.
 func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	if a.IsChain() {
 		limiter.ChargeChain(r.Takes, a)

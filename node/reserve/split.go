@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -178,6 +179,9 @@ func (r *Reservations) divide(portions []portion, key string, used int64) (stric
 	for i := 0; i < len(portions) && portions[i].limit != nil && used > 0; i++ {
 		last = &portions[i]
 		b := r.Takes.LookAt(last.limit, key)
+		if level, overflows := private.Store(r.Takes).OverflowLevel(b.Limit, key); overflows {
+			b.Level = level
+		}
 		more := used
 		if !b.Limit.Unlimited {
 			reserved := min(last.held, last.Reserved)

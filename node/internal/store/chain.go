@@ -23,6 +23,23 @@ func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 	}
 }
 
+// OverflowLevel reports whether an overflow bucket would pay for a key's next take or charge, and if so, returns that bucket's level. To find out, it
+// gives the key a bucket of its own if it can make room for one, as the take or charge would.
+func (s *Store) OverflowLevel(l *Limit, key string) (level crdt.Milli, overflows bool) {
+	if !isFull(l) || l.Strict {
+		return 0, false
+	}
+	own := s.Open(l, key, Create)
+	hasOwn := own.Bucket != nil
+	own.Close()
+	if hasOwn {
+		return 0, false
+	}
+	var levels [1]crdt.Milli
+	s.ReadChain([]*Limit{l}, levels[:], limit.OverflowKey(key))
+	return levels[0], true
+}
+
 // ChainBalance adds up what the key of an open bucket has in the quotas of a chain. A debt in one quota takes nothing from the others.
 // isFirst says that no earlier quota has a bucket for the key, so that a walk of the table can count each key once.
 func (s *Store) ChainBalance(h *Handle, chain []*Limit) (sum limit.Balance, isFirst bool) {
