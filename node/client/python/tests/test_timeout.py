@@ -1,5 +1,6 @@
 """The blocking client's timeout covers name resolution and the whole response."""
 
+import itertools
 import socket
 import threading
 import time
@@ -73,6 +74,23 @@ def test_timeout_covers_the_whole_response(port, at_once):
     assert get("127.0.0.1", port, 0.3, at_once) == Failure("timed out", sent=True)
     assert get("127.0.0.1", port, PATIENCE, at_once, hold=0.3) == Failure("timed out", sent=True)
     assert get("127.0.0.1", port, PATIENCE, at_once).body == {"allowed": True}
+
+
+def test_timeout_ends_a_response_that_never_pauses(port, monkeypatch):
+    reads = itertools.count()
+
+    def endless(raw, buffer):
+        """Always has another interim response ready, until the client has clearly missed its timeout."""
+        if threading.current_thread() is not threading.main_thread():
+            return read(raw, buffer)
+        time.sleep(0.001)
+        data = b"HTTP/1.1 100 Continue\r\n\r\n" if next(reads) < 2000 else HEAD + BODY
+        buffer[: len(data)] = data
+        return len(data)
+
+    read = socket.SocketIO.readinto
+    monkeypatch.setattr(socket.SocketIO, "readinto", endless)
+    assert get("127.0.0.1", port, 0.2) == Failure("timed out", sent=True)
 
 
 def test_response_that_arrived_during_a_stall_is_read(port, monkeypatch):

@@ -14,6 +14,10 @@ from typing import Any
 # Tuples from getaddrinfo: the family, type, protocol, canonical name and socket address.
 _Addresses = list[tuple[Any, ...]]
 
+# Data that has already arrived is read even after the deadline, because this process may have been the slow one. The bound stops a
+# server that never pauses.
+_MAX_LATE_READS = 64
+
 _lookups: dict[tuple[int, str, int], Future[_Addresses]] = {}  # the latest one by process, host and port, as a fork keeps no thread
 _known: dict[tuple[str, int], _Addresses] = {}  # the latest successful result by host and port
 
@@ -73,13 +77,18 @@ class _DeadlineReader(io.RawIOBase):
     def __init__(self, sock: socket.socket) -> None:
         self._sock, self._raw = sock, sock.makefile("rb", buffering=0)
         self._deadline = time.monotonic() + (sock.gettimeout() or 0)
+        self._late_reads = 0
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any) -> int | None:
-        # Data that has already arrived is read even after the deadline, because this process may have been the slow one.
-        self._sock.settimeout(max(1e-6, self._deadline - time.monotonic()))
+        left = self._deadline - time.monotonic()
+        if left <= 0:
+            self._late_reads += 1
+        if self._late_reads > _MAX_LATE_READS:
+            raise TimeoutError("timed out")
+        self._sock.settimeout(max(1e-6, left))
         return self._raw.readinto(buffer)
 
     def close(self) -> None:
