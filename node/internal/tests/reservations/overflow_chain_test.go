@@ -22,10 +22,12 @@ func TestAChainSpendsPastAnOverflowBucket(t *testing.T) {
 		}
 	}
 	spendForty := map[string]func(c crowded, node int){
-		"take":           func(c crowded, i int) { c.nodes[i].OK("POST /v1/take/a/ann?usd=40") },
-		"charge":         func(c crowded, i int) { c.nodes[i].OK("POST /v1/charge/a/ann?usd=40") },
-		"keyed take":     func(c crowded, i int) { c.nodes[i].OK("POST /v1/take/a/ann?usd=40&idempotency_key=" + strconv.Itoa(i)) },
-		"keyed charge":   func(c crowded, i int) { c.nodes[i].OK("POST /v1/charge/a/ann?usd=40&idempotency_key=" + strconv.Itoa(i)) },
+		"take":       func(c crowded, i int) { c.nodes[i].OK("POST /v1/take/a/ann?usd=40") },
+		"charge":     func(c crowded, i int) { c.nodes[i].OK("POST /v1/charge/a/ann?usd=40") },
+		"keyed take": func(c crowded, i int) { c.nodes[i].OK("POST /v1/take/a/ann?usd=40&idempotency_key=" + strconv.Itoa(i)) },
+		"keyed charge": func(c crowded, i int) {
+			c.nodes[i].OK("POST /v1/charge/a/ann?usd=40&idempotency_key=" + strconv.Itoa(i))
+		},
 		"low estimate":   settle(5),
 		"high estimate":  settle(70),
 		"exact estimate": settle(40),
