@@ -187,7 +187,9 @@ func (w *traffic) send(config string) map[string]string {
 		outcomes[version+" GET"] = w.exchange(transport, "GET /", nil, readAll)
 		outcomes[version+" upload"] = w.exchange(transport, "POST /", bytes.NewReader(upload), readAll)
 		outcomes[version+" body of unknown length"] = w.exchange(transport, "POST /", io.MultiReader(bytes.NewReader(upload)), readAll)
-		outcomes[version+" server-sent events"] = w.exchange(transport, "POST /events", strings.NewReader("{}"), w.readEvents)
+		// This body has no Content-Length. With one, a proxy written in Go sometimes cuts off a streamed response, even without a rate limit:
+		// it closes the request body while its transport still looks for the end (golang.org/issue/40747).
+		outcomes[version+" server-sent events"] = w.exchange(transport, "POST /events", io.MultiReader(strings.NewReader("{}")), w.readEvents)
 		if protocols.HTTP1() {
 			outcomes[version+" upload after 100 Continue"] = w.exchange(transport, "PUT /", bytes.NewReader(upload), readAll, "Expect", "100-continue")
 			for _, name := range []string{"websocket", "WebSocket"} {
