@@ -54,8 +54,7 @@ func BenchmarkProxied(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset", "timeout")
 	api := startSite(b, "1", "server { listen 127.0.0.1:8000; return 200 ok; }")
 	basic := shippedSite(b, "nginx-basic.conf")
-	full := strings.NewReplacer("127.0.0.1:3000;", "127.0.0.1:3000; keepalive 32;", // reuse connections to the API, like the others
-		"127.0.0.1:8000;", `127.0.0.1:8000; proxy_http_version 1.1; proxy_set_header Connection "";`).Replace(shippedSite(b, "nginx.conf"))
+	full := strings.ReplaceAll(shippedSite(b, "nginx.conf"), "127.0.0.1:3000;", "127.0.0.1:3000; keepalive 32;") // reuse connections to the API, like the others
 	sites := []struct {
 		name, text string
 		hasSocket  bool
