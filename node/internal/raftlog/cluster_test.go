@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +32,7 @@ type cluster struct {
 	history map[uint64][2]uint64 // the term and proposal number at each index; nil disables recording
 	highest uint64               // the highest state that any node has reached
 	drop    func(from, to string, m message) bool
+	relays  *rand.Rand // if not nil, it delays and duplicates some messages, as a detour through another node can
 }
 
 type packet struct {
@@ -202,6 +204,13 @@ func (c *cluster) send(from, to *testNode, msg []byte) {
 			return
 		}
 	}
+	if c.relays != nil && c.relays.IntN(4) == 0 {
+		late := time.Duration(c.relays.IntN(3000)) * time.Millisecond
+		go c.arrive(packet{time.Now().Add(late), msg}, to)
+		if c.relays.IntN(2) == 0 {
+			return
+		}
+	}
 	key := [2]string{from.name, to.name}
 	if c.links[key] == nil {
 		c.links[key] = make(chan packet, 1024)
@@ -217,13 +226,17 @@ func (c *cluster) carry(link chan packet, to *testNode) {
 	for {
 		select {
 		case p := <-link:
-			sleep(c.ctx, time.Until(p.due))
-			if r := read(c, &to.replica); r != nil {
-				r.Receive(p.msg)
-			}
+			c.arrive(p, to)
 		case <-c.ctx.Done():
 			return
 		}
+	}
+}
+
+func (c *cluster) arrive(p packet, to *testNode) {
+	sleep(c.ctx, time.Until(p.due))
+	if r := read(c, &to.replica); r != nil {
+		r.Receive(p.msg)
 	}
 }
 

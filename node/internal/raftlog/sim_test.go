@@ -49,6 +49,10 @@ func playFaults(c *cluster, random *rand.Rand) {
 			}
 			time.Sleep(upTo(30))
 		}
+		set(c, &c.relays, nil)
+		if random.IntN(2) == 0 {
+			set(c, &c.relays, rand.New(rand.NewPCG(random.Uint64(), 0)))
+		}
 		n := c.nodes[names[random.IntN(len(names))]]
 		if n.replica == nil {
 			c.start(n)
@@ -85,6 +89,7 @@ func playFaults(c *cluster, random *rand.Rand) {
 			loss := rand.New(rand.NewPCG(random.Uint64(), 0))
 			set(c, &c.drop, func(string, string, message) bool { return loss.IntN(4) == 0 })
 		case 11:
+			set(c, &c.relays, nil)
 			heal()
 			time.Sleep(5 * time.Second)
 			c.settle()
@@ -99,6 +104,7 @@ func playFaults(c *cluster, random *rand.Rand) {
 		}
 		time.Sleep(upTo([]int{50, 3000}[random.IntN(2)]))
 	}
+	set(c, &c.relays, nil)
 	heal()
 	time.Sleep(15 * time.Second)
 	c.commit(1, c.settle())
