@@ -35,6 +35,7 @@ type election struct {
 
 	leaderless map[uint64]candidate // recent announcements, by Raft ID
 	announced  candidate            // this replica's last announcement
+	handover   *pb.Message          // the leader's request to campaign at once; see acceptHandover
 }
 
 // candidate is the announcement of a replica without a leader.
@@ -131,7 +132,7 @@ func (s *session) hearLeader(m *pb.Message) {
 
 // turn returns the number of ticks that this replica waits so that the voters that precede it can campaign first. Voters that have not yet heard a
 // majority announce the loss of the leader (see candidate.ready) share a single turn, because each of them either is about to hear that, or cannot
-// receive messages and will never campaign.
+// receive messages and will never campaign. A replica with a slow disk lets two more turns pass, so that a faster one wins if it can.
 func (s *session) turn(own candidate) int {
 	ready, unready := 0, 0
 	for id, other := range s.election.leaderless {
@@ -143,7 +144,11 @@ func (s *session) turn(own candidate) int {
 			unready = 1
 		}
 	}
-	return (ready + unready) * turnTicks
+	turns := ready + unready
+	if !s.slowAt.IsZero() {
+		turns += 2
+	}
+	return turns * turnTicks
 }
 
 // postponeCampaign delays this replica's next campaign after it has voted. The delay leaves time for the election, in which the voters and
@@ -178,6 +183,7 @@ func (s *session) tickLeader() {
 	e := &s.election
 	e.silence, e.wait, e.announced = 0, settleTicks, candidate{}
 	s.resign = s.resign || e.impaired >= impairedTicks || !s.isMajority(s.isHeard)
+	s.tickRace()
 	s.node.Tick()
 }
 
@@ -192,6 +198,19 @@ func (s *session) tickFollower() {
 	}
 	if s.leader != raft.None || !s.candidacy().ready {
 		e.wait = max(e.wait, settleTicks)
+	}
+}
+
+// acceptHandover passes a leader's request to take over to the library. It waits until all changes of members are applied, because the library
+// ignores the request before that.
+func (s *session) acceptHandover() {
+	m := s.election.handover
+	if m == nil || s.changePending() {
+		return
+	}
+	s.election.handover = nil
+	if s.impaired == nil {
+		s.step(m)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/openclaw/edge/persist/datafile"
 )
@@ -19,6 +20,7 @@ const ManifestSuffix = ".manifest"
 type file struct {
 	dir      string
 	syncHook atomic.Pointer[func(*os.File) error]
+	observe  func(time.Duration) // gets the duration of each sync
 
 	number   uint64
 	out      *os.File // nil if the file has to be replaced before the next append
@@ -144,6 +146,8 @@ func (f *file) append(records []byte, sync bool) error {
 }
 
 func (f *file) syncFile(out *os.File) error {
+	began := time.Now()
+	defer func() { f.observe(time.Since(began)) }()
 	if hook := f.syncHook.Load(); hook != nil {
 		return (*hook)(out)
 	}

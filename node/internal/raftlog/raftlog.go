@@ -106,5 +106,6 @@ type Status struct {
 	Voter    bool     // according to Members
 	Members  []Member // as applied; empty until a new replica has its copy
 	Replayed bool     // the entries that were known to be committed at the start have been applied
+	Slow     bool     // the last sync, or one shortly before it, took a second or more
 	Err      error    // the disk is failing, the log is full, or Apply fails; the replica recovers by itself
 }

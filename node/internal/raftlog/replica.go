@@ -34,7 +34,9 @@ type Replica struct {
 	leftOnce sync.Once
 	removed  bool // valid once left is closed
 
-	lastWrite time.Duration // duration of the last synced write; only Run's goroutine uses it
+	// Only Run's goroutine uses these.
+	lastWrite time.Duration // duration of the last synced write
+	slowAt    time.Time     // when a sync was last slow; zero if the disk is not slow
 
 	mu           sync.Mutex // guards the rest
 	inbox        []message
@@ -126,6 +128,7 @@ func (r *Replica) awaitDisk(ctx context.Context) bool {
 		cancel()
 		if err == nil {
 			r.lastWrite = time.Since(began)
+			r.noteSync(r.lastWrite)
 			if r.Status().Err != nil {
 				r.cfg.Logger.Info("the log of strict decisions can be written again")
 				r.takeInbox() // discard the messages, which become stale while the disk is failing
@@ -262,14 +265,18 @@ func (r *Replica) Status() Status { return *r.status.Load() }
 // idleStatus is the status of a replica without a leader.
 func (r *Replica) idleStatus(err error) Status {
 	c, applied := r.store.view()
-	return Status{Term: c.term, Members: applied.members, Voter: isVoter(applied.members, r.self.ID), Replayed: applied.index >= r.replayTo, Err: err}
+	return Status{
+		Term: c.term, Members: applied.members, Voter: isVoter(applied.members, r.self.ID), Replayed: applied.index >= r.replayTo,
+		Slow: !r.slowAt.IsZero(), Err: err,
+	}
 }
 
 func (r *Replica) publish(s Status) {
 	old := r.status.Load()
 	sameLeader := s.Term == old.Term && s.Leader == old.Leader && s.Leading == old.Leading
-	sameProgress := s.CaughtUp == old.CaughtUp && s.Replayed == old.Replayed && errors.Is(s.Err, old.Err)
-	if sameLeader && sameProgress && slices.Equal(s.Members, old.Members) {
+	sameProgress := s.CaughtUp == old.CaughtUp && s.Replayed == old.Replayed
+	sameDisk := s.Slow == old.Slow && errors.Is(s.Err, old.Err)
+	if sameLeader && sameProgress && sameDisk && slices.Equal(s.Members, old.Members) {
 		return
 	}
 	r.status.Store(new(s))

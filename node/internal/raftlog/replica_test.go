@@ -164,6 +164,34 @@ func TestLeaderOutlastsSlowDisksSlowLinksAndReturningVoter(t *testing.T) {
 	})
 }
 
+// The followers apply the removal only after a sync, so the handover reaches them first.
+func TestHandoverFollowsChangeOfMembersWithoutTimeout(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		leader, followers := c.found("a", "b", "c", "d")
+		c.with(func() { followers[0].syncTime, followers[1].syncTime = 400*time.Millisecond, 400*time.Millisecond })
+		followers[2].replica.Leave(c.ctx)
+		term := leader.replica.Status().Term
+		go leader.replica.Leave(c.ctx)
+		time.Sleep(electionTicks * tickEvery)
+		if followers[0].replica.Status().Term == term {
+			c.t.Error("no election has begun before the handover's timeout")
+		}
+	})
+}
+
+func TestVoterWithSlowDiskCampaignsLast(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		leader, followers := c.found("a", "b", "c", "d", "e")
+		set(c, &followers[0].syncTime, 1500*time.Millisecond)
+		c.commit(1, followers[0])
+		c.powerOff(leader)
+		term := followers[0].replica.Status().Term
+		if next := c.leader(); next != followers[1] || next.replica.Status().Term != term+1 {
+			c.t.Errorf("%s leads in term %d, after term %d", next.name, next.replica.Status().Term, term)
+		}
+	})
+}
+
 func TestFaultyLeaderIsReplacedAndRecovers(t *testing.T) {
 	for name, fault := range map[string]func(*testNode){
 		"full disk":    func(n *testNode) { n.diskErr = errInjected },

@@ -30,6 +30,7 @@ type session struct {
 
 	writer     writer
 	election   election
+	race       race
 	catchUp    catchUp
 	membership membership
 	pins       map[string]pin // by follower: the entries that stay in memory for it
@@ -56,7 +57,11 @@ func runSession(ctx context.Context, r *Replica, resigned bool) (err error) {
 	s.membership.peers = map[string]peer{}
 	s.startWriter(ctx)
 	s.startElectionTimer(resigned)
-	return s.run(ctx)
+	err = s.run(ctx)
+	if s.leads() && ctx.Err() == nil { // release the followers now, because the next session first waits for the disk
+		s.broadcast(message{kind: kindLeaderless})
+	}
+	return err
 }
 
 func (s *session) run(ctx context.Context) (err error) {
@@ -95,6 +100,7 @@ func (s *session) process(ctx context.Context) {
 		s.drain()
 	}
 	s.manageMembers()
+	s.acceptHandover()
 	s.campaignIfDue()
 	if s.writer.current == nil { // proposals that arrive during a write are batched into the next write and one message
 		s.appendProposals()
@@ -147,9 +153,8 @@ func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
 			return
 		}
 	case pb.MsgTimeoutNow:
-		if s.impaired != nil {
-			return
-		}
+		s.election.handover = m
+		return
 	}
 	s.step(m)
 }
@@ -231,6 +236,7 @@ func (s *session) noteState(ready raft.Ready) {
 	}
 	if ready.SoftState != nil {
 		s.role, s.leader = ready.RaftState, ready.Lead
+		s.race = race{}
 		s.closeTerm()
 		s.resetMembership()
 	}

@@ -61,7 +61,7 @@ func NewStore(dir string, log *slog.Logger) *Store {
 		large:     make(chan struct{}, 1),
 		committed: make(chan struct{}, 1),
 		io:        make(chan struct{}, 1),
-		file:      file{dir: dir},
+		file:      file{dir: dir, observe: func(time.Duration) {}},
 	}
 }
 
@@ -108,6 +108,9 @@ func (s *Store) syncInherited() {
 	defer cancel()
 	_ = s.await(ctx, s.file.syncInherited) // the node has to start anyway, and the replica reports a failing disk
 }
+
+// ObserveSyncs registers a function that gets the duration of each sync. Call it before Load.
+func (s *Store) ObserveSyncs(observe func(time.Duration)) { s.file.observe = observe }
 
 // Loaded returns a channel that is closed when Load has returned.
 func (s *Store) Loaded() <-chan struct{} { return s.loaded }

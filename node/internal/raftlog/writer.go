@@ -23,6 +23,10 @@ type write struct {
 	responses []*pb.Message // delivered once the write has finished
 }
 
+func (w *write) hasEntries() bool {
+	return slices.ContainsFunc(w.updates, func(u update) bool { return len(u.entries) > 0 })
+}
+
 // writer is a session's queue for the disk.
 type writer struct {
 	next    write
@@ -101,6 +105,10 @@ func (s *session) finishWrite(err error) error {
 	}
 	if s.writer.current.sync {
 		s.lastWrite = s.writeTime()
+		s.noteSync(s.lastWrite)
+	}
+	if s.leads() && s.writer.current.hasEntries() {
+		s.startRace(s.writeTime())
 	}
 	s.sendSynced()
 	s.deliver(s.writer.current.responses...)
@@ -150,6 +158,9 @@ func (s *session) tickWriter() error {
 	if write, sync := s.store.backlog(); write || sync {
 		w.next.needed = true
 		w.next.sync = w.next.sync || sync
+	}
+	if w.current != nil && s.writeTime() >= slowSync {
+		s.noteSync(s.writeTime())
 	}
 	hungAfter := min(max(4*s.lastWrite, minHungAfter), maxHungAfter)
 	if countVoters(s.applied.members) < 3 { // the other voters have no majority without this replica, so wait for the disk as long as allowed
