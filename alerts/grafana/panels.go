@@ -114,12 +114,16 @@ var panels = []panel{
 		queries: []query{{expr: `histogram_quantile(0.95, sum by (le, outcome) (` + onNode(`rate(openclaw_wait_duration_seconds_bucket{job="$job",bucket="$bucket"}[$__rate_interval])`) + `))`,
 			legend: "{{outcome}}"}}},
 
-	{kind: "timeseries", title: "Strict limits: operations", unit: "reqps", width: 12, height: 8, from0: true,
+	{kind: "timeseries", title: "Strict limits: operations", unit: "reqps", width: 8, height: 8, from0: true,
 		says:    "Operations on strict limits per second, by result. Undecided requests were denied because no leader confirmed them. Empty without strict limits.",
 		queries: []query{{expr: `sum by (result) (` + onNode(`rate(openclaw_strict_request_duration_seconds_count{job="$job"}[$__rate_interval])`) + `)`, legend: "{{result}}"}}},
-	{kind: "timeseries", title: "Strict limits: latency", unit: "s", width: 12, height: 8, from0: true,
+	{kind: "timeseries", title: "Strict limits: latency", unit: "s", width: 8, height: 8, from0: true,
 		says: "99th percentile of the time that each node waits for the leader's decision.",
 		queries: []query{{expr: onNode(`histogram_quantile(0.99, rate(openclaw_strict_request_duration_seconds_bucket{job="$job",result="decided"}[$__rate_interval]))`),
+			legend: "{{node}}"}}},
+	{kind: "timeseries", title: "Strict limits: disk syncs", unit: "s", width: 8, height: 8, from0: true,
+		says: "99th percentile of the time that each voter needs to sync its log.",
+		queries: []query{{expr: onNode(`histogram_quantile(0.99, rate(openclaw_strict_sync_duration_seconds_bucket{job="$job"}[$__rate_interval]))`),
 			legend: "{{node}}"}}},
 
 	{kind: "timeseries", title: "Replication lag", unit: "s", width: 12, height: 8, from0: true,

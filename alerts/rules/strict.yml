@@ -31,6 +31,37 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictwaitingfordata
 
+      # Covers a leader that is reachable but too slow. "for" is longer than the window, so one takeover does not fire the alert.
+      - alert: OpenClawStrictUndecided
+        expr: |
+          (
+            sum by (job, instance) (rate(openclaw_strict_request_duration_seconds_count{result="undecided"}[1m]))
+              / sum by (job, instance) (rate(openclaw_strict_request_duration_seconds_count[1m])) > 0.5
+                unless max_over_time(openclaw_strict_available[1m]) == 0
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} gets no decision for most requests to strict limits"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) reaches a leader, but most of its requests to strict limits end as undecided, and are denied."
+          promised: 3m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictundecided
+
+      # The threshold is half of the time at which a leader steps down. A single slow sync does not fire the alert.
+      - alert: OpenClawStrictDiskSlow
+        expr: |
+          (rate(openclaw_strict_sync_duration_seconds_sum[2m]) / rate(openclaw_strict_sync_duration_seconds_count[2m]) > 0.5)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.node }} is slow"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) needs {{ printf \"%.1f\" $value }} seconds on average to sync the log of strict limits. Requests time out if a majority needs such a disk."
+          promised: 5m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictdiskslow
+
       # The first condition needs no traffic. The second catches denials while a few buckets could still be evicted.
       # "for" is longer than the window, so a single denial does not fire the alert.
       - alert: OpenClawStrictLimitFull

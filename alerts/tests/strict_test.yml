@@ -100,3 +100,44 @@ tests:
           - &login {labels: '{job="edge",instance="n2",node="edge-2",region="us",bucket="login",severity="critical"}', value: 1}
       - {expr: *full, eval_time: 15m20s, exp_samples: [*login]}
       - {expr: *full, eval_time: 20m20s}
+
+  - name: most requests end undecided
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # From 5m to 15m, 60% are undecided on n1, whose scrape at 8m finds a takeover, and 40% on n2. n3 has no leader from 10m on.
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n1",result="undecided"}', values: '0x19 6+6x39 240x60'}
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n1",result="decided"}', values: '0+4x120'}
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n2",result="undecided"}', values: '0x19 4+4x39 160x60'}
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n2",result="decided"}', values: '0+6x120'}
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n3",result="undecided"}', values: '0x39 6+6x80'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x31 0 1x87'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n3"}', values: '1x39 0x80'}
+    promql_expr_test:
+      - {expr: &undecided 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictUndecided",alertstate="firing"})', eval_time: 7m5s}
+      - {expr: *undecided, eval_time: 7m50s, exp_samples: &undecided1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
+      - {expr: *undecided, eval_time: 8m5s, exp_samples: *undecided1}
+      - {expr: *undecided, eval_time: 14m5s, exp_samples: *undecided1}
+      - {expr: *undecided, eval_time: 15m50s}
+
+  - name: a disk is slow
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # From 5m to 15m, syncs take 0.6 s on n1 and 0.4 s on n2. n3 is idle, except for one sync of 5 s.
+      - {series: 'openclaw_strict_sync_duration_seconds_sum{job="edge",instance="n1"}', values: '0x19 6+6x39 240x60'}
+      - {series: 'openclaw_strict_sync_duration_seconds_count{job="edge",instance="n1"}', values: '0+10x120'}
+      - {series: 'openclaw_strict_sync_duration_seconds_sum{job="edge",instance="n2"}', values: '0x19 4+4x39 160x60'}
+      - {series: 'openclaw_strict_sync_duration_seconds_count{job="edge",instance="n2"}', values: '0+10x120'}
+      - {series: 'openclaw_strict_sync_duration_seconds_sum{job="edge",instance="n3"}', values: '0x27 5x92'}
+      - {series: 'openclaw_strict_sync_duration_seconds_count{job="edge",instance="n3"}', values: '0x27 1x92'}
+    promql_expr_test:
+      - {expr: &slow 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictDiskSlow",alertstate="firing"})', eval_time: 9m5s}
+      - {expr: *slow, eval_time: 10m5s, exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]}
+      - {expr: *slow, eval_time: 15m35s}

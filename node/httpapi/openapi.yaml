@@ -528,6 +528,7 @@ components:
               version: {type: integer, description: The gossip protocol version; 0 if unknown.}
               voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one that lost its vote while it was unreachable."}
               never_votes: {type: boolean, description: "True for a member with `gossip.vote: false`, and otherwise absent."}
+              disk: {type: string, enum: [slow, failing], description: "Present if the cluster has strict limits, and the member's syncs take a second or more, or its disk is full, broken or hung."}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}
         lease_ms: {type: integer, description: The failure-detection timeout.}

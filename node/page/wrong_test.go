@@ -53,6 +53,8 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"two clocks, of which this one may be right", `s.members.pop(); s.members[1].clock_skew_ms = 3000`, "The clocks of eu-1 and us-1 are 3 s apart", "This machine"},
 		{"the other one of the two sees the same", `s.members.pop(); s.members[1].clock_skew_ms = -3000`, "are 3 s apart", "This machine"},
 		{"this clock", `s.members[1].clock_skew_ms = s.members[2].clock_skew_ms = -3000`, "This machine’s clock is off by 3 s", "apart"},
+		{"a full disk", `s.members[1].disk = "failing"`, "us-1 cannot write to disk|before you stop another voter", "second"},
+		{"a slow disk", `s.members[2].disk = "slow"`, "a second or more on ap-1", "cannot write"},
 		{"KV is down", `s.cluster.store.fallback_active = true`, "Cloudflare KV is failing|Snapshots go to Redis", "old"},
 		{"both stores are down", `Object.assign(s.cluster.store, { fallback_active: true, last_snapshot: "2026-12-23T02:50:00Z" })`, "Cloudflare KV or Redis accepts writes", "Snapshots go to"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"`, "remains active: edge.yaml:4:32", "well"},

@@ -160,7 +160,7 @@ type membersCmd struct{}
 
 func (*membersCmd) Help() string {
 	return `The table shows the cluster as the queried node sees it. LAG is the age of the oldest change that a member has not acknowledged.
-CLOCK SKEW is how far the member's clock is ahead.
+CLOCK SKEW is how far the member's clock is ahead. If the cluster has strict limits, STATE also shows a disk that is slow or failing.
 
 Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.
 If the cluster has strict limits and this node reaches their Raft leader, its name is shown too.`
@@ -185,6 +185,12 @@ func storeText(st *api.StoreState) string {
 	return text
 }
 
+// diskAdvice has a format with the member's name for each value of api.Member.Disk.
+var diskAdvice = map[string]string{
+	"slow":    "the disk of %s takes a second or more to sync; repair it before you stop another voter, or strict requests may time out",
+	"failing": "%s cannot write to its data directory, so it does not vote on strict limits; free or repair its disk before you stop another voter",
+}
+
 func (*membersCmd) Run(s *session) error {
 	var c api.Cluster
 	if _, err := s.ask("GET", "/v1/cluster", &c); err != nil || s.json {
@@ -201,6 +207,9 @@ func (*membersCmd) Run(s *session) error {
 		} else if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // older nodes report no voters
 			row[2] += " (no vote)"
 		}
+		if m.Disk != "" {
+			row[2] += " (" + name(m.Disk) + " disk)"
+		}
 		rows = append(rows, row)
 	}
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW", rows)
@@ -209,6 +218,11 @@ func (*membersCmd) Run(s *session) error {
 	}
 	if c.StrictUnavailable != "" {
 		s.say("%s", c.StrictUnavailable)
+	}
+	for _, m := range c.Members {
+		if advice := diskAdvice[m.Disk]; advice != "" {
+			s.say(advice, name(m.Node))
+		}
 	}
 	fit := "ready"
 	if !c.Ready {

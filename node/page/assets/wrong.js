@@ -74,6 +74,11 @@ function strict(s, say) {
     say("strict", "bad", `This node reaches no leader of strict limits, so it denies all requests to ${names(denying)}.`,
       s.cluster.strict_unavailable?.replace(/^.*?, because (.*)/, "The reason is that $1.").replace(/(run: .*)\.$/, "$1") ?? "Start the missing members or repair the network.",
       "OpenClawStrictUnavailable", { after: 3000 }); // a takeover is shorter
+  const withDisk = (state) => s.members.filter((m) => m.disk === state).map((m) => m.node), failing = withDisk("failing"), lagging = withDisk("slow");
+  if (failing.length > 0)
+    say("disk-failing", "bad", `${names(failing)} cannot write to disk, and cannot vote on strict limits.`, "Free or repair the disk before you stop another voter.", "OpenClawJournalFailing");
+  if (lagging.length > 0)
+    say("disk-slow", "note", `Syncs to disk take a second or more on ${names(lagging)}.`, "Repair the disk before you stop another voter, or strict requests may time out.", "OpenClawStrictDiskSlow");
 }
 
 function members(s, say) {

@@ -93,6 +93,7 @@ type Group struct {
 	streams   *stream.Transport
 	detours   detours
 	takeovers prometheus.Counter
+	syncs     prometheus.Histogram
 	wake      chan struct{}
 	tasks     sync.WaitGroup
 	applying  chan struct{} // holds a value while a replica or a replay calls Machine.Apply
@@ -130,7 +131,7 @@ type Group struct {
 // New returns a group whose route is Wait until it runs.
 func New(cfg Config, m Machine) *Group {
 	g := &Group{
-		cfg: cfg, machine: m, takeovers: newTakeovers(),
+		cfg: cfg, machine: m, takeovers: newTakeovers(), syncs: newSyncs(),
 		wake: make(chan struct{}, 1), applying: make(chan struct{}, 1), peers: map[uint64]*peer{},
 	}
 	g.streams = stream.New(stream.Config{Gossip: cfg.Peers, Receive: g.receive, Log: cfg.Log})
@@ -141,7 +142,10 @@ func New(cfg Config, m Machine) *Group {
 }
 
 // Attach gives the group its data. Call it once, before Handlers.
-func (g *Group) Attach(d Data) { g.data = d }
+func (g *Group) Attach(d Data) {
+	g.data = d
+	d.Store.ObserveSyncs(func(took time.Duration) { g.syncs.Observe(took.Seconds()) })
+}
 
 // Handlers returns the calls that the group answers.
 func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
@@ -181,7 +185,8 @@ func (g *Group) Counts() bool {
 	if g.route.Load().Way == Legacy { // this node gets no vote until more nodes are upgraded
 		return g.upgrade.settled.Load()
 	}
-	return g.route.Load().appliesLog() && g.replicaStatus().Voter
+	s := g.replicaStatus()
+	return s.Voter && (g.route.Load().appliesLog() || s.Slow && s.CaughtUp)
 }
 
 // CanGetVote reports whether Counts can be expected to become true, because this node reaches a leader directly, or takes part in creating a new log or in
@@ -221,6 +226,19 @@ func (g *Group) DiskFailure() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.diskFailure()
+}
+
+// Disk returns "slow" or "failing" if a member reports that about its disk, and otherwise "".
+func (g *Group) Disk(writer uint64) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if writer == g.cfg.Writer {
+		return g.own.disk()
+	}
+	if p := g.peers[writer]; p != nil && p.isHeard() {
+		return p.status.disk()
+	}
+	return ""
 }
 
 func (g *Group) member(writer uint64) (gossip.Member, bool) {

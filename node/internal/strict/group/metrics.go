@@ -21,9 +21,18 @@ func newTakeovers() prometheus.Counter {
 	})
 }
 
+func newSyncs() prometheus.Histogram {
+	return prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name:    "openclaw_strict_sync_duration_seconds",
+		Help:    "Latency of the syncs (fsync) of the log of strict limits on this node's disk.",
+		Buckets: []float64{.001, .004, .016, .064, .25, .5, 1, 2, 4, 8},
+	})
+}
+
 // Describe implements prometheus.Collector.
 func (g *Group) Describe(ch chan<- *prometheus.Desc) {
 	g.takeovers.Describe(ch)
+	g.syncs.Describe(ch)
 	for _, d := range []*prometheus.Desc{availableDesc, coordinatorDesc, waitingDesc, termDesc, votersDesc, streamBytesDesc} {
 		ch <- d
 	}
@@ -36,6 +45,7 @@ func (g *Group) Collect(ch chan<- prometheus.Metric) {
 	term := max(g.own.Term, g.advice.Term, route.Term.Number)
 	g.mu.Unlock()
 	g.takeovers.Collect(ch)
+	g.syncs.Collect(ch)
 	sent, received := g.streams.Bytes()
 	ch <- prometheus.MustNewConstMetric(streamBytesDesc, prometheus.CounterValue, float64(sent), "sent")
 	ch <- prometheus.MustNewConstMetric(streamBytesDesc, prometheus.CounterValue, float64(received), "received")

@@ -105,9 +105,11 @@ func (g *Group) sendStatuses(ctx context.Context) {
 }
 
 // watches reports whether this node polls a peer for its status. While the parameter settled is true (see isSettled), a node polls only the next node on
-// its route to the leader.
+// its route to the leader. A node with a bad disk polls everyone, so that all of them can report it.
 func (g *Group) watches(p *peer, settled bool) bool {
 	switch {
+	case g.own.disk() != "":
+		return true
 	case p.NonVoter:
 		return !settled && !g.cfg.NonVoter && !g.own.route.isAvailable()
 	case !settled, p.Writer == g.own.route.To:

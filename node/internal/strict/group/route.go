@@ -72,11 +72,16 @@ func (g *Group) setRoute(r Route) {
 
 func (g *Group) findRoute() Route {
 	if len(g.saved.Met) == 0 { // while the log of another cluster has yet to be merged, the leader lacks that cluster's usage
-		if r, ok := g.replicaRoute(); ok {
+		own, hasOwn := g.replicaRoute()
+		waitsForSlowDisk := own.Way == Direct && g.own.slow // a follower responds only after its own sync
+		if hasOwn && !waitsForSlowDisk {
+			return own
+		}
+		if r, ok := g.relayedRoute(); ok && (!hasOwn || !g.peers[r.To].status.slow) {
 			return r
 		}
-		if r, ok := g.relayedRoute(); ok {
-			return r
+		if hasOwn {
+			return own
 		}
 	}
 	switch {
@@ -154,6 +159,8 @@ func (g *Group) isBetterRelay(p, other *peer) bool {
 		return other.isOverdue()
 	case a.Leaving != b.Leaving:
 		return b.Leaving
+	case a.slow != b.slow:
+		return b.slow
 	case a.route.Way != b.route.Way:
 		return a.route.Way == Direct
 	case p.Writer == current:

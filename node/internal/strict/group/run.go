@@ -112,6 +112,7 @@ func (g *Group) isSettled() bool {
 func (g *Group) updateStatus() {
 	own := &g.own
 	own.Failing = g.diskFailure() != nil
+	own.slow = g.replicaStatus().Slow
 	own.Leaving = g.leaving
 	own.Led = g.replicaStatus().Leader != ""
 	if g.canShowSaved() {

@@ -47,10 +47,22 @@ type status struct {
 	founding.Status
 	route   Route // route.To is not sent to peers
 	overdue bool  // the node to which the route leads has not responded in time
+	slow    bool  // the node's disk is slow
+}
+
+// disk returns the value for Group.Disk.
+func (s *status) disk() string {
+	switch {
+	case s.Failing:
+		return "failing"
+	case s.slow:
+		return "slow"
+	}
+	return ""
 }
 
 func (s *status) flags() []*bool {
-	return []*bool{&s.Led, &s.Fit, &s.Founding, &s.Attends, &s.Leaving, &s.Failing, &s.overdue}
+	return []*bool{&s.Led, &s.Fit, &s.Founding, &s.Attends, &s.Leaving, &s.Failing, &s.overdue, &s.slow}
 }
 
 func (s *status) encode() []byte {
