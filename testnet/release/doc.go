@@ -1,5 +1,5 @@
-// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024 and d343fc4. Programs written against any of them keep
-// working, and the data that they stored opens completely.
+// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024, d343fc4 and 5391c9f. Programs written against any of them
+// keep working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released
 //	disks, Redis, KV and backups        TestWhatWasStoredOpensWhole                testdata/stored/COMMIT
@@ -12,6 +12,7 @@
 //	clusters during an upgrade          TestRollingUpgrade                         the commit itself, built from the git history
 //	                                    TestRollingUpgradeKeepsAccounts
 //	                                    TestStrictLimitsSurviveUpgradesAndRollbacks
+//	                                    TestReleasesShareTheRaftLog
 //	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
 // These tests only look for what was released. TestAdditionsAreListed also requires that additions.txt lists each new name in the Go, npm

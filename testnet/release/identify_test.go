@@ -21,11 +21,13 @@ func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
 	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*`).FindString(guide)
 	rows := regexp.MustCompile("(?m)^\\| (?:`(\\w+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)
 
-	binaries := map[string]string{"Later than `" + releases[len(releases)-1] + "`": process.Command(t, "openclaw-edge")}
-	for _, release := range releases {
-		binaries["`"+release+"`"] = releasedBinary(t, release)
+	last := len(releases) - 1
+	newest := "`" + releases[last] + "` or later"
+	wanted := map[string]string{process.Binary(t): newest, releasedBinary(t, releases[last]): newest}
+	for _, release := range releases[:last] {
+		wanted[releasedBinary(t, release)] = "`" + release + "`"
 	}
-	for want, binary := range binaries {
+	for binary, want := range wanted {
 		dir := t.TempDir()
 		if err := os.Symlink(binary, filepath.Join(dir, "openclaw-edge")); err != nil {
 			t.Fatal(err)

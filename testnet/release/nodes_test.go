@@ -21,9 +21,10 @@ const (
 	thirdRelease  = "4ab249f"
 	fourthRelease = "58d0024"
 	fifthRelease  = "d343fc4"
+	sixthRelease  = "5391c9f"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 

@@ -19,6 +19,7 @@ import (
 func TestConfigsAreAccepted(t *testing.T) {
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
 	t.Setenv("WEBHOOK_SECRET", webhookSecret)
+	t.Setenv("JWT_SECRET", strings.Repeat("s", 32))
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
 	archive, err := txtar.ParseFile("testdata/configs.txtar")

@@ -3,6 +3,7 @@ package release_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,11 +24,16 @@ var (
 )
 
 // answers sends the request in the heading of each section, in order, and describes the response: its status, its headers, and its fields with their
-// types. {id} stands for the last reservation.
+// types. {id} stands for the last reservation. A heading may end in " | HEADER: VALUE".
 func answers(t *testing.T, n *process.Node, requests []section) (all []section) {
 	var reserved struct{ ID string }
 	for _, request := range requests {
-		answer, text, err := ask(n, strings.Replace(request.head, "{id}", reserved.ID, 1))
+		call, sent, _ := strings.Cut(request.head, " | ")
+		header := http.Header{}
+		if name, value, ok := strings.Cut(sent, ": "); ok {
+			header.Set(name, value)
+		}
+		answer, text, err := askWith(n, strings.Replace(call, "{id}", reserved.ID, 1), header)
 		if err != nil {
 			t.Fatal(err)
 		}

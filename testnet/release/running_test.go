@@ -79,8 +79,8 @@ func files(t *testing.T, nodes ...*process.Node) []section {
 	var names []string
 	look := func(dir string) {
 		err := fs.WalkDir(os.DirFS(dir), ".", func(path string, file fs.DirEntry, err error) error {
-			if err == nil && path == "journal" { // its files come and go with the snapshots
-				names = append(names, "journal/")
+			if err == nil && (path == "journal" || path == "log") { // their files come and go with the snapshots
+				names = append(names, path+"/")
 				return fs.SkipDir
 			}
 			if err == nil && !file.IsDir() && path != "config.yaml" { // package process writes config.yaml, not the node

@@ -9,25 +9,38 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkFifthRelease opens idempotency keys, invoices, chains and strict limits a minute after they were stored. Killed nodes have their last decisions only
-// in the journal. In "trio-outage", two nodes were killed while the third was down. Each left a file, journal/mark, which says that its journal has all its
-// decisions, so the two may decide without the third.
-func checkFifthRelease(t *testing.T, archive string) {
-	var answers map[string]struct {
-		Made        int64
-		Call, Chain string // IDs of open reservations
-	}
-	f := fixture{release: fifthRelease}
+// storedBilling describes one fixture of the fifth or a later release.
+type storedBilling struct {
+	Made                 int64
+	Call, Chain, Sliding string // IDs of open reservations
+	Leaderless           string // the ID of a reservation that was settled without a leader
+}
+
+// readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage", two nodes were killed while the third was down, and
+// must decide without it.
+func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
+	var answers map[string]storedBilling
+	f := fixture{release: release}
 	f.readJSON(t, "answers.json", &answers)
-	stored := answers[archive]
+	stored := answers[store]
 	f.limits, f.clock = readFile(t, f.path("config.template")), time.Unix(stored.Made, 0).Add(time.Minute)
-	if archive == "trio-outage" {
+	if store == "trio-outage" {
 		f.absent = "edge-3"
 	}
-	nodes := f.startOnDisks(t, archive)
-	awaitCoordinator(nodes...)
+	return f, stored
+}
 
-	for _, c := range []struct{ request, want string }{
+// checkFifthRelease opens a fixture whose killed nodes have their last decisions only in the journal. Each left a file, journal/mark, which says that its
+// journal has all its decisions.
+func checkFifthRelease(t *testing.T, archive string) {
+	f, stored := readBilling(t, fifthRelease, archive)
+	stored.check(t, f.startOnDisks(t, archive))
+}
+
+// check checks idempotency keys, invoices, chains and strict limits.
+func (stored storedBilling) check(t *testing.T, nodes []*process.Node) {
+	awaitCoordinator(nodes...)
+	expectBodies(t, nodes[0], []exchange{
 		{"/v1/take/offer/strict-others", `"reason":"rate_limited"`},
 		{"/v1/take/login/strict-others", `"locked":true`},
 		{"/v1/reserve/seats/strict-slots", `"reason":"rate_limited"`},
@@ -39,18 +52,26 @@ func checkFifthRelease(t *testing.T, archive string) {
 		{"/v1/take/budget/strict-top-ups?cost=100", `"allowed":true`},
 		{"/v1/settle/" + stored.Call + "?used=300", `"applied":true`},
 		{"/v1/settle/" + stored.Chain + "?used=350", `"spent":{"credits":300,"overage":50}`},
-	} {
-		_, body, err := ask(nodes[0], "POST "+c.request)
-		if err != nil || !strings.Contains(string(body), c.want) {
-			t.Errorf("%s: %s %v, want %s", c.request, body, err, c.want)
-		}
-	}
+	})
 	for _, n := range nodes {
 		awaitUsed(t, n, "budget/retries-budget", 132)
 		awaitUsed(t, n, "budget/reservations-budget", 325)
 		awaitUsed(t, n, "budget/strict-others", 1700)
 		awaitUsed(t, n, "overage/chain-open", 50)
 		expect(t, n, "POST /v1/take/budget/strict-top-ups", http.StatusTooManyRequests)
+	}
+}
+
+// exchange is the path of a POST request, and a part of the expected response.
+type exchange struct{ path, want string }
+
+func expectBodies(t *testing.T, n *process.Node, exchanges []exchange) {
+	t.Helper()
+	for _, e := range exchanges {
+		_, body, err := ask(n, "POST "+e.path)
+		if err != nil || !strings.Contains(string(body), e.want) {
+			t.Errorf("%s: %s %v, want %s", e.path, body, err, e.want)
+		}
 	}
 }
 

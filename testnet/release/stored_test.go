@@ -43,6 +43,7 @@ type fixture struct {
 	lost    string    // a file that is deleted from each data directory before the start; "": none
 	absent  string    // a node that is not started
 	env     []string  // variables that the config refers to
+	issuer  string    // the config's jwks_url, to which the saved keys are moved; "": none
 }
 
 // stores has a function for each kind of fixture, which starts nodes on a copy of it.
@@ -92,6 +93,12 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 		t.Run(fifthRelease+"/"+archive, func(t *testing.T) {
 			t.Parallel()
 			checkFifthRelease(t, archive)
+		})
+	}
+	for _, store := range []string{"solo-killed", "trio-killed", "trio-stopped", "trio-outage", "trio-alone", "backup"} {
+		t.Run(sixthRelease+"/"+store, func(t *testing.T) {
+			t.Parallel()
+			checkSixthRelease(t, store)
 		})
 	}
 	t.Run(secondRelease+"/a year later", func(t *testing.T) {
@@ -149,6 +156,9 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 			continue
 		}
 		replaceRosterAddresses(t, filepath.Join(home, "roster"))
+		if f.issuer != "" {
+			replaceIssuer(t, filepath.Join(home, "jwks.json"), f.issuer)
+		}
 		if f.lost != "" {
 			run(t, home, "rm", f.lost)
 		}

@@ -25,10 +25,12 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	}
 	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // that release cannot share strict limits with the current code
 	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
+	t.Run(sixthRelease, func(t *testing.T) { upgradePrepaidBalances(t, sixthRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {
 	before, today := releasedBinary(t, release), process.Binary(t)
+	t.Parallel() // only after the builds
 	version, third := 1, "spare"
 	config := func() string { return fmt.Sprintf(prepaidConfig, version, strict, third) }
 	var nodes []*process.Node

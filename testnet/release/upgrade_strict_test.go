@@ -105,6 +105,22 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	replace((*process.Node).Kill, today, second, first)
 }
 
+// Each version replays the Raft log that the other has left in a crash, and decides together with nodes of the other.
+func TestReleasesShareTheRaftLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	before, today := releasedBinary(t, sixthRelease), process.Binary(t)
+	c := startStrictCluster(t, before)
+	for _, binary := range []string{today, before} {
+		for _, n := range c.nodes {
+			n.Kill()
+			restartAs(n, binary)
+			c.spend(c.nodes...)
+		}
+	}
+}
+
 func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")

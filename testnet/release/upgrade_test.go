@@ -41,6 +41,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 func rollingUpgrade(t *testing.T, release string) {
 	before, today := releasedBinary(t, release), process.Binary(t)
+	t.Parallel() // only after the builds; the rest mostly waits
 	b := &balancer{out: -1}
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}
