@@ -46,7 +46,7 @@ func Open(name, dir string) (*Store, error) {
 		return nil, d.fail("open", err)
 	}
 	for _, f := range files {
-		if strings.HasSuffix(f.Name(), datafile.Unfinished) {
+		if strings.HasSuffix(f.Name(), suffix+datafile.Unfinished) {
 			os.Remove(filepath.Join(dir, f.Name())) // left behind by a process that was killed
 		}
 	}

@@ -41,7 +41,7 @@ func TestDiskHoldsWhatItHeldBeforeARestart(t *testing.T) {
 	}
 	want := stores.Holds(t, d, "")
 	// A partial file from a process that was killed while writing is not a value, and is removed.
-	half := filepath.Join(dir, "k1"+datafile.Unfinished)
+	half := d.path("k1") + datafile.Unfinished
 	if err := os.WriteFile(half, stores.Bytes(1000, 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -50,6 +50,18 @@ func TestDiskHoldsWhatItHeldBeforeARestart(t *testing.T) {
 	}
 	if _, err := os.Stat(half); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("half a file stays: %v", err)
+	}
+}
+
+func TestOpenKeepsForeignFiles(t *testing.T) {
+	dir := t.TempDir()
+	foreign := filepath.Join(dir, "edge.backup"+datafile.Unfinished)
+	if err := os.WriteFile(foreign, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	openDisk(t, dir)
+	if _, err := os.Stat(foreign); err != nil {
+		t.Error(err)
 	}
 }
 

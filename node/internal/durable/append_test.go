@@ -32,6 +32,7 @@ func TestAHungDiskFailsWritesAtOnceUntilItResponds(t *testing.T) {
 	defer j.Close()
 	path := j.path(0)
 	must(t, syscall.Mkfifo(path, 0o600))
+	j.sizes[0] = 0 // so that the journal takes the FIFO for a file that it has created
 	j.startWrite([]byte("stuck"))
 	nodetest.Eventually(t, "the journal reports the disk", func() bool { return errors.Is(j.Err(), errHung) })
 	if err := j.startWrite([]byte("rejected")).Wait(context.Background()); !errors.Is(err, errHung) {

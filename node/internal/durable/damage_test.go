@@ -56,3 +56,11 @@ func TestAKeyThatLooksLikeARecordIsNotReplayed(t *testing.T) {
 		wantEntries(t, j.dir, "first")
 	}
 }
+
+func TestAFileWithADamagedStartIsReplayedWithoutTheManifest(t *testing.T) {
+	j, b := journalWith(t, "first", "second")
+	clear(b[:len(fileMagic)+recordHeader])
+	must(t, os.WriteFile(j.path(0), b, 0o600))
+	must(t, os.Remove(j.manifest.path))
+	wantEntries(t, j.dir, "second")
+}

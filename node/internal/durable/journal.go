@@ -2,7 +2,6 @@ package durable
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -10,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/numbered"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -29,7 +28,7 @@ var (
 	errHung   = errors.New("the disk does not respond")
 )
 
-// Journal keeps entries in numbered files of a directory, until a snapshot contains them. It is safe for concurrent use.
+// Journal keeps entries in numbered files of a directory, until a snapshot contains them. Other files there are left alone. It is safe for concurrent use.
 //
 // Files are only appended to, and deleted whole. A database such as bbolt would keep the names of erased customers in its free pages.
 type Journal struct {
@@ -69,8 +68,34 @@ func NewJournal(dir string, log *slog.Logger) *Journal {
 	return j
 }
 
-func (j *Journal) path(number uint64) string {
-	return filepath.Join(j.dir, fmt.Sprintf("%08d", number))
+func (j *Journal) path(number uint64) string { return numbered.Path(j.dir, number) }
+
+// Files returns the paths of the journal files in dir.
+func Files(dir string) (paths []string, err error) {
+	m := manifest{path: dir + ManifestSuffix}
+	numbers, err := listFiles(dir, m.load())
+	for _, number := range numbers {
+		paths = append(paths, numbered.Path(dir, number))
+	}
+	return paths, err
+}
+
+// listFiles returns the numbers of the journal files in dir, in ascending order. Those in synced, the content of the manifest, are listed however
+// damaged they are. The others are recognized by their content.
+func listFiles(dir string, synced map[uint64]int64) ([]uint64, error) {
+	numbers, err := numbered.List(dir, "")
+	return slices.DeleteFunc(numbers, func(number uint64) bool {
+		return synced[number] == 0 && !mayBeJournal(numbered.Path(dir, number))
+	}), err
+}
+
+// mayBeJournal reports whether a file starts like a journal, or the disk fails to read it. A file that the node has no permission to read is not its own.
+func mayBeJournal(path string) bool {
+	head, err := datafile.Read(path, 2*maxRecord)
+	if err != nil {
+		return !errors.Is(err, fs.ErrPermission)
+	}
+	return startsLikeJournal(head)
 }
 
 // open passes the entries that earlier runs of the node have left to the callback each, and then allows appends. A file that cannot be read is logged
@@ -80,16 +105,12 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	defer j.files.Unlock()
 	var closed error
 	intact, synced := map[uint64]int64{}, j.manifest.load()
-	files, err := os.ReadDir(j.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	numbers, err := listFiles(j.dir, synced)
+	if err != nil {
 		closed = err
 		j.log.Error("the journal cannot be read, so recent administrative writes and strict decisions may be missing; repair the data directory, then restart", "err", err)
 	}
-	for _, f := range files {
-		number, err := strconv.ParseUint(f.Name(), 10, 63)
-		if err != nil {
-			continue
-		}
+	for _, number := range numbers {
 		j.current = max(j.current, number+1)
 		if intact[number], err = j.replay(number, synced[number], each); err != nil {
 			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start", "file", j.path(number), "err", err)
@@ -172,6 +193,9 @@ func (j *Journal) create(number uint64) (*os.File, error) {
 func (j *Journal) openFile() error {
 	if j.file != nil {
 		return nil
+	}
+	if _, isCreated := j.sizes[j.current]; !isCreated {
+		j.current = numbered.Unused(j.dir, j.current)
 	}
 	f, err := j.create(j.current)
 	if err != nil {

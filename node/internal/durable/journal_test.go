@@ -111,3 +111,42 @@ func TestFullJournalAsksForSnapshotAndRejectsAppends(t *testing.T) {
 	j.Checkpoint()()
 	must(t, j.append(make([]byte, 60)))
 }
+
+func TestForeignFilesAreLeftAlone(t *testing.T) {
+	dir := t.TempDir()
+	foreign := map[string]string{"notes": "kept", "5": "kept", "20261230": "kept", "20261231": "", "00000000": "kept", "00000002": "kept"}
+	for name, content := range foreign {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
+	}
+	j, _ := reopen(dir)
+	must(t, j.append([]byte("first")))
+	j.Checkpoint()
+	must(t, j.append([]byte("second")))
+	if j.current != 3 {
+		t.Errorf("the journal is in file %d, want 3", j.current)
+	}
+	j, entries := reopen(dir)
+	if !slices.Equal(entries, []string{"first", "second"}) {
+		t.Errorf("the journal has %q", entries)
+	}
+	j.Checkpoint()()
+	for name, content := range foreign {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != content {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+	if all, _ := os.ReadDir(dir); len(all) != len(foreign) {
+		t.Errorf("the directory holds %v", all)
+	}
+}
+
+func TestTheCopyAfterAFailedSyncSkipsAForeignFile(t *testing.T) {
+	j, _ := reopen(t.TempDir())
+	must(t, os.WriteFile(j.path(1), []byte("kept"), 0o600))
+	must(t, j.flush(appendRecord(nil, []byte("entry"))))
+	j.unsynced.dropped = true
+	must(t, j.syncFiles())
+	if got, _ := os.ReadFile(j.path(1)); string(got) != "kept" {
+		t.Errorf("the file contains %q", got)
+	}
+}

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -29,6 +30,16 @@ func appendRecord(dst, entry []byte) []byte {
 	dst = append(binary.BigEndian.AppendUint32(append(dst, 0, 0, 0, 0), uint32(len(entry))), entry...)
 	binary.BigEndian.PutUint32(dst[start:], crc32.Checksum(dst[start+4:], castagnoli))
 	return dst
+}
+
+// startsLikeJournal reports whether head is the start of a journal file: it has the magic of any version, or an intact record behind some damage.
+func startsLikeJournal(head []byte) bool {
+	if bytes.HasPrefix(head, []byte(fileMagic[:3])) {
+		return true
+	}
+	hasRecord := false
+	_, _, _ = readRecords(bytes.NewReader(head), 0, func([]byte) { hasRecord = true })
+	return hasRecord
 }
 
 // readRecords passes the intact entries of a file to the callback each. skipped is the number of bytes that belong to no intact record, and intact is

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/openclaw/edge/node/internal/numbered"
 )
 
 // A sync that succeeds covers every record that was written before it began, even if earlier syncs failed. Repeating fsync would not achieve
@@ -24,8 +26,9 @@ func (j *Journal) syncFiles() (err error) {
 	j.files.Lock()
 	u := j.unsynced
 	j.unsynced, j.file = unsynced{}, nil
-	spare := j.current + 1
+	var spare uint64
 	if u.dropped {
+		spare = numbered.Unused(j.dir, j.current+1)
 		j.current = spare + 1 // the failed sync may have left a gap in the current file, past which older releases do not read
 	}
 	j.files.Unlock()

@@ -101,6 +101,20 @@ func encodeFile(c *contents) []byte {
 	return b
 }
 
+// startsLikeLog reports whether head is the start of a log file. Either the magic or the header record may be damaged.
+func startsLikeLog(head []byte) bool {
+	if len(head) < len(fileMagic) {
+		return false
+	}
+	body, _ := cutRecord(head[len(fileMagic):])
+	return bytes.HasPrefix(head, []byte(fileMagic)) || len(body) > 0
+}
+
+// isUnwritten reports whether head is what a crash can leave of a new file before its magic is on disk: a part of the magic, and zeros.
+func isUnwritten(head []byte) bool {
+	return bytes.HasPrefix([]byte(fileMagic), bytes.TrimRight(head, "\x00"))
+}
+
 // decodeFile decodes a file up to its first unusable record. intact is the size of the decoded prefix in bytes, or 0 if the header is unusable.
 func decodeFile(b []byte) (c contents, intact int64) {
 	rest, ok := bytes.CutPrefix(b, []byte(fileMagic))
