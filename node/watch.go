@@ -18,13 +18,11 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/internal/mistake"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -176,24 +174,20 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 
 // apply activates the gossip keys and the limits of a file. Caller holds mu.
 func (r *reloader) apply(c *config.Config, force bool) error {
-	if err := r.rotateKeys(c); err != nil {
+	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}
+	if err := r.rotateKeys(c, file); err != nil {
 		return err
 	}
-	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}
 	return limiter.AgreementOf(r.node.Limiter).Reload(file, force)
 }
 
 // rotateKeys activates the gossip keys of a file, even if its version is outdated, but not if it is rejected for a mistake. Caller holds mu.
-func (r *reloader) rotateKeys(c *config.Config) error {
+func (r *reloader) rotateKeys(c *config.Config, file agreement.File) error {
 	keys := r.applied.GossipKeys
 	if len(keys) == 0 || len(c.GossipKeys) == 0 || reflect.DeepEqual(keys, c.GossipKeys) {
 		return nil
 	}
-	file, err := crdt.NewSet(0, c.LimitsVersion, c.Limits)
-	if err != nil {
-		return err
-	}
-	if err := mistake.Check(c.Mistakes, r.node.InForce().Set, file); err != nil {
+	if err := limiter.AgreementOf(r.node.Limiter).CheckMistakes(file); err != nil {
 		return err
 	}
 	if err := r.node.gossip.SetKeys(c.GossipKeys); err != nil {

@@ -34,7 +34,8 @@ type Agreement struct {
 	offered  atomic.Pointer[crdt.Set]
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
-	standIn  atomic.Pointer[standIn] // nil: there is no trial
+	standIn  atomic.Pointer[standIn]               // nil: there is no trial
+	assigned atomic.Pointer[func() map[string]int] // see CaughtUp; nil until then
 
 	mu      sync.Mutex // guards what follows, and is held while a set is applied
 	file    *crdt.Set  // this node's own limits
@@ -83,7 +84,7 @@ func (a *Agreement) Reload(f File, force bool) error {
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	if err := mistake.Check(f.Mistakes, a.Newest(), file); err != nil {
+	if err := mistake.Check(f.Mistakes, a.withCustomers(a.Newest()), file); err != nil {
 		return err
 	}
 	a.file = file
@@ -107,6 +108,24 @@ func (a *Agreement) Reload(f File, force bool) error {
 	a.reloadedInTrial(file, f.Mistakes)
 	a.stopWithholding()
 	return nil
+}
+
+// CheckMistakes returns the error with which Reload would reject a file for its mistakes.
+func (a *Agreement) CheckMistakes(f File) error {
+	file, err := crdt.NewSet(0, f.Version, f.Limits)
+	if err != nil {
+		return err
+	}
+	return mistake.Check(f.Mistakes, a.withCustomers(a.Newest()), file)
+}
+
+// withCustomers combines working limits with what the node knows about the customers of their plans.
+func (a *Agreement) withCustomers(set *crdt.Set) mistake.Working {
+	working := mistake.Working{Set: set}
+	if assigned := a.assigned.Load(); assigned != nil {
+		working.Assigned = *assigned
+	}
+	return working
 }
 
 func (a *Agreement) apply(set *crdt.Set) error {

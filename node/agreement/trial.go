@@ -26,6 +26,9 @@ type trial struct {
 	stored     *crdt.Set // the newest limits in the stores; nil: none
 	heardPeer  bool      // a peer has sent its limits
 	reviews    int       // number of reviews since the node was synced and had heard from a peer
+
+	awaitsCustomers bool // the file is rejected only because the node does not know yet which plans have customers
+	caughtUpAlone   bool // the node caught up without a peer, so peers may know of more customers
 }
 
 // standIn holds the set that peers are sent instead of a file on trial.
@@ -71,6 +74,25 @@ func (a *Agreement) Loading(batch []byte) {
 	}
 }
 
+// CaughtUp is called once, when a starting node has loaded its customers, and before it is ready. The function assigned returns the number of
+// customers of each plan. Until this call, every plan is assumed to have some.
+func (a *Agreement) CaughtUp(assigned func() map[string]int) {
+	a.assigned.Store(&assigned)
+	if a.standIn.Load() == nil {
+		return // there is no trial, so do not wait for mu
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := a.trial
+	if t == nil {
+		return
+	}
+	t.caughtUpAlone = !t.heardPeer
+	if t.awaitsCustomers {
+		a.compareFile(t.working)
+	}
+}
+
 // heardInTrial handles a set of limits from a peer while this node's config file is on trial (see the type trial). Caller holds mu.
 func (a *Agreement) heardInTrial(set *crdt.Set) {
 	t := a.trial
@@ -91,8 +113,11 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.isRejected
-	reason := mistake.Check(t.mistakes, working, t.file)
+	known := a.withCustomers(working)
+	reason := mistake.Check(t.mistakes, known, t.file)
 	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working) && !a.hasFirstRelease()
+	unassigned := mistake.Working{Set: working, Assigned: func() map[string]int { return nil }}
+	t.awaitsCustomers = t.isRejected && known.Assigned == nil && mistake.Check(t.mistakes, unassigned, t.file) == nil
 	if !t.isRejected && working.Newer(t.file) {
 		t.working = nil // The node may have been restarted with an older file on purpose, so do not send the newer saved limits to peers.
 	}
@@ -101,7 +126,9 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	var err error
 	switch {
 	case t.isRejected:
-		a.Log.Error("config: the limits in the file are rejected; keeping the last working limits", "version", working.Edition.Version(), "err", reason)
+		if !t.awaitsCustomers {
+			a.Log.Error("config: the limits in the file are rejected; keeping the last working limits", "version", working.Edition.Version(), "err", reason)
+		}
 		a.stopWithholding()
 		err = a.apply(working)
 	case wasRejected:
@@ -144,7 +171,7 @@ func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) 
 // reviewEvery intervals since the last call. A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
 func (a *Agreement) reviewTrial(elapsed int) {
 	t := a.trial
-	if t == nil || a.upgrade.withheld.Load() {
+	if t == nil || t.awaitsCustomers || a.upgrade.withheld.Load() {
 		return
 	}
 	if t.isRejected && a.hasFirstRelease() { // the member's version was still unknown when its limits arrived
@@ -156,7 +183,10 @@ func (a *Agreement) reviewTrial(elapsed int) {
 		return
 	}
 	t.reviews += elapsed
-	hasAnswer := t.heardPeer || t.reviews > quietReviews
+	if !t.isRejected && t.working != nil && mistake.Check(t.mistakes, a.withCustomers(t.working), t.file) != nil {
+		a.compareFile(t.working) // a peer has sent a customer of a plan that the file removes
+	}
+	hasAnswer := t.heardPeer && !t.caughtUpAlone || t.reviews > quietReviews
 	if hasAnswer && silent == 0 || t.reviews > maxReviews {
 		a.endTrial()
 	}

@@ -123,7 +123,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
-	r.ignoreIfEmpty("groups", mistake.Groups{})
+	r.ignoreIfEmpty("groups", mistake.NoGroups{})
 	r.groups(f.Groups, c.Limits)
 	c.JWT = r.jwt(&f, c.Limits)
 	r.api(&f, &c)

@@ -52,7 +52,7 @@ func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
 // ignoreIfEmpty records a mistake if the section is present in the file but has no content.
 func (r *reader) ignoreIfEmpty(section string, in mistake.Setting) {
 	if pos, isEmpty := r.empty[section]; isEmpty {
-		r.ignore(in, pos.problem("%s: empty; add its entries, or remove it", section), "")
+		r.ignore(in, pos.problem("%s: empty; add its entries, or remove it", section), "The file has no "+section)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // plans reads the plans section, which replaces the capacities and rates of limits for some customers. It returns each plan entry as an additional
 // definition, which is replicated together with the limits.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
-	r.ignoreIfEmpty("plans", mistake.PlanName{})
+	r.ignoreIfEmpty("plans", mistake.NoPlans{})
 	names, full := namesOf(limits), false
 	for i, plan := range plans {
 		for _, numbers := range plan.Value {

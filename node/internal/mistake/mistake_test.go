@@ -46,6 +46,8 @@ func TestOnlyAMistakeThatReplacesAWorkingValueIsRejected(t *testing.T) {
 		"allowance that moves to a plan": {"then: b, " + nine + goodB + "plans: {p: {}}", "then: b, " + five + goodB + "plans: {p: {a: nine}}", true},
 		"plan that was empty before":     {nine + "plans: {p: {}}", five + "plans: {p: null}", false},
 		"invalid name of a new plan":     {nine + "plans: {p: {}}", nine + `plans: {p: {}, "": {}}`, false},
+		"no groups":                      {nine + "groups: {g: [a]}", nine + "groups:", false},
+		"no plans, customers unknown":    {nine + "plans: {p: {}}", nine + "plans:", true},
 		"removal beside a mistake":       {nine + "plans: {p: {a: 7}}", nine + "plans: {q: {a: lots}}", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,12 +56,23 @@ func TestOnlyAMistakeThatReplacesAWorkingValueIsRejected(t *testing.T) {
 			if len(mistakes) != 1 {
 				t.Fatalf("got %d mistakes, want 1", len(mistakes))
 			}
-			if err := mistake.Check(mistakes, working, file); (err != nil) != c.rejected {
+			if err := mistake.Check(mistakes, mistake.Working{Set: working}, file); (err != nil) != c.rejected {
 				t.Errorf("got %v, want rejected=%v", err, c.rejected)
 			}
-			if err := mistake.Check(mistakes, file, file); err != nil {
+			if err := mistake.Check(mistakes, mistake.Working{Set: file}, file); err != nil {
 				t.Errorf("the file is rejected although it is in force: %v", err)
 			}
 		})
+	}
+}
+
+func TestBarePlansAreRejectedOnlyIfARemovedPlanHasCustomers(t *testing.T) {
+	working, _ := parse(t, "capacity: 9}\nplans: {p: {a: 7}, q: {}}")
+	file, mistakes := parse(t, "capacity: 9}\nplans:")
+	for plan, rejected := range map[string]bool{"p": true, "q": true, "removed earlier": false} {
+		assigned := func() map[string]int { return map[string]int{plan: 1} }
+		if err := mistake.Check(mistakes, mistake.Working{Set: working, Assigned: assigned}, file); (err != nil) != rejected {
+			t.Errorf("with a customer of %s: got %v, want rejected=%v", plan, err, rejected)
+		}
 	}
 }

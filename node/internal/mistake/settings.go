@@ -9,13 +9,13 @@ import (
 // Setting is the part of the limits that a mistake affects.
 type Setting interface {
 	// isReplaced reports whether the setting has a value in the limits now in use (working) that it lacks in the new config (file).
-	isReplaced(working, file *crdt.Set) bool
+	isReplaced(working Working, file *crdt.Set) bool
 }
 
 // Key is the Setting for the key of a limit.
 type Key struct{ Limit string }
 
-func (k Key) isReplaced(working, _ *crdt.Set) bool {
+func (k Key) isReplaced(working Working, _ *crdt.Set) bool {
 	old := working.Find(k.Limit)
 	return old != nil && old.Key != ""
 }
@@ -23,7 +23,7 @@ func (k Key) isReplaced(working, _ *crdt.Set) bool {
 // Measure is the Setting for the counts or in_flight field of a limit. A mistake there changes the limit's unit, or turns the limit off.
 type Measure struct{ Limit string }
 
-func (m Measure) isReplaced(working, file *crdt.Set) bool {
+func (m Measure) isReplaced(working Working, file *crdt.Set) bool {
 	old, next := working.Find(m.Limit), file.Find(m.Limit)
 	if next == nil {
 		return false
@@ -31,7 +31,7 @@ func (m Measure) isReplaced(working, file *crdt.Set) bool {
 	if next.Unknown() == "" {
 		return old != nil && old.Amount != next.Amount
 	}
-	return slices.ContainsFunc(namesThatReach(file, next), func(name string) bool { return isEnforced(working, name) })
+	return slices.ContainsFunc(namesThatReach(file, next), func(name string) bool { return isEnforced(working.Set, name) })
 }
 
 // namesThatReach returns the names of the limits and groups whose requests can use d, directly or through a spending chain.
@@ -66,7 +66,7 @@ func isEnforced(set *crdt.Set, name string) bool {
 // Entry is the Setting for the capacity and rate that a plan gives a limit. After a mistake there, the plan's customers get the limit's defaults.
 type Entry struct{ Plan, Limit string }
 
-func (e Entry) isReplaced(working, file *crdt.Set) bool {
+func (e Entry) isReplaced(working Working, file *crdt.Set) bool {
 	oldDefault, nextDefault := working.Find(e.Limit), file.Find(e.Limit)
 	if nextDefault == nil {
 		return false
@@ -74,7 +74,7 @@ func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	// A new limit may be the renamed first quota of a spending chain. If the plan's entry for it were ignored, the plan's customers would lose that
 	// allowance and spend the next quota instead.
 	if oldDefault == nil {
-		return nextDefault.Then != "" && working.Find(nextDefault.Then) != nil && plansOf(working)[e.Plan]
+		return nextDefault.Then != "" && working.Find(nextDefault.Then) != nil && plansOf(working.Set)[e.Plan]
 	}
 	name := oldDefault.ForPlan(e.Plan).Name
 	if old := working.Find(name); old != nil {
@@ -88,13 +88,13 @@ func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	// The edit may lower the limit's default capacity and grant the difference in the plan. If that entry were ignored, the next quota of the chain
 	// would pay the difference.
 	spendsNextSooner := nextDefault.Then != "" && nextDefault.Capacity < oldDefault.Capacity
-	return spendsNextSooner && plansOf(working)[e.Plan]
+	return spendsNextSooner && plansOf(working.Set)[e.Plan]
 }
 
 // Plans is the Setting for all entries of the named plans.
 type Plans struct{ Names []string }
 
-func (p Plans) isReplaced(working, file *crdt.Set) bool {
+func (p Plans) isReplaced(working Working, file *crdt.Set) bool {
 	kept := plansOf(file)
 	for i := range working.Limits {
 		limit, plan, ok := working.Limits[i].OfPlan()
@@ -108,19 +108,33 @@ func (p Plans) isReplaced(working, file *crdt.Set) bool {
 	return false
 }
 
-// Groups is the Setting for all group definitions.
-type Groups struct{}
+// NoGroups is the Setting for an empty groups section. A generated file has one after its last group is removed, so it is always accepted.
+type NoGroups struct{}
 
-func (Groups) isReplaced(working, _ *crdt.Set) bool {
-	return slices.ContainsFunc(working.Limits, func(d crdt.Definition) bool { return len(d.Groups) > 0 })
+func (NoGroups) isReplaced(Working, *crdt.Set) bool { return false }
+
+// NoPlans is the Setting for an empty plans section. Like NoGroups, it may be intended, so only a plan that has customers counts as a working value.
+type NoPlans struct{}
+
+func (NoPlans) isReplaced(working Working, _ *crdt.Set) bool {
+	plans := plansOf(working.Set)
+	if len(plans) == 0 || working.Assigned == nil {
+		return len(plans) > 0
+	}
+	for plan := range working.Assigned() {
+		if plans[plan] {
+			return true
+		}
+	}
+	return false
 }
 
 // PlanName is the Setting for the name of a plan. An invalid name may have been meant as any working plan that the file lacks.
 type PlanName struct{}
 
-func (PlanName) isReplaced(working, file *crdt.Set) bool {
+func (PlanName) isReplaced(working Working, file *crdt.Set) bool {
 	kept := plansOf(file)
-	for plan := range plansOf(working) {
+	for plan := range plansOf(working.Set) {
 		if !kept[plan] {
 			return true
 		}

@@ -35,6 +35,7 @@ func workingLimitsWith(oldNew ...string) string {
 var (
 	commaInPlan    = workingLimitsWith("50000", "60,000")
 	commaInNewPlan = workingLimits + "  team:\n    monthly: 70,000\n"
+	barePlans      = workingLimitsWith("  pro:\n    monthly: 50000\n", "")
 )
 
 // billedCluster is three nodes with a customer who has a plan and prepaid credits.
@@ -148,6 +149,7 @@ func TestAMistakeChangesNoDecisionOrBalance(t *testing.T) {
 		"empty entry":           {workingLimitsWith("50000", ""), 10},
 		"entry without fields":  {workingLimitsWith("50000", "{}"), 10},
 		"empty plan":            {workingLimitsWith("monthly: 50000", ""), 9},
+		"no plans":              {barePlans, 8},
 		"invalid plan name":     {workingLimitsWith("pro:", `"pro\t":`), 9},
 		"too many plans":        {workingLimitsWith("plans:\n", "plans:\n"+manyPlans.String()), 1005},
 		"space in counts":       {workingLimitsWith("tokens", "input tokens"), 6},
@@ -292,13 +294,11 @@ func TestBuiltInLimitsDoNotOverruleAFileWithAMistake(t *testing.T) {
 	})
 }
 
-func TestLostSectionsAndRenamedAllowancesAreRejected(t *testing.T) {
-	const groups = "groups: {chat: [monthly]}\n"
-	withBilledCluster(t, workingLimits+groups, func(c *billedCluster) {
+func TestLostPlansAndRenamedAllowancesAreRejected(t *testing.T) {
+	withBilledCluster(t, workingLimits, func(c *billedCluster) {
 		for _, yaml := range []string{
-			workingLimits + "groups:\n",
 			workingLimitsWith("monthly", "allowance", "50000", "60,000"),
-			workingLimitsWith("  pro:\n    monthly: 50000\n", "") + groups,
+			barePlans,
 		} {
 			c.rollOut(2, yaml, false)
 			c.expect(1, 50000)
@@ -306,5 +306,58 @@ func TestLostSectionsAndRenamedAllowancesAreRejected(t *testing.T) {
 		if !c.nodes[0].Drift("monthly") {
 			c.t.Error("a file that differs in a plan entry has no drift")
 		}
+	})
+}
+
+func TestABareSectionRemovesGroupsAndUnassignedPlans(t *testing.T) {
+	bare := barePlans + "groups:\n"
+	for name, deploy := range map[string]func(*billedCluster){
+		"reload": func(c *billedCluster) {
+			warnings := mustReloadFile(c.nodes[0], 2, bare)
+			if !strings.Contains(warnings, "plans: empty") || !strings.Contains(warnings, "groups: empty") {
+				c.t.Errorf("the warnings are %q", warnings)
+			}
+		},
+		"restart of one node": func(c *billedCluster) {
+			stopForFile(c.nodes[0], 2, bare)
+			c.nodes[0].Start()
+			c.nodes[0].Want("GET /v1/limits", `"version":2,`)
+		},
+		"new disk": func(c *billedCluster) {
+			stopForFile(c.nodes[0], 2, bare)
+			c.nodes[0].Config.DataDir = nodetest.Disk(c.t)
+			c.nodes[0].Start()
+		},
+		"restart of all nodes": func(c *billedCluster) { c.restartAll(2, bare, func(*harness.Operator) {}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBilledCluster(t, workingLimits+"groups: {chat: [monthly]}\n", func(c *billedCluster) {
+				c.nodes[1].OK("DELETE /-/plans/org=ann")
+				time.Sleep(time.Second)
+				deploy(c)
+				time.Sleep(5 * time.Second)
+				for _, o := range c.nodes {
+					o.Want("GET /v1/limits", `"version":2,`)
+					if strings.Contains(o.Log.String(), "are rejected") {
+						c.t.Errorf("%s has logged a rejection", o.Config.Node)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestBarePlansKeepAPlanThatWasAssignedDuringAPartition(t *testing.T) {
+	withBilledCluster(t, workingLimits, func(c *billedCluster) {
+		first := c.nodes[0]
+		first.OK("DELETE /-/plans/org=ann")
+		stopForFile(first, 2, barePlans)
+		c.nodes[1].OK(`PUT /-/plans/org=ann {"plan":"pro"}`)
+		harness.Partition(c.net, true, first.Machine, c.nodes[1].Machine, c.nodes[2].Machine)
+		first.Launch()
+		time.Sleep(time.Minute)
+		harness.Partition(c.net, false, first.Machine, c.nodes[1].Machine, c.nodes[2].Machine)
+		time.Sleep(time.Minute)
+		c.expect(1, 50000)
 	})
 }
