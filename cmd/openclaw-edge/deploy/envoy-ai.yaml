@@ -110,7 +110,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.set_metadata.v3.Config
                       metadata:
-                        - {metadata_namespace: ai, value: {tokens: 1000}}
+                        - {metadata_namespace: ai, value: {tokens: 1000}, allow_overwrite: true} # "background": false also writes to ai
                   - name: envoy.filters.http.json_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
@@ -160,6 +160,7 @@ static_resources:
       health_checks:
         - timeout: 1s
           interval: 5s
+          no_traffic_interval: 5s # by default, an Envoy that starts before its node ignores it for 60 s
           unhealthy_threshold: 2
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}

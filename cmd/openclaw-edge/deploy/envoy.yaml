@@ -138,6 +138,7 @@ static_resources:
       health_checks:
         - timeout: 1s
           interval: 5s
+          no_traffic_interval: 5s # by default, an Envoy that starts before its node ignores it for 60 s
           unhealthy_threshold: 2
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -175,6 +176,29 @@ func TestEnvoyBillsOnlyRequestsThatGenerate(t *testing.T) {
 	}
 	if wanted := route.Match.DynamicMetadata[0]; wanted.Filter != found.MetadataNamespace || wanted.Path[0].GetKey() != found.Key {
 		t.Errorf("the filter writes %v, but the route reads %v", found, wanted)
+	}
+}
+
+// Envoy's set_metadata skips a namespace that an earlier filter has written, unless allow_overwrite is set.
+func TestEnvoyAppliesTheDefaultCostIfBackgroundIsFalse(t *testing.T) {
+	filters := aiManager(t, deployed(t, "envoy-ai.yaml")).HttpFilters
+	var finder jsonv3.JsonToMetadata
+	var fixed metadatav3.Config
+	unpack(t, filters[0].GetTypedConfig(), &finder)
+	unpack(t, filters[2].GetTypedConfig(), &fixed)
+	cost := fixed.Metadata[0]
+	if cost.MetadataNamespace == finder.RequestRules.Rules[0].OnPresent.MetadataNamespace && !cost.AllowOverwrite {
+		t.Errorf("Envoy skips %v if the request has the field background", cost)
+	}
+}
+
+// Until a cluster has had traffic, Envoy checks it at no_traffic_interval, by default 60 s. A node that failed its first check gets no traffic.
+func TestEnvoyUsesANodeSoonAfterItBecomesReady(t *testing.T) {
+	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
+		check := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1].HealthChecks[0]
+		if check.NoTrafficInterval == nil || check.NoTrafficInterval.AsDuration() > 5*time.Second {
+			t.Errorf("%s: no_traffic_interval is %v, want at most 5s", file, check.NoTrafficInterval)
+		}
 	}
 }
 
