@@ -349,6 +349,16 @@ func TestWhatTheDocumentsTellToRunExists(t *testing.T) {
 	}
 }
 
+func TestTheDocumentsBeginWithHowToRunAndTest(t *testing.T) {
+	firstScreen := strings.SplitAfter(documents(t)["README.md"], "\n")[:24]
+	commands := strings.Join(blocks(strings.Join(firstScreen, ""), "sh"), "")
+	for _, command := range []string{"go run ./cmd/openclaw-edge ", "bash testnet/test.sh "} {
+		if !strings.Contains(commands, command) {
+			t.Errorf("the first screen of the README lacks %q", command)
+		}
+	}
+}
+
 // TestCommandsOfTheDocumentsWork runs the README's copies of the example's files.
 func TestTheDocumentsShowTheShippedExample(t *testing.T) {
 	readme := documents(t)["README.md"]
