@@ -62,9 +62,9 @@ func (b *batch) call(line, want object) object {
 	return got
 }
 
-// start makes the driver run jobs in the background. Each job makes a reservation, and may wait ten minutes for its turn.
+// start makes the driver run jobs in the background. Each job makes a reservation, and may wait an hour for its turn.
 func (b *batch) start(line object) {
-	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 600_000, 600_000
+	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 3_600_000, 600_000
 	b.call(line, nil)
 }
 
@@ -150,24 +150,27 @@ func runBatch(t *testing.T, jobs, threads int) {
 
 func TestATenantsOwnSlotKeepsItsOrderAndHoldsUpNobodyElse(t *testing.T) {
 	const jobs = 30
-	const slack = 5 // goroutines and threads may reach the client in another order than they were started in
 	eachBatch(t, func(string) int { return 1 }, func(t *testing.T, b *batch, _ int) {
 		start := func(org, label string) {
 			queue := object{"limit": "provider", "tenant": org}
 			b.start(object{"limit": "llm", "keys": object{"org": org, "model": "m"}, "count": 1, "label": label, "work_ms": 60, "queue": queue})
 		}
 		release := b.hold("own/acme", 1)
-		for i := range jobs {
+		want := []string{"other", "0"}
+		start("acme", "0")
+		// Until a client has seen a denial, it opens several waits at once, which can reach the node in any order.
+		b.node.Eventually(patience, "the first job is repeated", func() bool {
+			return b.node.Metric(`openclaw_wait_duration_seconds_count{bucket="provider",outcome="denied"}`) >= 2
+		})
+		for i := 1; i < jobs; i++ {
 			start("acme", strconv.Itoa(i))
+			want = append(want, strconv.Itoa(i))
 		}
 		start("globex", "other")
 		b.awaitEnded(1)
 		release()
-		served := b.awaitEnded(jobs + 1)[1:]
-		for i := range jobs {
-			if at := slices.Index(served, strconv.Itoa(i)); at < i-slack || at > i+slack {
-				t.Fatal("the order is", served)
-			}
+		if served := b.awaitEnded(jobs + 1); !slices.Equal(served, want) {
+			t.Fatal("the order is", served)
 		}
 	})
 }

@@ -18,7 +18,7 @@ package clients
 // The protocol of the drivers
 //
 // A driver translates calls and has no logic of its own. It reads one JSON object per line from stdin, and prints one for each.
-// The next line is sent only after the reply. The driver exits at the end of its input. "op" selects the call:
+// It handles the next line only after the reply. The driver exits at the end of its input. "op" selects the call:
 //
 //	op       other fields                                  reply
 //	new      nodes, timeout_ms, on_failure, token          {}
@@ -50,8 +50,8 @@ package clients
 // load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
 // With queue (an object with limit, tenant and priority) and deadline_ms, it makes waits instead.
 //
-// start begins count reservation scopes in the background, each of which works for work_ms. progress lists the labels of those that were
-// allowed so far, in order, and counts the others and those that have ended.
+// start begins count reservation scopes in the background, each of which works for work_ms. They are in the client's queue before the next
+// line is handled. progress lists the labels of those that were allowed so far, in order, and counts the others and those that have ended.
 //
 // reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope before it replies. Otherwise it replies from
 // inside the scope and stays there, while renewals run in the background, to read report lines and then one exit line.

@@ -106,12 +106,12 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 		lowered, err := d.client.ReportRemaining(ctx, l.Request, l.Remaining)
 		return object{"lowered_by": lowered}, err
 	case "start":
-		var started sync.WaitGroup
-		started.Add(l.Count)
+		var queued sync.WaitGroup
+		queued.Add(l.Count)
 		for range l.Count {
-			go d.runScope(l, started.Done)
+			go d.runScope(l, sync.OnceFunc(queued.Done))
 		}
-		started.Wait()
+		queued.Wait()
 	case "progress":
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -151,9 +151,21 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 	return object{}, err
 }
 
-func (d *goDriver) runScope(l goLine, started func()) {
-	started()
-	decision, err := d.client.WithReservation(context.Background(), l.Request, l.TTL.duration(), func(*client.Scope) error {
+// watchedContext calls onDone whenever its Done method is called.
+type watchedContext struct {
+	context.Context
+	onDone func()
+}
+
+func (c watchedContext) Done() <-chan struct{} {
+	c.onDone()
+	return c.Context.Done()
+}
+
+// runScope calls queued once the job has its position in the client. The client first calls Done after that, when it is about to block.
+func (d *goDriver) runScope(l goLine, queued func()) {
+	defer queued()
+	decision, err := d.client.WithReservation(watchedContext{context.Background(), queued}, l.Request, l.TTL.duration(), func(*client.Scope) error {
 		d.mu.Lock()
 		d.served = append(d.served, l.Label)
 		d.mu.Unlock()

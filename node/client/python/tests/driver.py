@@ -8,11 +8,13 @@ import logging
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
 
 import openclaw_edge as edge
+from openclaw_edge._scheduler import Job, Scheduler
 
 ERRORS = {
     edge.RequestError: "invalid",
@@ -25,6 +27,24 @@ ERRORS = {
 
 class Thrown(Exception):
     pass
+
+
+class ScopeThread(threading.Thread):
+    """A thread that runs a queued scope. `start` returns once the job has its position in the client."""
+
+    def start(self) -> None:
+        self.queued = threading.Event()
+        super().start()
+        self.queued.wait()
+
+
+def add_and_tell(scheduler: Scheduler, job: Job, now: float, add: Callable[..., None] = Scheduler.add) -> None:
+    add(scheduler, job, now)
+    if isinstance(thread := threading.current_thread(), ScopeThread):
+        thread.queued.set()
+
+
+Scheduler.add = add_and_tell
 
 
 def decision(result):
@@ -120,7 +140,7 @@ class Driver:
         for _ in range(line["count"]):
             scope = await self.call("reserve", line, ttl=line["ttl_ms"] / 1000)
             if self.blocking:
-                threading.Thread(target=run_blocking, args=(scope,), daemon=True).start()
+                ScopeThread(target=run_blocking, args=(scope,), daemon=True).start()
             else:
                 self.tasks.append(asyncio.create_task(run(scope)))
 
