@@ -108,7 +108,8 @@ type Config struct {
 	Nodes []string
 
 	// MaxWaits is the maximum number of queued requests that wait on the nodes, each with a connection. The default is 96.
-	// The others wait in memory. Some of these places are kept for higher priorities and for other queues.
+	// The others wait in memory. Some of these places are kept for higher priorities, and for asking
+	// whether a request in memory can be granted at once. If MaxWaits is 1, that uses a second connection.
 	MaxWaits int
 }
 

@@ -8,8 +8,9 @@ import (
 // entry holds a value and its position in a minHeap. It belongs to at most one heap at a time.
 type entry[T any] struct {
 	value   T
-	order   float64
-	arrival uint64 // breaks ties
+	rank    int     // compared first
+	order   float64 // compared next
+	arrival uint64  // breaks ties
 	heap    *minHeap[T]
 	index   int
 }
@@ -38,6 +39,15 @@ func (h *minHeap[T]) first() (value T) {
 	return h.entries[0].value
 }
 
+// values returns a copy of the values, in no particular order.
+func (h *minHeap[T]) values() []T {
+	values := make([]T, len(h.entries))
+	for i, e := range h.entries {
+		values[i] = e.value
+	}
+	return values
+}
+
 // entries implements heap.Interface.
 type entries[T any] []*entry[T]
 
@@ -45,7 +55,7 @@ func (s *entries[T]) Len() int { return len(*s) }
 
 func (s *entries[T]) Less(i, j int) bool {
 	a, b := (*s)[i], (*s)[j]
-	return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.arrival, b.arrival)) < 0
+	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.order, b.order), cmp.Compare(a.arrival, b.arrival)) < 0
 }
 
 func (s *entries[T]) Swap(i, j int) {

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -11,31 +12,39 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/client"
 )
 
-func TestAHeldJobEndsWithoutARequest(t *testing.T) {
-	for how, took := range map[string]time.Duration{"deadline": time.Second, "cancel": 0, "close": 0} {
+func TestAHeldJobIsRateLimitedOnlyByANode(t *testing.T) {
+	for how, want := range map[string]string{"deadline": "rate_limited, 2 calls", "outage": "degraded, 2 calls", "cancel": "canceled, 1 calls", "close": "degraded, 1 calls"} {
 		synctest.Test(t, func(t *testing.T) {
 			var calls atomic.Int32
 			node := fakeNode(func(r *http.Request) (*http.Response, error) {
-				calls.Add(1)
-				return grants.after(time.Minute)(r)
+				switch {
+				case calls.Add(1) == 1:
+					return grants.after(time.Minute)(r)
+				case how == "outage":
+					return isStarting(r)
+				}
+				return deniesFor(1000)(r)
 			})
 			c, _ := client.New(client.Config{Nodes: []string{"http://a"}, OnFailure: client.FailOpen, MaxWaits: 1, Transport: node})
 			var jobs sync.WaitGroup
 			jobs.Go(func() { c.Wait(t.Context(), queued) })
 			synctest.Wait()
-			ctx, cancel := context.WithCancel(t.Context())
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
+			var got string
 			jobs.Go(func() {
-				r, began := queued, time.Now()
-				r.MaxWait = time.Millisecond
-				d, err := c.Wait(ctx, r)
-				denied := err == nil && !d.Allowed && !d.Degraded && d.Reason == api.ReasonRateLimited
-				if time.Since(began) != took || denied == (how == "cancel") || errors.Is(err, context.Canceled) == denied {
-					t.Errorf("%s: %+v, %v after %v", how, d, err, time.Since(began))
+				switch d, err := c.Wait(ctx, queued); {
+				case errors.Is(err, context.Canceled):
+					got = "canceled"
+				case err != nil || d.Allowed:
+					t.Errorf("%s: %+v, %v", how, d, err)
+				case d.Degraded:
+					got = "degraded"
+				default:
+					got = string(d.Reason)
 				}
 			})
 			synctest.Wait()
@@ -47,8 +56,8 @@ func TestAHeldJobEndsWithoutARequest(t *testing.T) {
 			}
 			jobs.Wait()
 			c.Close()
-			if calls.Load() != 1 {
-				t.Errorf("%s: %d calls", how, calls.Load())
+			if got = fmt.Sprintf("%s, %d calls", got, calls.Load()); got != want {
+				t.Errorf("%s: %s, want %s", how, got, want)
 			}
 		})
 	}

@@ -46,6 +46,7 @@ type waiter struct {
 	left      func() time.Duration
 	nodes     []*node // the next one to try is first
 	pollUntil time.Time
+	probe     bool // the current attempt is a probe
 }
 
 func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*waiter, error) {
@@ -73,32 +74,25 @@ func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (out
 	return got, err
 }
 
-// join tries the nodes in turn until one returns a decision. Canceling ctx closes the connection, but reaching its deadline does not, because a grant
-// may be on its way.
+// join tries the nodes in turn until one returns a decision. Canceling ctx closes the connection.
 func (w *waiter) join(ctx context.Context) (got outcome, err error) {
-	if ctx.Err() != nil {
-		return got, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+	giveUp := time.Now().Add(w.left())
+	if w.probe { // even an overdue job gets past nodes that fail quickly
+		giveUp = time.Now().Add(heldAfter)
 	}
-	open, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() {
-		if errors.Is(ctx.Err(), context.Canceled) {
-			cancel()
-		}
-	})()
 	var failure, cutOff error
 	var declined outcome // the response of a node that cannot serve the queue
 	w.nodes = preferredFirst(w.nodes)
-	err = tryQueues(open, slices.Clone(w.nodes), func(n *node) error {
-		if failure != nil && w.left() <= 0 {
+	err = tryQueues(ctx, slices.Clone(w.nodes), func(n *node) error {
+		if failure != nil && !time.Now().Before(giveUp) {
 			return failure
 		}
 		w.nodes = append(w.nodes[1:], n)
 		began := time.Now()
-		if got, failure = w.ask(open, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
+		if got, failure = w.ask(ctx, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
 			// 409 means that a node has undone a grant that it could not deliver, so ask again with a new idempotency key.
 			w.call.progress = &progress{key: generateKey()}
-			got, failure = w.ask(open, n)
+			got, failure = w.ask(ctx, n)
 		}
 		if failure == nil && got.Queue == api.QueueUnavailable {
 			declined, failure = got, errQueueUnavailable
@@ -123,6 +117,9 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 // ask sends the request to the queue on node n, and waits for its decision.
 func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 	w.call.wait = clampWait(w.left())
+	if w.probe {
+		w.call.wait = clampWait(0)
+	}
 	var res Reservation
 	alive, done := w.client.whileAlive(ctx, n)
 	defer done()

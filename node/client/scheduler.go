@@ -2,6 +2,7 @@ package client
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -14,7 +15,6 @@ const (
 	defaultMaxWaits = 96
 	priorities      = 3
 
-	unsentGrace    = time.Second           // a job that was never sent is held at least this long, even beyond its deadline
 	earlyDenial    = time.Second           // a job is denied at once if its line's Retry-After is this far beyond its deadline
 	longestHold    = 5 * time.Second       // the longest back-off of a line, because a config edit or a reset may have freed tokens
 	settlementLag  = time.Second           // the time that a settlement may need to reach the node that owns the queue
@@ -25,8 +25,9 @@ const (
 type jobState int
 
 const (
-	jobHeld   jobState = iota // waiting in memory for a place
-	jobPlaced                 // has a place, and so may have a wait open on a node
+	jobHeld    jobState = iota // waiting in memory for a place
+	jobPlaced                  // has a place, and so may have a wait open on a node
+	jobProbing                 // has a place for a probe; see probe.go
 	jobEnded
 )
 
@@ -48,11 +49,13 @@ type queuedJob struct {
 	woken    chan struct{} // signaled by wake; buffered, with capacity 1
 
 	// The rest belongs to the scheduler.
-	entry   entry[*queuedJob]
-	line    *line
-	state   jobState
-	expires time.Time
-	sent    bool
+	entry    entry[*queuedJob] // in line.held, or in bucket.open while it is placed
+	line     *line
+	state    jobState
+	sent     bool          // it has had a place for a wait
+	denial   outcome       // the latest one, if any
+	probeAt  time.Time     // when it may be probed again; zero if it may be now
+	forecast time.Duration // the Retry-After of its latest probe
 }
 
 func (j *queuedJob) wake() {
@@ -67,7 +70,9 @@ func (j *queuedJob) wake() {
 type line struct {
 	id     lineID
 	tenant *tenant
+	bucket *bucket
 	entry  entry[*line] // in a heap of its tier while it may open a wait, or in tenant.holdingBack
+	turn   entry[*line] // in bucket.lines while it has held jobs
 	held   minHeap[*queuedJob]
 	open   int     // number of open waits
 	window float64 // maximum number of open waits
@@ -84,6 +89,18 @@ type line struct {
 	settledAt time.Time
 }
 
+// shorten returns the delay before the line's next attempt, which is shorter while a settlement may be on its way to the queue's owner.
+func (l *line) shorten(delay time.Duration, now time.Time) time.Duration {
+	sinceSettled := now.Sub(l.settledAt)
+	if sinceSettled >= settlementLag {
+		l.freed = 0
+	}
+	if l.freed > 0 {
+		return min(delay, max(sinceSettled, quickestRetry))
+	}
+	return delay
+}
+
 // tenant is the scheduling state of one tenant at one priority.
 type tenant struct {
 	lines       int
@@ -95,80 +112,92 @@ type tenant struct {
 type tier struct {
 	first, further       minHeap[*line] // lines without an open wait, and lines that already have one
 	maxFirst, maxFurther int            // the tier gets no place once all tiers together have this many open waits of that kind
-	waiting, minFirst    int            // the tier's lines with an open wait, and how many it may have regardless of maxFirst
 	clock                float64        // virtual time: the highest start tag that has got a place
 }
 
 type scheduler struct {
-	mu                     sync.Mutex // guards the rest, and all lines, tenants and jobs
-	tiers                  [priorities]tier
-	lines                  map[lineID]*line
-	tenants                map[tenantID]*tenant
-	firstOpen, furtherOpen int
-	arrivals               uint64
+	mu      sync.Mutex // guards the rest, and all buckets, lines, tenants and jobs
+	tiers   [priorities]tier
+	buckets map[string]*bucket
+	lines   map[lineID]*line
+	tenants map[tenantID]*tenant
+	probes  minHeap[*bucket]                // the buckets for which a probe is due
+	overdue map[*bucket]map[*queuedJob]bool // the held jobs that have reached their deadline, and wait for a node's decision
+
+	places                          int
+	firstOpen, furtherOpen, probing int // the places in use
+	arrivals                        uint64
 }
 
-func newScheduler(places int) *scheduler {
-	s := &scheduler{lines: map[lineID]*line{}, tenants: map[tenantID]*tenant{}}
-	further, headroom := places/3, (places-1)/12+1
+func newScheduler(maxWaits int) *scheduler {
+	places := max(2, maxWaits) // one for a wait, and one for probes
+	s := &scheduler{
+		places:  places,
+		buckets: map[string]*bucket{},
+		lines:   map[lineID]*line{},
+		tenants: map[tenantID]*tenant{},
+		overdue: map[*bucket]map[*queuedJob]bool{},
+	}
+	further, headroom, forProbes := places/3, (places-1)/12+1, (places-1)/24+1
 	for rank := range s.tiers {
-		s.tiers[rank].maxFirst = max(1, places-further-rank*headroom)
-		s.tiers[rank].maxFurther = further - rank*headroom
-		s.tiers[rank].minFirst = headroom / 2
+		s.tiers[rank].maxFirst = max(1, places-max(further, forProbes)-rank*headroom)
+		s.tiers[rank].maxFurther = further - max(rank*headroom, forProbes)
 	}
 	return s
 }
 
 // add puts a job at the end of its line. The caller must call remove.
-func (s *scheduler) add(j *queuedJob, now time.Time) {
+func (s *scheduler) add(j *queuedJob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.arrivals++
 	j.line, j.entry = s.getOrCreate(j.id), entry[*queuedJob]{value: j, arrival: s.arrivals}
-	j.expires = now.Add(max(j.deadline.Sub(now), unsentGrace))
+	j.forecast = math.MaxInt64
 	j.line.held.add(&j.entry)
 	s.update(j.line)
 }
 
-// check returns a job's state. For a job that is still held in memory, the result wait is the time until it should be checked again. For a job that has
-// ended, it is the Retry-After to report, or 0.
+// check returns a job's state, and for a held job the time until it should be checked again. Once a job has ended, its denial is the one to report.
 func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := j.line
-	hopeless := l.denied != nil && l.retryAt.Sub(j.expires) > earlyDenial
-	switch {
-	case j.state != jobHeld:
+	if j.state != jobHeld {
 		return j.state, 0
-	case hopeless:
-		return jobEnded, l.retryAt.Sub(now)
-	case !now.Before(j.expires):
-		return jobEnded, 0
-	case l.denied == nil || l.held.first() != j: // only the first job sets a timer for the end of the line's back-off
-		return jobHeld, j.expires.Sub(now)
-	case now.Before(l.askAt):
-		return jobHeld, min(l.askAt.Sub(now), j.expires.Sub(now))
 	}
-	l.denied = nil
+	l := j.line
+	wait = j.deadline.Sub(now)
+	switch {
+	case l.denied != nil && (wait <= 0 || l.retryAt.Sub(j.deadline) > earlyDenial):
+		s.deny(j, l.denied.denial)
+		s.dispatch()
+		return jobEnded, 0
+	case wait <= 0:
+		if s.overdue[l.bucket] == nil {
+			s.overdue[l.bucket] = map[*queuedJob]bool{}
+		}
+		s.overdue[l.bucket][j] = true
+		wait = math.MaxInt64
+	case l.denied != nil && l.held.first() != j: // only the first job sets a timer for the end of the line's back-off
+		return jobHeld, wait
+	case l.denied != nil && now.Before(l.askAt):
+		return jobHeld, min(wait, l.askAt.Sub(now))
+	case l.denied == nil && now.Before(j.probeAt):
+		return jobHeld, min(wait, j.probeAt.Sub(now))
+	default:
+		l.denied, j.probeAt = nil, time.Time{}
+	}
 	s.update(l)
-	return j.state, j.expires.Sub(now)
+	return j.state, wait
 }
 
 // retry puts a denied job back at its original position in its line, and keeps the line from sending requests for up to the given delay.
-func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration) {
+func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration, denial outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := j.line
-	s.vacate(l)
-	j.state, j.expires = jobHeld, j.deadline
-	l.held.add(&j.entry)
-	sinceSettled := now.Sub(l.settledAt)
-	if sinceSettled >= settlementLag {
-		l.freed = 0
-	}
-	if l.freed > 0 {
-		delay = min(delay, max(sinceSettled, quickestRetry))
-	}
+	s.vacate(j)
+	j.denial = denial
+	delay = l.shorten(delay, now)
 	if l.denied == nil || l.held.first() == j {
 		l.denied, l.retryAt, l.askAt = j, now.Add(delay), now.Add(min(delay, longestHold))
 	}
@@ -184,47 +213,44 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 	if j.state == jobEnded {
 		return
 	}
-	if j.state == jobPlaced {
-		s.vacate(l)
-	}
-	j.state = jobEnded
-	j.entry.remove()
-	if l.denied == j { // the next job may cost less
-		l.denied = nil
+	if granted && j.state == jobProbing {
+		s.takeTurn(l)
 	}
 	if granted {
 		l.window += 1.0 / grantsPerPlace
 		l.freed = max(0, l.freed-1)
 	}
-	s.update(l)
+	s.end(j)
+	s.dispatch()
 }
 
-// settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the reservation's own line, and the most urgent of the
-// tenant's lines that are backing off after a denial.
+// settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the most urgent of the tenant's lines that are backing
+// off after a denial, the first line of the reservation's bucket, and its own line.
 func (s *scheduler) settled(id lineID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	urgent, own := s.mostUrgent(id.tenant.name), s.lines[id]
-	if urgent != nil && urgent != own {
-		s.resume(urgent, now)
+	lines := []*line{s.mostUrgent(id.tenant.name), nil, s.lines[id]}
+	if b := s.buckets[id.bucket]; b != nil {
+		lines[1] = b.lines.first()
 	}
-	if own != nil {
-		s.resume(own, now)
+	for i, l := range lines {
+		if l != nil && !slices.Contains(lines[:i], l) {
+			s.resume(l, now)
+		}
 	}
+	s.dispatch()
 }
 
-// endHeld ends all jobs that are still held in memory. It leaves those that may have a wait open on a node.
+// endHeld ends all jobs that are still held in memory. It leaves those that may have a request open on a node.
 func (s *scheduler) endHeld() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.lines {
-		for j := l.held.first(); j != nil; j = l.held.first() {
-			j.state = jobEnded
-			j.entry.remove()
-			j.wake()
+		for _, j := range l.held.values() {
+			if j.state == jobHeld {
+				s.end(j)
+			}
 		}
-		l.denied = nil
-		s.file(l)
 	}
 }
 
@@ -237,8 +263,13 @@ func (s *scheduler) getOrCreate(id lineID) *line {
 	if s.tenants[id.tenant] == nil {
 		s.tenants[id.tenant] = new(tenant)
 	}
-	l := &line{id: id, tenant: s.tenants[id.tenant], window: math.Inf(1)}
-	l.entry.value = l
+	if s.buckets[id.bucket] == nil {
+		b := new(bucket)
+		b.entry.value = b
+		s.buckets[id.bucket] = b
+	}
+	l := &line{id: id, tenant: s.tenants[id.tenant], bucket: s.buckets[id.bucket], window: math.Inf(1)}
+	l.entry.value, l.turn.value = l, l
 	l.tenant.lines++
 	s.lines[id] = l
 	return l
@@ -249,6 +280,9 @@ func (s *scheduler) drop(l *line) {
 	l.tenant.lines--
 	if l.tenant.lines == 0 {
 		delete(s.tenants, l.id.tenant)
+	}
+	if l.bucket.lines.first() == nil && l.bucket.open.first() == nil {
+		delete(s.buckets, l.id.bucket)
 	}
 }
 
@@ -265,83 +299,137 @@ func (s *scheduler) mostUrgent(name string) *line {
 func (s *scheduler) resume(l *line, now time.Time) {
 	l.freed++
 	l.denied, l.settledAt = nil, now
-	s.update(l)
+	if j := l.held.first(); j != nil {
+		j.probeAt = time.Time{}
+	}
+	s.file(l)
 }
 
-// update must be called after a line of jobs has changed. It moves the line to the right heap, and then lets jobs open waits on the nodes in order of
-// priority, until the bounds on open waits are reached.
+// setState changes a job's state, and tells its goroutine.
+func (s *scheduler) setState(j *queuedJob, state jobState) {
+	b := j.line.bucket
+	delete(s.overdue[b], j)
+	if len(s.overdue[b]) == 0 {
+		delete(s.overdue, b)
+	}
+	j.state = state
+	j.wake()
+}
+
+func (s *scheduler) deny(j *queuedJob, denial outcome) {
+	j.denial = denial
+	s.end(j)
+}
+
+func (s *scheduler) end(j *queuedJob) {
+	s.vacate(j)
+	j.entry.remove()
+	s.setState(j, jobEnded)
+	if j.line.denied == j { // the next job may cost less
+		j.line.denied = nil
+	}
+	s.file(j.line)
+}
+
+// update must be called after a line of jobs has changed.
 func (s *scheduler) update(changed *line) {
 	s.file(changed)
-	for rank := range s.tiers {
-		t := &s.tiers[rank]
-		for l := s.nextOf(t); l != nil; l = s.nextOf(t) {
+	s.dispatch()
+}
+
+// dispatch hands out the free places: to waits in order of priority, and then to probes.
+func (s *scheduler) dispatch() {
+	for s.firstOpen+s.furtherOpen+s.probing < s.places {
+		if l := s.nextLine(); l != nil {
 			s.place(l)
+		} else if b := s.probes.first(); b != nil {
+			s.startProbe(b)
+		} else {
+			return
 		}
 	}
 }
 
 // file puts l, a queue of jobs, into the heap from which it will be served next: tenant.holdingBack if it is backing off after a denial, tier.first if
-// it has no wait (a request that waits for tokens) open on a node, or tier.further if it may open another one. A line that has no job left to send, or
-// that may open no more waits, is in no heap. A line with neither jobs nor open waits is deleted.
+// it has no wait (a request that waits for tokens) open on a node, or tier.further if it may open another one. A line that has no job left to send, is
+// being probed, or may open no more waits, is in none of them. A line with neither jobs nor open waits is deleted.
 func (s *scheduler) file(l *line) {
+	defer s.fileProbe(l.bucket)
 	l.entry.remove()
+	l.turn.remove()
 	j, t := l.held.first(), &s.tiers[l.id.tenant.rank]
-	switch {
-	case j == nil:
+	if j == nil {
 		l.tenant.counter -= l.charged
 		l.tagged, l.charged = false, 0
 		if l.open == 0 {
 			s.drop(l)
 		}
+		return
+	}
+	t.assignTag(l)
+	l.turn.rank, l.turn.order, l.turn.arrival = l.id.tenant.rank, l.tag+j.cost, j.entry.arrival
+	l.bucket.lines.add(&l.turn)
+
+	l.entry.order, l.entry.arrival = l.tag, j.entry.arrival
+	switch {
 	case l.denied != nil:
-		l.entry.order, l.entry.arrival = 0, j.entry.arrival
+		l.entry.order = 0
 		l.tenant.holdingBack.add(&l.entry)
 		j.wake()
+	case l.bucket.probe != nil && l.bucket.probe.line == l:
 	case l.open == 0:
-		t.enqueue(l, &t.first)
+		t.first.add(&l.entry)
 	case float64(l.open+1) <= l.window:
-		t.enqueue(l, &t.further)
+		t.further.add(&l.entry)
 	}
 }
 
-// enqueue adds a line of jobs to the given heap, which is ordered by the virtual start time (the tag) of each line's next job, as in start-time fair
-// queueing. A job's cost delays the tenant's later jobs, but it is counted only on the job's first attempt.
-func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
-	j := l.held.first()
-	if !l.tagged {
-		l.tagged, l.tag = true, max(l.tenant.counter, t.clock)
-		if !j.sent {
-			l.charged = j.cost
+// assignTag gives the next job of a line its virtual start time, as in start-time fair queueing. A job's cost delays the tenant's later jobs, but it is
+// counted only on the job's first attempt.
+func (t *tier) assignTag(l *line) {
+	if l.tagged {
+		return
+	}
+	l.tagged, l.tag = true, max(l.tenant.counter, t.clock)
+	if j := l.held.first(); !j.sent {
+		l.charged = j.cost
+	}
+	l.tenant.counter = l.tag + l.charged
+}
+
+// takeTurn uses up a line's tag.
+func (s *scheduler) takeTurn(l *line) {
+	t := &s.tiers[l.id.tenant.rank]
+	t.clock = max(t.clock, l.tag)
+	l.tagged, l.charged = false, 0
+}
+
+// nextLine returns the line of jobs that may open the next wait on a node, or nil. No line gets an additional wait while another line of its priority has
+// none, because a busy line could otherwise starve the others.
+func (s *scheduler) nextLine() *line {
+	for rank := range s.tiers {
+		t := &s.tiers[rank]
+		first, further := t.first.first(), t.further.first()
+		switch {
+		case first != nil && s.firstOpen < t.maxFirst:
+			return first
+		case first == nil && further != nil && s.furtherOpen < t.maxFurther:
+			return further
 		}
-		l.tenant.counter = l.tag + l.charged
-	}
-	l.entry.order, l.entry.arrival = l.tag, j.entry.arrival
-	ready.add(&l.entry)
-}
-
-// nextOf returns the line of jobs in the tier that may open the next wait on a node, or nil. No line gets an additional wait while another line has none,
-// because a busy line could otherwise starve the others.
-func (s *scheduler) nextOf(t *tier) *line {
-	l := t.first.first()
-	switch {
-	case l != nil && (s.firstOpen < t.maxFirst || t.waiting < t.minFirst && s.firstOpen < s.tiers[0].maxFirst):
-		return l
-	case l == nil && s.furtherOpen < t.maxFurther:
-		return t.further.first()
 	}
 	return nil
 }
 
 func (s *scheduler) place(l *line) {
-	j, t := l.held.first(), &s.tiers[l.id.tenant.rank]
+	j := l.held.first()
 	j.entry.remove()
-	j.state, j.sent = jobPlaced, true
-	j.wake()
-	t.clock = max(t.clock, l.tag)
-	l.tagged, l.charged = false, 0
+	j.entry.rank, j.entry.order = l.id.tenant.rank, j.cost
+	l.bucket.open.add(&j.entry)
+	j.sent = true
+	s.setState(j, jobPlaced)
+	s.takeTurn(l)
 	if l.open == 0 {
 		s.firstOpen++
-		t.waiting++
 	} else {
 		s.furtherOpen++
 	}
@@ -349,12 +437,24 @@ func (s *scheduler) place(l *line) {
 	s.file(l)
 }
 
-func (s *scheduler) vacate(l *line) {
-	l.open--
-	if l.open == 0 {
-		s.firstOpen--
-		s.tiers[l.id.tenant.rank].waiting--
-	} else {
-		s.furtherOpen--
+// vacate frees a job's place, if it has one, and holds the job at its original position in its line.
+func (s *scheduler) vacate(j *queuedJob) {
+	l := j.line
+	switch j.state {
+	case jobProbing:
+		l.bucket.probe = nil
+		s.probing--
+	case jobPlaced:
+		j.entry.remove()
+		j.entry.rank, j.entry.order = 0, 0
+		l.held.add(&j.entry)
+		l.open--
+		if l.open == 0 {
+			s.firstOpen--
+		} else {
+			s.furtherOpen--
+		}
+	case jobHeld, jobEnded:
 	}
+	j.state = jobHeld
 }

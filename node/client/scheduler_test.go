@@ -23,11 +23,36 @@ func newBench(places int) *bench {
 // arrive adds jobs that can wait for an hour, and returns them.
 func (b *bench) arrive(count int, tenant string, rank int, cost float64) []*queuedJob {
 	for range count {
-		j := &queuedJob{id: lineID{tenant: tenantID{tenant, rank}}, cost: cost, deadline: b.now.Add(time.Hour)}
-		b.add(j, b.now)
-		b.jobs = append(b.jobs, j)
+		b.arriveAt(lineID{tenant: tenantID{tenant, rank}}, cost, time.Hour)
 	}
 	return b.jobs[len(b.jobs)-count:]
+}
+
+func (b *bench) arriveAt(id lineID, cost float64, maxWait time.Duration) *queuedJob {
+	j := &queuedJob{id: id, cost: cost, deadline: b.now.Add(maxWait)}
+	b.add(j)
+	b.check(j, b.now)
+	b.jobs = append(b.jobs, j)
+	return j
+}
+
+func denialFor(retryAfter time.Duration) outcome {
+	d := new(Decision)
+	d.RetryAfterMS = retryAfter.Milliseconds()
+	return outcome{Decision: d}
+}
+
+// denyProbes denies probes until none is due, and returns their number.
+func (b *bench) denyProbes(retryAfter time.Duration) (count int) {
+	for b.probing > 0 {
+		for _, j := range b.jobs {
+			if j.state == jobProbing {
+				b.postpone(j, b.now, denialFor(retryAfter))
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // placed returns the indexes in b.jobs of the jobs that the scheduler has allowed to open a wait.
@@ -41,7 +66,7 @@ func (b *bench) placed() (positions []int) {
 }
 
 func TestEachPriorityLeavesPlacesForTheNext(t *testing.T) {
-	for places, want := range map[int][3][2]int{96: {{16, 48}, {24, 56}, {32, 64}}, 3: {{0, 1}, {0, 1}, {1, 2}}, 1: {{0, 1}, {0, 1}, {0, 1}}} {
+	for places, want := range map[int][3][2]int{96: {{16, 48}, {24, 56}, {28, 64}}, 3: {{0, 1}, {0, 1}, {0, 2}}, 1: {{0, 1}, {0, 1}, {0, 1}}} {
 		for i, rank := range []int{lowRank, normalRank, highRank} {
 			b := newBench(places)
 			b.arrive(100, "", rank, 1)
@@ -55,22 +80,10 @@ func TestEachPriorityLeavesPlacesForTheNext(t *testing.T) {
 	}
 }
 
-func TestALowerPriorityKeepsSomePlaces(t *testing.T) {
-	b := newBench(96)
-	for i, rank := range []int{normalRank, lowRank, highRank} {
-		for tenant := range 100 {
-			b.arrive(1, fmt.Sprint(tenant), rank, 1)
-		}
-		if want := []int{56, 60, 64}[i]; len(b.placed()) != want {
-			t.Errorf("with rank %d, %d jobs have places, want %d", rank, len(b.placed()), want)
-		}
-	}
-}
-
 func TestALineAsksAgainBeforeALongRetryAfter(t *testing.T) {
 	b := newBench(96)
 	j := b.arrive(1, "acme", normalRank, 1)[0]
-	b.retry(j, b.now, 30*time.Minute)
+	b.retry(j, b.now, 30*time.Minute, outcome{})
 	_, wait := b.check(j, b.now)
 	if state, _ := b.check(j, b.now.Add(wait)); wait != 5*time.Second || state != jobPlaced {
 		t.Errorf("after %v, the job has the state %v", wait, state)
@@ -86,6 +99,7 @@ func TestTenantsShareAPlaceByCost(t *testing.T) {
 		if turn == 55 {
 			b.arrive(100, "late", normalRank, 1)
 		}
+		b.denyProbes(time.Second)
 		j := b.jobs[b.placed()[0]]
 		served[j.id.tenant.name] += j.cost
 		b.remove(j, true)
@@ -104,17 +118,17 @@ func TestADeniedLineSendsOnlyItsFirstJob(t *testing.T) {
 		}
 	}
 	for _, j := range slices.Backward(jobs) {
-		b.retry(j, b.now, time.Second)
+		b.retry(j, b.now, time.Second, outcome{})
 	}
 	b.arrive(1, "globex", normalRank, 1)
 	expect("after the denials", 3)
 	b.now = b.now.Add(time.Second)
 	b.check(jobs[0], b.now)
 	expect("after Retry-After", 0, 3)
-	b.retry(jobs[0], b.now, time.Second)
+	b.retry(jobs[0], b.now, time.Second, outcome{})
 	b.settled(lineID{tenant: tenantID{"acme", lowRank}}, b.now)
 	expect("after a settlement", 0, 3)
-	b.retry(jobs[0], b.now, time.Second)
+	b.retry(jobs[0], b.now, time.Second, outcome{})
 	if _, wait := b.check(jobs[0], b.now); wait != quickestRetry {
 		t.Error("while the settlement travels, the line waits for", wait)
 	}
@@ -129,7 +143,7 @@ func TestManyHeldJobsLeaveNothingBehind(t *testing.T) {
 	for _, j := range b.jobs {
 		b.remove(j, false)
 	}
-	if len(b.lines)+len(b.tenants)+b.firstOpen+b.furtherOpen != 0 {
-		t.Error(len(b.lines), len(b.tenants), b.firstOpen, b.furtherOpen)
+	if len(b.buckets)+len(b.lines)+len(b.tenants)+b.firstOpen+b.furtherOpen+b.probing != 0 {
+		t.Error(len(b.buckets), len(b.lines), len(b.tenants), b.firstOpen, b.furtherOpen, b.probing)
 	}
 }

@@ -22,7 +22,7 @@ const firstBackoff = 50 * time.Millisecond
 //
 // With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues respond. It retries outages, and never fails open.
 // At the deadline the node decides, which takes a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
-// Beyond [Config.MaxWaits], requests wait in memory, and are denied at their deadline without a call.
+// Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not wait for other keys.
 func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -82,34 +82,57 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 	}
 	defer w.leave(ctx)
 	j := newQueuedJob(r, time.Now().Add(left()))
-	c.jobs.add(j, time.Now())
+	c.jobs.add(j)
 	defer func() { c.jobs.remove(j, err == nil && got.Allowed) }()
 
-	var denial outcome // the latest denial
+	// Only canceling ctx ends the wait. At its deadline a node decides, and a grant may be on its way.
+	open, cancel := withoutDeadline(ctx)
+	defer cancel()
 	for backoff := firstBackoff; ; {
-		placed, retryAfter := c.awaitPlace(ctx, j)
-		if placed {
-			got, err = w.attempt(ctx, poll)
-		}
+		state := c.awaitPlace(open, j)
 		switch {
-		case !placed && errors.Is(ctx.Err(), context.Canceled):
+		case errors.Is(ctx.Err(), context.Canceled):
 			return outcome{}, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
-		case !placed, errors.Is(err, context.DeadlineExceeded):
-			return cmp.Or(denial, heldDenial(r, retryAfter)), nil
+		case state == jobEnded:
+			return lastDenial(r, j), nil
+		}
+		w.probe = state == jobProbing
+		got, err = w.attempt(open, poll)
+		switch {
+		case errors.Is(err, context.DeadlineExceeded):
+			return lastDenial(r, j), nil
 		case err != nil, got.isFinal():
 			got.line = j.id
 			return got, err
+		case w.probe && !got.Degraded:
+			c.jobs.postpone(j, time.Now(), got)
+			continue
+		case w.probe:
+			c.jobs.denyOverdue(got)
 		}
-		denial = got
 		delay := got.retryAfter()
 		if got.Degraded {
 			delay, backoff = min(backoff, max(left()/2, firstBackoff)), min(2*backoff, time.Second)
 		}
 		delay, ok := withJitter(delay, left())
 		if !ok {
-			return got, nil
+			return got.clone(), nil
 		}
-		c.jobs.retry(j, time.Now(), delay)
+		c.jobs.retry(j, time.Now(), delay, got)
+	}
+}
+
+// withoutDeadline returns a context that ends if ctx is canceled, but not if it reaches its deadline.
+func withoutDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	open, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return open, func() {
+		stop()
+		cancel()
 	}
 }
 
@@ -124,13 +147,12 @@ func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	return &queuedJob{id: lineID{tenantID{r.Queue.Tenant, rank}, bucket}, cost: float64(cost), deadline: deadline, woken: make(chan struct{}, 1)}
 }
 
-// awaitPlace blocks until the scheduler allows the job to open a wait on a node, or the job ends. If the job ends because an earlier denial's Retry-After
-// reaches beyond its deadline, retryAfter is what remains of that Retry-After.
-func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, retryAfter time.Duration) {
+// awaitPlace blocks while the job is held and ctx has not ended, and returns the job's state.
+func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) jobState {
 	for ctx.Err() == nil {
 		state, wait := c.jobs.check(j, time.Now())
 		if state != jobHeld {
-			return state == jobPlaced, wait
+			return state
 		}
 		select {
 		case <-j.woken:
@@ -138,16 +160,21 @@ func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, ret
 		case <-ctx.Done():
 		}
 	}
-	return false, 0
+	return jobHeld
 }
 
-// heldDenial returns the denial for a job whose time ran out before any node decided it.
-func heldDenial(r Request, retryAfter time.Duration) outcome {
-	retryAfter = max(retryAfter, time.Second)
-	d := new(Decision)
-	d.Limit, d.Reason, d.RetryAfterMS = r.Limit, api.ReasonRateLimited, api.Millis(retryAfter)
+// lastDenial returns the result of a job that is no longer held and gets no further attempt. It is degraded if no node has denied the job.
+func lastDenial(r Request, j *queuedJob) outcome {
+	if j.denial.Decision != nil {
+		return j.denial.clone()
+	}
+	d := &Decision{Degraded: true, Outage: fmt.Errorf("%w: the request has ended before a node decided it", ErrUnavailable)}
+	d.Limit, d.RetryAfterMS = r.Limit, time.Second.Milliseconds()
 	return outcome{Decision: d}
 }
+
+// clone returns a denial that a caller may modify, although other jobs end with it too.
+func (o outcome) clone() outcome { return outcome{Decision: new(*o.Decision)} }
 
 // isFinal reports whether a request is allowed, or waiting cannot help.
 func (o outcome) isFinal() bool { return o.Allowed || o.RetryAfterMS >= never }

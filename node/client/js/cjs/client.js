@@ -67,8 +67,8 @@ class Client {
         const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
         const call = { ...plain };
         const waiter = new queue_js_1.Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
-        const attempt = async () => {
-            const result = await this.#turn(limit, waiter);
+        const attempt = async (probe) => {
+            const result = await this.#turn(limit, waiter, probe);
             if (result?.allowed && (0, idempotency_js_1.isGenerated)(call.key)) {
                 call.inDoubt = false;
                 this.#undo.set(result, () => this.#refundLater(call));
@@ -103,8 +103,8 @@ class Client {
         const queued = queue && newCall();
         const waiter = queued && new queue_js_1.Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
         let strict = false;
-        const attempt = async () => {
-            const turn = waiter && (await this.#turn(limit, waiter));
+        const attempt = async (probe = false) => {
+            const turn = waiter && (await this.#turn(limit, waiter, probe));
             if (queued && turn?.allowed) {
                 queued.inDoubt = false;
                 strict = Boolean(queued.strict);
@@ -231,8 +231,8 @@ class Client {
         }
         return result;
     }
-    #turn(limit, waiter) {
-        return waiter.attempt().then((answer) => answer && (0, result_js_1.resultOf)(limit, answer), (error) => this.#degrade(limit, error, false));
+    #turn(limit, waiter, probe) {
+        return waiter.attempt(probe).then((answer) => answer && (0, result_js_1.resultOf)(limit, answer), (error) => this.#degrade(limit, error, false));
     }
     #refundLater(take) {
         this.#backlog.add(() => this.#refund(take));

@@ -1,11 +1,18 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Heap = void 0;
-const precedes = (a, b) => (a.order === b.order ? a.arrival < b.arrival : a.order < b.order);
+function precedes(a, b) {
+    if (a.rank !== b.rank)
+        return a.rank < b.rank;
+    return a.order === b.order ? a.arrival < b.arrival : a.order < b.order;
+}
 class Heap {
     #entries = [];
     get first() {
         return this.#entries[0];
+    }
+    values() {
+        return this.#entries.slice();
     }
     add(entry) {
         entry.heap = this;

@@ -16,14 +16,16 @@ class Waiter {
     #call;
     #config;
     #cutOff = false;
+    #until = 0;
     constructor(call, config) {
         call.key ??= (0, idempotency_js_1.generateKey)();
         this.#call = call;
         this.#config = config;
         this.#headers = headersOf(config.queue);
     }
-    async attempt() {
+    async attempt(probe) {
         this.#cutOff = false;
+        this.#until = probe ? performance.now() : this.#config.deadline;
         const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), result_js_1.isDecision);
         if (!answer && this.#cutOff)
             throw new errors_js_1.UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
@@ -33,9 +35,9 @@ class Waiter {
         return this.#nodes?.at(-1);
     }
     *#rotation() {
-        const { cluster, deadline, signal } = this.#config;
+        const { cluster, signal } = this.#config;
         this.#nodes = cluster.preferredFirst(this.#nodes);
-        const end = Math.max(deadline, performance.now()) + grace / 2;
+        const end = Math.max(this.#until, performance.now()) + grace / 2;
         for (const node of this.#nodes.slice()) {
             signal?.throwIfAborted();
             if (performance.now() > end)
@@ -46,9 +48,9 @@ class Waiter {
         signal?.throwIfAborted();
     }
     async #send(node, replaced = false) {
-        const { cluster, deadline, signal } = this.#config;
+        const { cluster, signal } = this.#config;
         const call = this.#call;
-        const wait = clamp(deadline - performance.now());
+        const wait = clamp(this.#until - performance.now());
         const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
         const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
         call.inDoubt = true;

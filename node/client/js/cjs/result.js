@@ -2,7 +2,6 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.isDecision = void 0;
 exports.resultOf = resultOf;
-exports.heldResult = heldResult;
 exports.degradedResult = degradedResult;
 const protocol_js_1 = require("./protocol.js");
 const never = 2 ** 31 - 1;
@@ -26,11 +25,6 @@ function resultOf(limit, { status, headers, body }) {
         headers,
         body,
     };
-}
-function heldResult(limit, wait) {
-    const retryAfterMs = Math.max(1000, Math.ceil(wait));
-    const headers = { "retry-after": `${Math.ceil(retryAfterMs / 1000)}`, "x-ratelimit-reason": "rate_limited" };
-    return { ...degradedResult(limit, false), reason: "rate_limited", degraded: false, retryAfterMs, headers };
 }
 function degradedResult(limit, allowed) {
     return {

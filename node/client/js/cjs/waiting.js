@@ -27,7 +27,7 @@ function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
     return { bucket: `${limit}\n${bucket}`, tenant, priority, cost: Math.max(1, cost, ...Object.values(amounts ?? {})), deadline };
 }
 async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discard) {
-    const job = scheduler.add(claim, performance.now());
+    const job = scheduler.add(claim);
     let pending;
     let result;
     try {
@@ -35,19 +35,27 @@ async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discar
             signal?.throwIfAborted();
             const { state, wait } = scheduler.check(job, performance.now());
             if (state === "ended")
-                return result ?? (0, result_js_1.heldResult)(limit, wait);
+                return structuredClone(job.denial) ?? (0, result_js_1.degradedResult)(limit, false);
             if (state === "held") {
                 await hold(job, wait, signal);
                 continue;
             }
-            pending = attempt();
+            const probe = state === "probing";
+            pending = attempt(probe);
             result = await outcomeOf(pending, signal, discard);
             pending = undefined;
+            if (probe && result.degraded) {
+                scheduler.denyOverdue(result);
+            }
+            else if (probe && !result.allowed && result.retryAfterMs < Infinity) {
+                scheduler.postpone(job, performance.now(), result);
+                continue;
+            }
             const left = claim.deadline - performance.now();
             if (result.allowed || left <= (result.degraded ? 0 : result.retryAfterMs))
                 return result;
             const delay = withJitter(result.degraded ? outageDelay : result.retryAfterMs);
-            scheduler.retry(job, performance.now(), Math.min(delay, left));
+            scheduler.retry(job, performance.now(), Math.min(delay, left), result);
         }
     }
     finally {

@@ -110,8 +110,8 @@ export class Client {
     const bucket = await pathOf(prefixOf("reserve", limit), key); // takes and reservations share a line
     const call = { ...plain };
     const waiter = new Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
-    const attempt = async () => {
-      const result = await this.#turn(limit, waiter);
+    const attempt = async (/** @type {boolean} */ probe) => {
+      const result = await this.#turn(limit, waiter, probe);
       if (result?.allowed && isGenerated(call.key)) {
         call.inDoubt = false;
         this.#undo.set(result, () => this.#refundLater(call));
@@ -172,8 +172,8 @@ export class Client {
     const queued = queue && newCall();
     const waiter = queued && new Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
     let strict = false;
-    const attempt = async () => {
-      const turn = waiter && (await this.#turn(limit, waiter));
+    const attempt = async (probe = false) => {
+      const turn = waiter && (await this.#turn(limit, waiter, probe));
       if (queued && turn?.allowed) {
         queued.inDoubt = false;
         strict = Boolean(queued.strict);
@@ -318,9 +318,9 @@ export class Client {
     return result;
   }
 
-  /** Returns nothing if no node has queues. Failing open would release all waiters at once. @param {string} limit @param {Waiter} waiter */
-  #turn(limit, waiter) {
-    return waiter.attempt().then((answer) => answer && resultOf(limit, answer), (error) => this.#degrade(limit, error, false));
+  /** Returns nothing if no node has queues. Failing open would release all waiters at once. @param {string} limit @param {Waiter} waiter @param {boolean} probe */
+  #turn(limit, waiter, probe) {
+    return waiter.attempt(probe).then((answer) => answer && resultOf(limit, answer), (error) => this.#degrade(limit, error, false));
   }
 
   /** @param {import("./transport.js").Call} take */

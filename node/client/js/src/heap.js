@@ -1,13 +1,17 @@
 /**
  * @typedef {object} Entry  It is in at most one heap.
- * @property {number} order
+ * @property {number} rank  Compared first.
+ * @property {number} order  Compared next.
  * @property {number} arrival  Breaks ties.
  * @property {Heap<any> | undefined} heap
  * @property {number} index
  */
 
 /** @param {Entry} a @param {Entry} b */
-const precedes = (a, b) => (a.order === b.order ? a.arrival < b.arrival : a.order < b.order);
+function precedes(a, b) {
+  if (a.rank !== b.rank) return a.rank < b.rank;
+  return a.order === b.order ? a.arrival < b.arrival : a.order < b.order;
+}
 
 /** A priority queue from which any entry can be deleted in logarithmic time. @template {Entry} T */
 export class Heap {
@@ -17,6 +21,11 @@ export class Heap {
   /** @returns {T | undefined} */
   get first() {
     return this.#entries[0];
+  }
+
+  /** Returns a copy of the entries, in no particular order. */
+  values() {
+    return this.#entries.slice();
   }
 
   /** @param {T} entry */

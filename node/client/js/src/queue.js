@@ -23,6 +23,7 @@ export class Waiter {
   #call;
   #config;
   #cutOff = false; // a node has held this attempt, so polling would bypass its queue
+  #until = 0; // when this attempt ends
 
   /**
    * @param {Call} call  The plain call. Attempts update its `key`, `strict` and `inDoubt`.
@@ -35,9 +36,13 @@ export class Waiter {
     this.#headers = headersOf(config.queue);
   }
 
-  /** Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer. */
-  async attempt() {
+  /**
+   * Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer.
+   * @param {boolean} probe  Whether to wait for only 1 ms.
+   */
+  async attempt(probe) {
     this.#cutOff = false;
+    this.#until = probe ? performance.now() : this.#config.deadline;
     const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), isDecision);
     if (!answer && this.#cutOff) throw new UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
     return answer;
@@ -49,9 +54,9 @@ export class Waiter {
   }
 
   *#rotation() {
-    const { cluster, deadline, signal } = this.#config;
+    const { cluster, signal } = this.#config;
     this.#nodes = cluster.preferredFirst(this.#nodes);
-    const end = Math.max(deadline, performance.now()) + grace / 2; // even the shortest wait gets past nodes that fail quickly
+    const end = Math.max(this.#until, performance.now()) + grace / 2; // even the shortest wait gets past nodes that fail quickly
     for (const node of this.#nodes.slice()) {
       signal?.throwIfAborted();
       if (performance.now() > end) return;
@@ -63,9 +68,9 @@ export class Waiter {
 
   /** @param {number} node @returns {Promise<Answer>} */
   async #send(node, replaced = false) {
-    const { cluster, deadline, signal } = this.#config;
+    const { cluster, signal } = this.#config;
     const call = this.#call;
-    const wait = clamp(deadline - performance.now());
+    const wait = clamp(this.#until - performance.now());
     const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
     const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
     call.inDoubt = true; // in case the caller cancels

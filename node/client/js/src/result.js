@@ -40,13 +40,6 @@ export function resultOf(limit, { status, headers, body }) {
   };
 }
 
-/** Returns the denial of a queued job that no node has seen. @param {string} limit @param {number} wait  In ms. @returns {Result} */
-export function heldResult(limit, wait) {
-  const retryAfterMs = Math.max(1000, Math.ceil(wait));
-  const headers = { "retry-after": `${Math.ceil(retryAfterMs / 1000)}`, "x-ratelimit-reason": "rate_limited" };
-  return { ...degradedResult(limit, false), reason: "rate_limited", degraded: false, retryAfterMs, headers };
-}
-
 /** @param {string} limit @param {boolean} allowed @returns {Result} */
 export function degradedResult(limit, allowed) {
   return {

@@ -5,12 +5,14 @@ import { Heap } from "./heap.js";
 
 const priorities = ["high", "normal", "low"];
 
-const unsentGrace = 1_000; // ms for which a job that was never sent is held, even beyond its deadline
 const earlyDenial = 1_000; // ms; a job ends at once if its line holds back this much longer than the job can wait
 const longestHold = 5_000; // ms; then a line asks again, because a config edit or a reset may have made room
 const settlementLag = 1_000; // ms that a settlement may need to reach the queue's owner
 const quickestRetry = 20; // ms, during that time
 const grantsPerPlace = 8; // after a denial, so many grants let a line open one more wait
+const recheckEvery = 20; // ms, on average, between two probes that are repeated in the hope that tokens have been freed
+
+/** @typedef {import("./result.js").Result} Result */
 
 /**
  * @typedef {object} Claim
@@ -26,6 +28,7 @@ const lineID = ({ priority, tenant, bucket }) => `${priority}\n${tenant}\n${buck
 
 /** What a heap stores in its entries. */
 class Entry {
+  rank = 0;
   order = 0;
   arrival = 0;
   /** @type {Heap<any> | undefined} */
@@ -35,18 +38,58 @@ class Entry {
 
 /** A take or a reservation, from its arrival until its result. */
 class Job extends Entry {
-  /** @type {"held" | "placed" | "ended"} A placed job may have a wait open. */
+  /** @type {"held" | "placed" | "probing" | "ended"} A placed job may have a wait open, and a probing one a wait of 1 ms. */
   state = "held";
-  sent = false;
+  sent = false; // it has been placed
+  /** @type {Result | undefined} The latest one. */
+  denial;
+  probeAt = 0; // when it may be probed again; 0 if it may be now
+  forecast = Infinity; // the Retry-After of its latest probe
   wake = () => {};
 
-  /** @param {Claim} claim @param {Line} line @param {number} now */
-  constructor({ cost, deadline }, line, now) {
+  /** @param {Claim} claim @param {Line} line */
+  constructor({ cost, deadline }, line) {
     super();
     this.cost = cost;
     this.deadline = deadline;
     this.line = line;
-    this.expires = Math.max(deadline, now + unsentGrace);
+  }
+}
+
+/** A line's entry in the heap of its bucket. */
+class Turn extends Entry {
+  /** @param {Line} line */
+  constructor(line) {
+    super();
+    this.line = line;
+    this.rank = line.tier.rank;
+  }
+}
+
+/** The lines with the same limit or group, keys and queue limit. Only the first job of its first line is probed, so that a probe overtakes nobody. */
+class Bucket extends Entry {
+  /** @type {Heap<Turn>} The lines with held jobs, in the order in which a node would serve them. */
+  lines = new Heap();
+  /** @type {Heap<Job>} The jobs with an open wait, by priority and cost. */
+  open = new Heap();
+  /** @type {Job | undefined} The job that is being probed. It keeps its position in its line. */
+  probe;
+
+  /** @param {string} id */
+  constructor(id) {
+    super();
+    this.id = id;
+  }
+
+  /** The job that is probed next. */
+  get next() {
+    return this.lines.first?.line.held.first;
+  }
+
+  /** Whether an open wait shows that a job would not be granted now: it has a higher priority, or the same one and no higher cost. @param {Job} job */
+  hasWaitAhead({ line: { tier }, cost }) {
+    const open = this.open.first;
+    return open !== undefined && (open.rank < tier.rank || (open.rank === tier.rank && open.cost <= cost));
   }
 }
 
@@ -66,12 +109,21 @@ class Line extends Entry {
   freed = 0; // settlements that no grant has followed yet
   settledAt = -Infinity;
 
-  /** @param {string} id @param {Tier} tier @param {Tenant} tenant */
-  constructor(id, tier, tenant) {
+  /** @param {string} id @param {{tier: Tier, tenant: Tenant, bucket: Bucket}} owners */
+  constructor(id, { tier, tenant, bucket }) {
     super();
     this.id = id;
     this.tier = tier;
     this.tenant = tenant;
+    this.bucket = bucket;
+    this.turn = new Turn(this);
+  }
+
+  /** Returns the delay before the next attempt, which is shorter while a settlement may be on its way. @param {number} delay @param {number} now */
+  shorten(delay, now) {
+    const sinceSettled = now - this.settledAt;
+    if (sinceSettled >= settlementLag) this.freed = 0;
+    return this.freed > 0 ? Math.min(delay, Math.max(sinceSettled, quickestRetry)) : delay;
   }
 }
 
@@ -96,46 +148,60 @@ class Tier {
   first = new Heap();
   /** @type {Heap<Line>} The ready lines with one. */
   further = new Heap();
-  waiting = 0; // its lines with an open wait
   clock = 0; // the latest tag that got a place
 
   /** @param {number} places @param {number} rank  0 is the highest. */
   constructor(places, rank) {
     const further = Math.floor(places / 3);
     const headroom = rank * Math.ceil(places / 12);
+    const forProbes = Math.ceil(places / 24);
+    this.rank = rank;
     // The open waits of each kind, in all tiers, at which this one gets no more.
-    this.maxFirst = Math.max(1, places - further - headroom);
-    this.maxFurther = further - headroom;
-    this.minFirst = Math.floor(Math.ceil(places / 12) / 2); // the lines that may have an open wait even beyond maxFirst
+    this.maxFirst = Math.max(1, places - Math.max(further, forProbes) - headroom);
+    this.maxFurther = further - Math.max(headroom, forProbes);
   }
 
-  /** Gives a line's next job a turn, by start-time fair queueing. A retry is not charged again. @param {Line} line @param {Job} job */
-  enqueue(line, job) {
+  /** Returns the turn of a line's next job, by start-time fair queueing. A retry is not charged again. @param {Line} line @param {Job} job */
+  assignTag(line, job) {
     if (line.tag === undefined) {
       line.tag = Math.max(line.tenant.counter, this.clock);
       line.charged = job.sent ? 0 : job.cost;
       line.tenant.counter = line.tag + line.charged;
     }
-    line.order = line.tag;
-    (line.open === 0 ? this.first : this.further).add(line);
+    return line.tag;
+  }
+
+  /** Uses up a line's tag. @param {Line} line */
+  takeTurn(line) {
+    this.clock = Math.max(this.clock, line.tag ?? 0);
+    line.tag = undefined;
+    line.charged = 0;
   }
 }
 
 export class Scheduler {
+  #places;
   #tiers;
+  /** @type {Map<string, Bucket>} */
+  #buckets = new Map();
   /** @type {Map<string, Line>} */
   #lines = new Map();
-  #open = { first: 0, further: 0 };
+  /** @type {Heap<Bucket>} The buckets for which a probe is due. */
+  #probes = new Heap();
+  /** @type {Map<Bucket, Set<Job>>} The held jobs that have reached their deadline, and wait for a node's decision. */
+  #overdue = new Map();
+  #open = { first: 0, further: 0, probes: 0 };
   #arrivals = 0;
 
-  /** @param {number} places */
-  constructor(places) {
-    this.#tiers = priorities.map((_, rank) => new Tier(places, rank));
+  /** @param {number} maxWaits */
+  constructor(maxWaits) {
+    this.#places = Math.max(2, maxWaits); // one for a wait, and one for probes
+    this.#tiers = priorities.map((_, rank) => new Tier(this.#places, rank));
   }
 
-  /** Puts a job at the end of its line. The caller must call `remove`. @param {Claim} claim @param {number} now */
-  add(claim, now) {
-    const job = new Job(claim, this.#getOrCreate(claim), now);
+  /** Puts a job at the end of its line. The caller must call `remove`. @param {Claim} claim */
+  add(claim) {
+    const job = new Job(claim, this.#getOrCreate(claim));
     job.arrival = ++this.#arrivals;
     job.line.held.add(job);
     this.#update(job.line);
@@ -143,32 +209,37 @@ export class Scheduler {
   }
 
   /**
-   * For a held job, `wait` is the time until the next check. For one that has ended, it is its Retry-After.
+   * For a held job, `wait` is the time until the next check. Once a job has ended, its `denial` is the one to report.
    * @param {Job} job @param {number} now @returns {{state: Job["state"], wait: number}}
    */
   check(job, now) {
-    const { line, expires } = job;
+    const { line, deadline } = job;
     if (job.state !== "held") return { state: job.state, wait: 0 };
-    if (line.denied && line.retryAt - expires > earlyDenial) return { state: "ended", wait: line.retryAt - now };
-    if (now >= expires) return { state: "ended", wait: 0 };
-    if (line.denied && line.held.first === job) { // the first job keeps the line's time
-      if (now < line.askAt) return { state: "held", wait: Math.min(line.askAt, expires) - now };
-      line.denied = undefined;
-      this.#update(line);
+    if (line.denied && (now >= deadline || line.retryAt - deadline > earlyDenial)) {
+      this.#end(job, line.denied.denial);
+      this.#dispatch();
+      return { state: "ended", wait: 0 };
     }
-    return { state: job.state, wait: expires - now };
+    if (now >= deadline) {
+      this.#overdue.set(line.bucket, (this.#overdue.get(line.bucket) ?? new Set()).add(job));
+      this.#update(line);
+      return { state: job.state, wait: Infinity };
+    }
+    if (line.denied && line.held.first !== job) return { state: "held", wait: deadline - now }; // the first job keeps the line's time
+    const until = line.denied ? line.askAt : job.probeAt;
+    if (now < until) return { state: "held", wait: Math.min(until, deadline) - now };
+    line.denied = undefined;
+    job.probeAt = 0;
+    this.#update(line);
+    return { state: job.state, wait: deadline - now };
   }
 
-  /** Returns a denied job to its position, and makes its line hold back. @param {Job} job @param {number} now @param {number} delay */
-  retry(job, now, delay) {
+  /** Returns a denied job to its position, and makes its line hold back. @param {Job} job @param {number} now @param {number} delay @param {Result} denial */
+  retry(job, now, delay, denial) {
     const { line } = job;
-    this.#vacate(line);
-    job.state = "held";
-    job.expires = job.deadline;
-    line.held.add(job);
-    const sinceSettled = now - line.settledAt;
-    if (sinceSettled >= settlementLag) line.freed = 0;
-    if (line.freed > 0) delay = Math.min(delay, Math.max(sinceSettled, quickestRetry));
+    this.#vacate(job);
+    job.denial = denial;
+    delay = line.shorten(delay, now);
     if (!line.denied || line.held.first === job) {
       line.denied = job;
       line.retryAt = now + delay;
@@ -178,43 +249,70 @@ export class Scheduler {
     this.#update(line);
   }
 
+  /** Ends a probe that a node has denied. The denial also ends the overdue jobs behind it. @param {Job} job @param {number} now @param {Result} denial */
+  postpone(job, now, denial) {
+    const { line } = job;
+    this.#vacate(job);
+    job.denial = denial;
+    job.probeAt = now + line.shorten(this.#probeDelay(job, denial.retryAfterMs), now);
+    job.forecast = denial.retryAfterMs;
+
+    const behind = line.bucket.next === job ? [...(this.#overdue.get(line.bucket) ?? [])] : []; // a job may have arrived ahead of it
+    // A settlement may yet free tokens for a job that its forecast rules out, so it leaves early only to let a cheaper one try.
+    const left = job.deadline - now;
+    const leaves = left <= 0 || (job.forecast - left > earlyDenial && behind.some(({ cost }) => cost < job.cost));
+    for (const other of behind) {
+      if (!leaves || other.cost >= job.cost) this.#end(other, denial);
+    }
+    if (leaves) this.#end(job);
+    else this.#file(line);
+    this.#dispatch();
+  }
+
+  /** Ends all overdue jobs after a probe has reached no node, because their own probes could take a timeout each. @param {Result} denial */
+  denyOverdue(denial) {
+    for (const jobs of this.#overdue.values()) {
+      for (const job of jobs) this.#end(job, denial);
+    }
+    this.#dispatch();
+  }
+
   /** Ends a job in any state. @param {Job} job @param {boolean} granted */
   remove(job, granted) {
     const { line } = job;
     if (job.state === "ended") return;
-    if (job.state === "placed") this.#vacate(line);
-    else line.held.delete(job);
-    job.state = "ended";
-    if (line.denied === job) line.denied = undefined; // the next job may cost less
+    if (granted && job.state === "probing") line.tier.takeTurn(line);
     if (granted) {
       line.window += 1 / grantsPerPlace;
       line.freed = Math.max(0, line.freed - 1);
     }
-    this.#update(line);
+    this.#end(job);
+    this.#dispatch();
   }
 
-  /** Resumes the lines that a settlement may have made room for: the tenant's most urgent one, and the reservation's own. @param {Claim} claim @param {number} now */
+  /**
+   * Resumes the lines that a settlement may have made room for: the tenant's most urgent one, the first of the reservation's bucket, and its own.
+   * @param {Claim} claim @param {number} now
+   */
   settled(claim, now) {
     const urgent = this.#tiers.map(({ tenants }) => tenants.get(claim.tenant)?.holdingBack.first).find(Boolean);
-    for (const line of new Set([urgent, this.#lines.get(lineID(claim))])) {
+    for (const line of new Set([urgent, this.#buckets.get(claim.bucket)?.next?.line, this.#lines.get(lineID(claim))])) {
       if (!line) continue;
       line.freed++;
       line.settledAt = now;
       line.denied = undefined;
-      this.#update(line);
+      if (line.held.first) line.held.first.probeAt = 0;
+      this.#file(line);
     }
+    this.#dispatch();
   }
 
   /** Ends all jobs that have no place. */
   endHeld() {
     for (const line of this.#lines.values()) {
-      for (let job = line.held.first; job; job = line.held.first) {
-        line.held.delete(job);
-        job.state = "ended";
-        job.wake();
+      for (const job of line.held.values()) {
+        if (job.state === "held") this.#end(job);
       }
-      line.denied = undefined;
-      this.#file(line);
     }
   }
 
@@ -225,76 +323,156 @@ export class Scheduler {
     if (known) return known;
     const tier = this.#tiers[priorities.indexOf(claim.priority)];
     const tenant = tier.tenants.get(claim.tenant) ?? new Tenant(claim.tenant);
-    const line = new Line(id, tier, tenant);
+    const bucket = this.#buckets.get(claim.bucket) ?? new Bucket(claim.bucket);
+    const line = new Line(id, { tier, tenant, bucket });
     tenant.lines++;
     tier.tenants.set(tenant.name, tenant);
+    this.#buckets.set(bucket.id, bucket);
     this.#lines.set(id, line);
     return line;
   }
 
   /** @param {Line} line */
-  #drop({ id, tier, tenant }) {
+  #drop({ id, tier, tenant, bucket }) {
     this.#lines.delete(id);
     tenant.lines--;
     if (tenant.lines === 0) tier.tenants.delete(tenant.name);
+    if (!bucket.lines.first && !bucket.open.first) this.#buckets.delete(bucket.id);
   }
 
-  /** Follows a change to a line, and hands out the free places. @param {Line} changed */
+  /** @param {Job} job @param {Job["state"]} state */
+  #setState(job, state) {
+    const overdue = this.#overdue.get(job.line.bucket);
+    overdue?.delete(job);
+    if (overdue?.size === 0) this.#overdue.delete(job.line.bucket);
+    job.state = state;
+    job.wake();
+  }
+
+  /** @param {Job} job */
+  #end(job, denial = job.denial) {
+    const { line } = job;
+    this.#vacate(job);
+    line.held.delete(job);
+    job.denial = denial;
+    this.#setState(job, "ended");
+    if (line.denied === job) line.denied = undefined; // the next job may cost less
+    this.#file(line);
+  }
+
+  /** Follows a change to a line. @param {Line} changed */
   #update(changed) {
     this.#file(changed);
-    for (const tier of this.#tiers) {
-      for (let line = this.#nextOf(tier); line; line = this.#nextOf(tier)) this.#place(line);
+    this.#dispatch();
+  }
+
+  /** Hands out the free places: to waits in order of priority, and then to probes. */
+  #dispatch() {
+    while (this.#open.first + this.#open.further + this.#open.probes < this.#places) {
+      const line = this.#nextLine();
+      const job = this.#probes.first?.next;
+      if (line) this.#place(line);
+      else if (job) this.#startProbe(job);
+      else return;
     }
   }
 
-  /** Puts a line where its state belongs. @param {Line} line */
+  /** Puts a line and its bucket where their states belong. @param {Line} line */
   #file(line) {
+    const { tier, turn, bucket } = line;
     line.heap?.delete(line);
+    turn.heap?.delete(turn);
     const job = line.held.first;
-    if (!job) {
+    if (job) {
+      line.order = tier.assignTag(line, job);
+      turn.order = line.order + job.cost;
+      line.arrival = turn.arrival = job.arrival;
+      bucket.lines.add(turn);
+      if (line.denied) {
+        line.order = 0;
+        line.tenant.holdingBack.add(line);
+        job.wake();
+      } else if (bucket.probe?.line !== line && line.open + 1 <= line.window) {
+        (line.open === 0 ? tier.first : tier.further).add(line);
+      }
+    } else {
       line.tenant.counter -= line.charged;
       line.tag = undefined;
       line.charged = 0;
       if (line.open === 0) this.#drop(line);
-      return;
     }
-    line.arrival = job.arrival;
-    if (line.denied) {
-      line.order = 0;
-      line.tenant.holdingBack.add(line);
-      job.wake();
-    } else if (line.open + 1 <= line.window) {
-      line.tier.enqueue(line, job);
-    }
+    this.#fileProbe(bucket);
   }
 
-  /** No line gets a further wait while another lacks its first, or it could keep its place forever. @param {Tier} tier */
-  #nextOf({ first, further, maxFirst, maxFurther, waiting, minFirst }) {
-    const bound = waiting < minFirst ? this.#tiers[0].maxFirst : maxFirst;
-    if (first.first) return this.#open.first < bound ? first.first : undefined;
-    return this.#open.further < maxFurther ? further.first : undefined;
+  /** Within a priority, first probes precede repeated ones, and then the earliest deadline goes first. @param {Bucket} bucket */
+  #fileProbe(bucket) {
+    bucket.heap?.delete(bucket);
+    const job = bucket.next;
+    if (!job || bucket.probe) return;
+    const { line } = job;
+    const overdue = this.#overdue.has(bucket);
+    const futile = line.open > 0 || line.denied || job.probeAt > 0 || bucket.hasWaitAhead(job);
+    if (futile && !overdue) return;
+    bucket.rank = 2 * line.tier.rank + (job.denial ? 1 : 0);
+    bucket.order = overdue ? -Infinity : job.deadline;
+    bucket.arrival = job.arrival;
+    this.#probes.add(bucket);
+  }
+
+  /**
+   * Retry-After is only a forecast: a settlement can free tokens sooner, and other callers can take them first. So it is followed only while it keeps
+   * shrinking. Otherwise the delay grows with the number of buckets, which bounds the rate of probes.
+   * @param {Job} job @param {number} retryAfter
+   */
+  #probeDelay(job, retryAfter) {
+    const delay = Math.max(Math.min(retryAfter, longestHold), this.#buckets.size * recheckEvery);
+    return retryAfter < job.forecast / 2 ? Math.min(delay, retryAfter) : delay;
+  }
+
+  /** No line gets a further wait while another of its priority lacks its first, or it could keep its place forever. */
+  #nextLine() {
+    for (const { first, further, maxFirst, maxFurther } of this.#tiers) {
+      if (first.first && this.#open.first < maxFirst) return first.first;
+      if (!first.first && further.first && this.#open.further < maxFurther) return further.first;
+    }
   }
 
   /** @param {Line} line */
   #place(line) {
     const job = /** @type {Job} */ (line.held.first);
     line.held.delete(job);
-    job.state = "placed";
+    job.rank = line.tier.rank;
+    job.order = job.cost;
+    line.bucket.open.add(job);
     job.sent = true;
-    job.wake();
-    line.tier.clock = Math.max(line.tier.clock, line.order);
-    line.tag = undefined;
-    line.charged = 0;
+    this.#setState(job, "placed");
+    line.tier.takeTurn(line);
     this.#open[line.open === 0 ? "first" : "further"]++;
-    if (line.open === 0) line.tier.waiting++;
     line.open++;
     this.#file(line);
   }
 
-  /** @param {Line} line */
-  #vacate(line) {
-    line.open--;
-    if (line.open === 0) line.tier.waiting--;
-    this.#open[line.open === 0 ? "first" : "further"]--;
+  /** @param {Job} job */
+  #startProbe(job) {
+    job.line.bucket.probe = job;
+    this.#open.probes++;
+    this.#setState(job, "probing");
+    this.#file(job.line);
+  }
+
+  /** Frees a job's place, if it has one, and holds the job at its original position. @param {Job} job */
+  #vacate(job) {
+    const { line } = job;
+    if (job.state === "probing") {
+      line.bucket.probe = undefined;
+      this.#open.probes--;
+    } else if (job.state === "placed") {
+      line.bucket.open.delete(job);
+      job.rank = job.order = 0;
+      line.held.add(job);
+      line.open--;
+      this.#open[line.open === 0 ? "first" : "further"]--;
+    }
+    job.state = "held";
   }
 }

@@ -1,4 +1,4 @@
-import { heldResult } from "./result.js";
+import { degradedResult } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
 
 /**
@@ -43,12 +43,12 @@ export function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
 
 /**
  * Like `repeat`, for a queued job. Each attempt needs a place from the scheduler, and outages are retried.
- * @param {() => Promise<Result>} attempt
+ * @param {(probe: boolean) => Promise<Result>} attempt
  * @param {{scheduler: Scheduler, limit: string, claim: Claim, signal?: AbortSignal}} options
  * @param {(late: Result) => void} discard
  */
 export async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discard) {
-  const job = scheduler.add(claim, performance.now());
+  const job = scheduler.add(claim);
   /** @type {Promise<Result> | undefined} The attempt in progress. */
   let pending;
   /** @type {Result | undefined} The latest one. */
@@ -57,18 +57,25 @@ export async function repeatInLine(attempt, { scheduler, limit, claim, signal },
     for (;;) {
       signal?.throwIfAborted();
       const { state, wait } = scheduler.check(job, performance.now());
-      if (state === "ended") return result ?? heldResult(limit, wait);
+      if (state === "ended") return structuredClone(job.denial) ?? degradedResult(limit, false); // other jobs may end with it too
       if (state === "held") {
         await hold(job, wait, signal);
         continue;
       }
-      pending = attempt();
+      const probe = state === "probing";
+      pending = attempt(probe);
       result = await outcomeOf(pending, signal, discard);
       pending = undefined;
+      if (probe && result.degraded) {
+        scheduler.denyOverdue(result);
+      } else if (probe && !result.allowed && result.retryAfterMs < Infinity) {
+        scheduler.postpone(job, performance.now(), result);
+        continue;
+      }
       const left = claim.deadline - performance.now();
       if (result.allowed || left <= (result.degraded ? 0 : result.retryAfterMs)) return result;
       const delay = withJitter(result.degraded ? outageDelay : result.retryAfterMs);
-      scheduler.retry(job, performance.now(), Math.min(delay, left));
+      scheduler.retry(job, performance.now(), Math.min(delay, left), result);
     }
   } finally {
     const remove = () => scheduler.remove(job, Boolean(result?.allowed));

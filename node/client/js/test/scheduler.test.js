@@ -7,9 +7,32 @@ import { FakeClient } from "openclaw-edge/testing";
 import { Scheduler } from "../src/scheduler.js";
 
 const claim = (tenant, priority = "normal", cost = 1) => ({ bucket: "", tenant, priority, cost, deadline: Infinity });
-const arrive = (scheduler, count, job) => Array.from({ length: count }, () => Object.assign(scheduler.add(job, 0), { tenant: job.tenant }));
+const arrive = (scheduler, count, job) => Array.from({ length: count }, () => Object.assign(scheduler.add(job), { tenant: job.tenant }));
 const placed = (jobs) => jobs.flatMap(({ state }, at) => (state === "placed" ? [at] : []));
 const granted = { status: 200, headers: {}, text: '{"allowed": true, "id": "r"}' };
+
+const states = (jobs) => jobs.map(({ state }) => state);
+
+/** Adds a job for a key at time 0. */
+function arriveAt(scheduler, bucket, fields) {
+  const job = scheduler.add({ ...claim(""), bucket, ...fields });
+  scheduler.check(job, 0);
+  return job;
+}
+
+/** Returns a scheduler whose only place for a wait is taken. */
+function fullScheduler() {
+  const scheduler = new Scheduler(1);
+  arriveAt(scheduler, "other");
+  return scheduler;
+}
+
+/** Denies probes until none is due, and returns their number. */
+function denyProbes(scheduler, jobs, retryAfterMs) {
+  let count = 0;
+  for (let job; (job = jobs.find(({ state }) => state === "probing")); count++) scheduler.postpone(job, 0, { retryAfterMs });
+  return count;
+}
 
 /** Returns a client whose only node is a function. */
 function clientOf(send, config) {
@@ -17,7 +40,7 @@ function clientOf(send, config) {
 }
 
 test("each priority leaves places for the next", () => {
-  for (const [places, want] of [[96, [64, 80, 96]], [3, [1, 1, 3]], [1, [1, 1, 1]]]) {
+  for (const [places, want] of [[96, [64, 80, 92]], [3, [1, 1, 2]], [1, [1, 1, 1]]]) {
     const got = ["low", "normal", "high"].map((priority) => {
       const scheduler = new Scheduler(places);
       return placed(Array.from({ length: 100 }, (_, tenant) => arrive(scheduler, 100, claim(`${tenant}`, priority))).flat()).length;
@@ -26,15 +49,9 @@ test("each priority leaves places for the next", () => {
   }
 });
 
-test("a lower priority keeps some places", () => {
-  const scheduler = new Scheduler(96);
-  const got = ["normal", "low", "high"].map((priority) => placed(Array.from({ length: 100 }, (_, tenant) => scheduler.add(claim(`${tenant}`, priority), 0))).length);
-  assert.deepEqual(got, [56, 4, 4]);
-});
-
 test("a line asks again before a long Retry-After", () => {
   const scheduler = new Scheduler(96);
-  const job = scheduler.add(claim("acme"), 0);
+  const job = scheduler.add(claim("acme"));
   scheduler.retry(job, 0, 1_800_000);
   assert.equal(scheduler.check(job, 0).wait, 5_000);
   assert.equal(scheduler.check(job, 5_000).state, "placed");
@@ -62,6 +79,7 @@ test("tenants share a place by cost", () => {
   const served = { small: 0, large: 0, late: 0 };
   for (let i = 0; i < 80; i++) {
     if (i === 55) jobs.push(...arrive(scheduler, 100, claim("late")));
+    denyProbes(scheduler, jobs, 1_000);
     const job = jobs[placed(jobs)[0]];
     served[job.tenant] += job.cost;
     scheduler.remove(job, true);
@@ -84,22 +102,78 @@ test("a denied line sends only its first job", () => {
   assert.equal(scheduler.check(jobs[0], 1_000).wait, 20);
 });
 
-test("held jobs end without a request, and share one listener of their signal", async () => {
-  for (const how of ["deadline", "cancel", "close"]) {
-    const grants = [];
-    const client = clientOf(() => new Promise((resolve) => grants.push(resolve)), { maxWaits: 1 });
+test("each of 10,000 keys is probed once, within maxWaits", () => {
+  const scheduler = new Scheduler(96);
+  const jobs = Array.from({ length: 10_000 }, (_, key) => arriveAt(scheduler, `${key}`));
+  const urgent = arriveAt(scheduler, "urgent", { deadline: 60_000 });
+  assert.deepEqual(["placed", "probing"].map((want) => jobs.filter(({ state }) => state === want).length), [56, 40]);
+  scheduler.remove(jobs[56], true);
+  assert.equal(urgent.state, "probing");
+  assert.equal(denyProbes(scheduler, [urgent, ...jobs], 1_800_000), 10_000 - 56);
+  assert.equal(scheduler.check(jobs[57], 0).wait, 200_000);
+});
+
+test("probes follow Retry-After only while it shrinks", () => {
+  const scheduler = fullScheduler();
+  const job = arriveAt(scheduler, "k");
+  for (const [retryAfter, want] of [[60_000, 5_000], [10, 10], [10, 40], [1, 1]]) {
+    denyProbes(scheduler, [job], retryAfter);
+    assert.equal(scheduler.check(job, 0).wait, want);
+    scheduler.check(job, want);
+  }
+  denyProbes(scheduler, [job], 60_000);
+  scheduler.settled({ ...claim("another tenant", "low"), bucket: "k" }, 0);
+  assert.equal(job.state, "probing");
+});
+
+test("only a job that could be next is probed", () => {
+  const scheduler = new Scheduler(1);
+  const jobs = [claim("open", "normal", 5), claim("low", "low"), claim("equal", "normal", 5)].map((job) => scheduler.add(job));
+  assert.deepEqual(states(jobs), ["placed", "held", "held"]);
+  jobs.push(scheduler.add(claim("cheaper")));
+  assert.deepEqual(states(jobs), ["placed", "held", "held", "probing"]);
+});
+
+test("an overdue job gets the denial of the job ahead", () => {
+  // After a Retry-After of an hour, the first job will hardly be granted, so the cheaper one may try.
+  for (const [retryAfterMs, want] of [[1_000, ["held", "ended", "ended"]], [3_600_000, ["ended", "ended", "probing"]]]) {
+    const scheduler = fullScheduler();
+    const jobs = [arriveAt(scheduler, "k", { priority: "high", cost: 5, deadline: 60_000 })];
+    denyProbes(scheduler, jobs, 60_000);
+    jobs.push(arriveAt(scheduler, "k", { priority: "high", cost: 5, deadline: 0 }), arriveAt(scheduler, "k", { priority: "low", deadline: 0 }));
+    assert.deepEqual(states(jobs), ["probing", "held", "held"]);
+    scheduler.postpone(jobs[0], 0, { retryAfterMs });
+    assert.deepEqual(states(jobs), want);
+    assert.deepEqual(jobs[1].denial, { retryAfterMs });
+  }
+});
+
+test("an outage ends all overdue jobs", () => {
+  const scheduler = fullScheduler();
+  const jobs = [0, 0, 0, Infinity].map((deadline, key) => arriveAt(scheduler, `${key}`, { deadline }));
+  scheduler.denyOverdue({ degraded: true });
+  assert.deepEqual(states(jobs), ["probing", "ended", "ended", "held"]);
+});
+
+test("held jobs are rate limited only by a node, and share one listener of their signal", async () => {
+  const denied = { status: 429, headers: {}, text: '{"allowed": false, "retry_after_ms": 1000}' };
+  const starting = { status: 503, headers: {}, text: '{"detail": "nothing was counted"}' };
+  for (const [how, want, wantCalls] of [["deadline", "rate_limited", 2], ["outage", "degraded", 2], ["cancel", "AbortError", 1], ["close", "degraded", 1]]) {
+    const answers = [];
+    const client = clientOf(() => new Promise((resolve) => answers.push(resolve)), { maxWaits: 1, onError() {} });
     const first = client.wait("l", "k", { queue: {}, maxWait: Infinity });
     const stop = new AbortController();
-    const options = { queue: {}, maxWait: how === "deadline" ? 0 : Infinity, signal: stop.signal };
-    const held = Array.from({ length: 100 }, () => client.wait("l", "k", options).then(({ reason, degraded }) => degraded || reason, ({ name }) => name));
+    const options = { queue: {}, maxWait: wantCalls === 2 ? 0 : Infinity, signal: stop.signal };
+    const held = Array.from({ length: 100 }, () => client.wait("l", "k", options).then(({ reason, degraded }) => (degraded ? "degraded" : reason), ({ name }) => name));
     await turn();
-    assert.ok(getEventListeners(stop.signal, "abort").length <= 1);
+    assert.ok(getEventListeners(stop.signal, "abort").length <= wantCalls);
     if (how === "cancel") stop.abort();
     if (how === "close") await client.close();
-    assert.deepEqual(new Set(await Promise.all(held)), new Set([how === "cancel" ? "AbortError" : "rate_limited"]));
-    grants[0](granted);
+    answers[1]?.(how === "outage" ? starting : denied);
+    assert.deepEqual(new Set(await Promise.all(held)), new Set([want]));
+    answers[0](granted);
     await first;
-    assert.equal(grants.length, 1);
+    assert.equal(answers.length, wantCalls);
   }
 });
 

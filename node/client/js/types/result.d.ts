@@ -42,7 +42,5 @@ export type Result = {
 export declare const isDecision: (body: any, status: number) => boolean;
 /** @param {string} limit @param {import("./cluster.js").Answer} answer @returns {Result} */
 export declare function resultOf(limit: string, { status, headers, body }: import("./cluster.js").Answer): Result;
-/** Returns the denial of a queued job that no node has seen. @param {string} limit @param {number} wait  In ms. @returns {Result} */
-export declare function heldResult(limit: string, wait: number): Result;
 /** @param {string} limit @param {boolean} allowed @returns {Result} */
 export declare function degradedResult(limit: string, allowed: boolean): Result;

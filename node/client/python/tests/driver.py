@@ -38,8 +38,8 @@ class ScopeThread(threading.Thread):
         self.queued.wait()
 
 
-def add_and_tell(scheduler: Scheduler, job: Job, now: float, add: Callable[..., None] = Scheduler.add) -> None:
-    add(scheduler, job, now)
+def add_and_tell(scheduler: Scheduler, job: Job, add: Callable[[Scheduler, Job], None] = Scheduler.add) -> None:
+    add(scheduler, job)
     if isinstance(thread := threading.current_thread(), ScopeThread):
         thread.queued.set()
 

@@ -6,18 +6,20 @@ from collections import Counter
 
 import pytest
 
-from openclaw_edge import AsyncClient
-from openclaw_edge._failover import Response
+from openclaw_edge import AsyncClient, Result
+from openclaw_edge._failover import Failure, Response
 from openclaw_edge._scheduler import Job, LineID, Scheduler
 from openclaw_edge.testing import FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1"})
+DENIED = Response(429, {}, {"allowed": False, "retry_after_ms": 1000})
+DENIAL = Result(False, retry_after=1)
 
 
 def arrive(scheduler, count, tenant, priority="normal", cost=1):
     jobs = [Job(LineID(priority, tenant, ""), cost, math.inf, lambda: None) for _ in range(count)]
     for job in jobs:
-        scheduler.add(job, 0)
+        scheduler.add(job)
     return jobs
 
 
@@ -25,7 +27,36 @@ def placed(jobs):
     return [at for at, job in enumerate(jobs) if job.state == "placed"]
 
 
-@pytest.mark.parametrize(("places", "want"), [(96, [64, 80, 96]), (3, [1, 1, 3]), (1, [1, 1, 1])])
+def states(jobs: list[Job]) -> list[str]:
+    return [job.state for job in jobs]
+
+
+def arrive_at(scheduler: Scheduler, key: str, priority: str = "normal", cost: int = 1, deadline: float = math.inf) -> Job:
+    """Adds a job for a key at time 0."""
+    job = Job(LineID(priority, "", key), cost, deadline, lambda: None)
+    scheduler.add(job)
+    scheduler.check(job, 0)
+    return job
+
+
+def full_scheduler() -> Scheduler:
+    """Returns a scheduler whose only place for a wait is taken."""
+    scheduler = Scheduler(1)
+    arrive_at(scheduler, "other")
+    return scheduler
+
+
+def deny_probes(scheduler: Scheduler, jobs: list[Job], retry_after: float) -> int:
+    """Denies probes until none is due, and returns their number."""
+    count = 0
+    while probing := [job for job in jobs if job.state == "probing"]:
+        for job in probing:
+            scheduler.postpone(job, 0, Result(False, retry_after=retry_after))
+        count += len(probing)
+    return count
+
+
+@pytest.mark.parametrize(("places", "want"), [(96, [64, 80, 92]), (3, [1, 1, 2]), (1, [1, 1, 1])])
 def test_each_priority_leaves_places_for_the_next(places, want):
     for priority, count in zip(("low", "normal", "high"), want, strict=True):
         scheduler = Scheduler(places)
@@ -38,6 +69,7 @@ def test_tenants_share_a_place_by_cost():
     for turn in range(80):
         if turn == 55:
             jobs += arrive(scheduler, 100, "late")
+        deny_probes(scheduler, jobs, 1)
         job = jobs[placed(jobs)[0]]
         served[job.line_id.tenant] += job.cost
         scheduler.remove(job, granted=True)
@@ -48,30 +80,83 @@ def test_denied_line_sends_only_its_first_job():
     scheduler = Scheduler(96)
     jobs = arrive(scheduler, 3, "acme")
     for job in reversed(jobs):
-        scheduler.retry(job, 0, 1)
+        scheduler.retry(job, 0, 1, DENIAL)
     jobs += arrive(scheduler, 1, "globex")
     assert placed(jobs) == [3]
     scheduler.check(jobs[0], 1)
     assert placed(jobs) == [0, 3]
-    scheduler.retry(jobs[0], 1, 1)
+    scheduler.retry(jobs[0], 1, 1, DENIAL)
     scheduler.settled(LineID("low", "acme", ""), 1)
     assert placed(jobs) == [0, 3]
-    scheduler.retry(jobs[0], 1, 1)
+    scheduler.retry(jobs[0], 1, 1, DENIAL)
     assert scheduler.check(jobs[0], 1) == ("held", pytest.approx(0.02))
 
 
-@pytest.mark.parametrize("how", ["deadline", "cancel", "close"])
-def test_held_job_ends_without_a_request(how):
+def test_each_of_10000_keys_is_probed_once_within_max_waits() -> None:
+    scheduler = Scheduler(96)
+    jobs = [arrive_at(scheduler, str(key)) for key in range(10_000)]
+    urgent = arrive_at(scheduler, "urgent", deadline=60)
+    assert Counter(states(jobs)) == {"placed": 56, "probing": 40, "held": 10_000 - 96}
+    scheduler.remove(jobs[56], granted=True)
+    assert urgent.state == "probing"
+    assert deny_probes(scheduler, [urgent, *jobs], 1800) == 10_000 - 56
+    assert scheduler.check(jobs[57], 0) == ("held", 200)
+
+
+def test_probes_follow_retry_after_only_while_it_shrinks() -> None:
+    scheduler = full_scheduler()
+    job = arrive_at(scheduler, "k")
+    for retry_after, want in ((60, 5), (0.01, 0.01), (0.01, 0.04), (0.001, 0.001)):
+        deny_probes(scheduler, [job], retry_after)
+        assert scheduler.check(job, 0) == ("held", want)
+        scheduler.check(job, want)
+    deny_probes(scheduler, [job], 60)
+    scheduler.settled(LineID("low", "another tenant", "k"), 0)
+    assert job.state == "probing"
+
+
+def test_only_a_job_that_could_be_next_is_probed() -> None:
+    scheduler = Scheduler(1)
+    jobs = arrive(scheduler, 1, "open", cost=5) + arrive(scheduler, 1, "low", "low") + arrive(scheduler, 1, "equal", cost=5)
+    assert states(jobs) == ["placed", "held", "held"]
+    jobs += arrive(scheduler, 1, "cheaper")
+    assert states(jobs) == ["placed", "held", "held", "probing"]
+
+
+# After a Retry-After of an hour, the first job will hardly be granted, so the cheaper one may try.
+@pytest.mark.parametrize(("retry_after", "want"), [(1, ["held", "ended", "ended"]), (3600, ["ended", "ended", "probing"])])
+def test_overdue_job_gets_the_denial_of_the_job_ahead(retry_after: float, want: list[str]) -> None:
+    scheduler, denial = full_scheduler(), Result(False, retry_after=retry_after)
+    jobs = [arrive_at(scheduler, "k", "high", cost=5, deadline=60)]
+    deny_probes(scheduler, jobs, 60)
+    jobs += [arrive_at(scheduler, "k", "high", cost=5, deadline=0), arrive_at(scheduler, "k", "low", deadline=0)]
+    assert states(jobs) == ["probing", "held", "held"]
+    scheduler.postpone(jobs[0], 0, denial)
+    assert states(jobs) == want
+    assert jobs[1].denial is denial
+
+
+def test_outage_ends_all_overdue_jobs() -> None:
+    scheduler = full_scheduler()
+    jobs = [arrive_at(scheduler, str(key), deadline=deadline) for key, deadline in enumerate((0, 0, 0, math.inf))]
+    scheduler.deny_overdue(DENIAL)
+    assert states(jobs) == ["probing", "ended", "ended", "held"]
+
+
+@pytest.mark.parametrize(("how", "calls"), [("deadline", 2), ("outage", 2), ("cancel", 1), ("close", 1)])
+def test_held_job_is_rate_limited_only_by_a_node(how, calls):
     async def main():
         client, grant, sent = AsyncClient("http://node.invalid", on_failure="open", max_waits=1), asyncio.Event(), []
 
         async def send(step):
             sent.append(step)
+            if len(sent) > 1:
+                return Failure("refused", sent=False) if how == "outage" else DENIED
             await grant.wait()
             return GRANTED
 
         client._send = send
-        timeouts = (math.inf, 0 if how == "deadline" else math.inf)
+        timeouts = (math.inf, 0 if calls == 2 else math.inf)
         first, held = (asyncio.create_task(client.wait("l", "k", timeout=timeout, queue={})) for timeout in timeouts)
         await asyncio.sleep(0)
         if how == "close":
@@ -81,10 +166,11 @@ def test_held_job_ends_without_a_request(how):
             await asyncio.wait([held])
         else:
             result = await held
-            assert (result.allowed, result.reason, result.degraded) == (False, "rate_limited", False)
+            want = ("rate_limited", False) if how == "deadline" else (None, True)
+            assert (result.allowed, result.reason, result.degraded) == (False, *want)
         grant.set()
         assert await first
-        assert (len(sent), client._cluster.backlog.busy) == (1, False)
+        assert (len(sent), client._cluster.backlog.busy) == (calls, False)
 
     asyncio.run(main())
 
@@ -123,15 +209,9 @@ def test_fake_records_reports_which_need_a_number():
     assert client.calls == [FakeCall("report", "l", "k", {"remaining": "-5"})]
 
 
-def test_a_lower_priority_keeps_some_places():
-    scheduler = Scheduler(96)
-    tiers = [[arrive(scheduler, 1, str(tenant), priority)[0] for tenant in range(100)] for priority in ("normal", "low", "high")]
-    assert [len(placed(jobs)) for jobs in tiers] == [56, 4, 4]
-
-
 def test_a_line_asks_again_before_a_long_retry_after():
     scheduler = Scheduler(96)
     [job] = arrive(scheduler, 1, "acme")
-    scheduler.retry(job, 0, 1800)
+    scheduler.retry(job, 0, 1800, DENIAL)
     assert scheduler.check(job, 0) == ("held", 5)
     assert scheduler.check(job, 5)[0] == "placed"

@@ -22,10 +22,17 @@ class Heap(Generic[T]):
         heapq.heappush(self._entries, (order, serial))
 
     def remove(self, value: T) -> None:
+        """Does nothing if the value is absent."""
+        if value not in self._serials:
+            return
         del self._values[self._serials.pop(value)]
         if len(self._entries) > 2 * len(self._values):
             self._entries = [entry for entry in self._entries if entry[1] in self._values]
             heapq.heapify(self._entries)
+
+    def values(self) -> list[T]:
+        """Returns a copy, in no particular order."""
+        return list(self._serials)
 
     def first(self) -> T | None:
         while self._entries and self._entries[0][1] not in self._values:

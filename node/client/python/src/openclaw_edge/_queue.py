@@ -6,6 +6,7 @@ import re
 import time
 from collections import deque
 from collections.abc import Iterable, Mapping
+from copy import deepcopy
 from dataclasses import replace
 from typing import SupportsFloat
 
@@ -54,13 +55,6 @@ def cost_of(cost: int | None, amounts: Amounts | None) -> float:
     return max(amount for amount in (1, cost, *(amounts or {}).values()) if isinstance(amount, int))
 
 
-def _held_denial(limit: str, seconds: float) -> Result:
-    """Returns the result of a job that no node has seen."""
-    seconds = max(1.0, seconds)
-    headers = {"Retry-After": str(math.ceil(seconds)), "X-RateLimit-Reason": "rate_limited"}
-    return Result(False, reason="rate_limited", limit=limit, retry_after=seconds, headers=headers)
-
-
 class Waiter:
     """A take or reservation that waits for its turn. It never fails open, which would release all waiters at once."""
 
@@ -73,6 +67,7 @@ class Waiter:
         self._scheduler: Scheduler  # of the process or loop that waits
         self._nodes = deque(cluster.nodes)  # the next to ask is first
         self._older: dict[Node, float] = {}  # nodes without queues, and when to ask them again
+        self._outage = ""  # why no node answered, the last time that none did
 
     def wait(self, timeout: float | None, cost: float, amounts: Iterable[str] = ()) -> Steps[Result]:
         """`amounts` are the names in a reservation's estimate."""
@@ -80,9 +75,11 @@ class Waiter:
         self._scheduler = self._cluster.locals.current().scheduler
         wakeup, result = Wakeup(), None
         job = Job(self._line, cost, math.inf if timeout is None else time.monotonic() + timeout, wakeup.wake)
-        self._scheduler.add(job, time.monotonic())
+        self._scheduler.add(job)
         try:
             result = yield from self._retry(job, wakeup)
+            if result.degraded and self._outage:
+                self._cluster.complain(f"queued requests are rejected: {self._outage}")
             return result
         finally:
             self._scheduler.remove(job, granted=bool(result))
@@ -99,29 +96,33 @@ class Waiter:
         self._scheduler.settled(self._line, time.monotonic())
 
     def _retry(self, job: Job, wakeup: Wakeup) -> Steps[Result]:
-        result, outage = None, ""  # of the latest attempt
         while True:
             state, seconds = self._scheduler.check(job, time.monotonic())
             if state == "ended":
-                break
+                return self._degraded() if job.denial is None else deepcopy(job.denial)  # other jobs may end with it too
             if state == "held":
                 yield Hold(wakeup, seconds)
                 continue
+            probe = state == "probing"
             try:
-                result = yield from self._attempt(job.deadline)
+                result = yield from self._attempt(time.monotonic() if probe else job.deadline)
+                if probe and not result.allowed and result.retry_after is not None:
+                    self._scheduler.postpone(job, time.monotonic(), result)
+                    continue
                 delay = _calls.retry_delay(result, job.deadline)
             except UnavailableError as error:
-                result, outage = Result(False, degraded=True, limit=self._limit, retry_after=1.0), str(error)
+                result = self._degraded()
+                if probe:
+                    self._scheduler.deny_overdue(result)
                 left = job.deadline - time.monotonic()
                 delay = min(left, random.uniform(OUTAGE_SECONDS / 5, OUTAGE_SECONDS)) if left > 0 else None
+                self._outage = str(error)
             if delay is None:
-                break
-            self._scheduler.retry(job, time.monotonic(), delay)
-        if result is None:
-            return _held_denial(self._limit, seconds)
-        if result.degraded:
-            self._cluster.complain(f"queued requests are rejected: {outage}")
-        return result
+                return result
+            self._scheduler.retry(job, time.monotonic(), delay, result)
+
+    def _degraded(self) -> Result:
+        return Result(False, degraded=True, limit=self._limit, retry_after=1.0)
 
     def _attempt(self, deadline: float) -> Steps[Result]:
         response = yield from self._ask(deadline)

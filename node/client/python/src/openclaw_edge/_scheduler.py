@@ -12,18 +12,19 @@ from itertools import count
 from typing import Literal, NamedTuple
 
 from ._heap import Heap
+from ._types import Result
 
 DEFAULT_MAX_WAITS = 96
 PRIORITIES = ("high", "normal", "low")
 
-UNSENT_GRACE = 1.0  # seconds for which a job that was never sent is held, even beyond its deadline
-EARLY_DENIAL = 1.0  # a job ends at once if its line holds back this much longer than the job can wait
+EARLY_DENIAL = 1.0  # seconds; a job ends at once if its line holds back this much longer than the job can wait
 LONGEST_HOLD = 5.0  # then a line asks again, because a config edit or a reset may have made room
 SETTLEMENT_LAG = 1.0  # that a settlement may need to reach the queue's owner
 QUICKEST_RETRY = 0.02  # during that time
 GRANTS_PER_PLACE = 8  # after a denial, so many grants let a line open one more wait
+RECHECK_EVERY = 0.02  # on average, between two probes that are repeated in the hope that tokens have been freed
 
-State = Literal["held", "placed", "ended"]  # a placed job may have a wait open
+State = Literal["held", "placed", "probing", "ended"]  # a placed job may have a wait open, and a probing one a wait of 1 ms
 
 
 class LineID(NamedTuple):
@@ -43,9 +44,30 @@ class Job:
     # The rest belongs to the scheduler.
     line: "Line" = field(init=False)
     arrival: int = 0
-    expires: float = 0
     state: State = "held"
-    sent: bool = False
+    sent: bool = False  # it has been placed
+    denial: Result | None = None  # the latest one
+    probe_at: float = 0  # when it may be probed again; 0 if it may be now
+    forecast: float = math.inf  # the Retry-After of its latest probe
+
+
+@dataclass(eq=False)
+class Bucket:
+    """The lines with one LineID.bucket. Only the first job of its first line is probed, so that a probe overtakes nobody."""
+
+    lines: "Heap[Line]" = field(default_factory=Heap)  # those with held jobs, in the order in which a node would serve them
+    open: Heap[Job] = field(default_factory=Heap)  # the jobs with an open wait, by priority and cost
+    probe: Job | None = None  # the job that is being probed; it keeps its position in its line
+
+    def next(self) -> Job | None:
+        """Returns the job that is probed next."""
+        line = self.lines.first()
+        return line.held.first() if line else None
+
+    def has_wait_ahead(self, job: Job) -> bool:
+        """Whether an open wait shows that a job would not be granted now: it has a higher priority, or the same one and no higher cost."""
+        other = self.open.first()
+        return other is not None and (other.line.tier.rank, other.cost) <= (job.line.tier.rank, job.cost)
 
 
 @dataclass(eq=False)
@@ -64,6 +86,7 @@ class Line:
     id: LineID
     tier: "Tier"
     tenant: Tenant
+    bucket: Bucket
     heap: "Heap[Line] | None" = None  # one of its tier if it is ready for a place, or that of its tenant if it holds back
     held: Heap[Job] = field(default_factory=Heap)  # in order of arrival
     open: int = 0  # waits
@@ -76,81 +99,124 @@ class Line:
     freed: int = 0  # settlements that no grant has followed yet
     settled_at: float = -math.inf
 
+    def shorten(self, delay: float, now: float) -> float:
+        """Returns the delay before the next attempt, which is shorter while a settlement may be on its way."""
+        since_settled = now - self.settled_at
+        if since_settled >= SETTLEMENT_LAG:
+            self.freed = 0
+        return min(delay, max(since_settled, QUICKEST_RETRY)) if self.freed else delay
+
 
 class Tier:
     """One priority. Rank 0 is the highest."""
 
     def __init__(self, places: int, rank: int) -> None:
-        further, headroom = places // 3, rank * math.ceil(places / 12)
+        further, headroom, for_probes = places // 3, rank * math.ceil(places / 12), math.ceil(places / 24)
+        self.rank = rank
         # The open waits of each kind, in all tiers, at which this one gets no more.
-        self.max_first = max(1, places - further - headroom)
-        self.max_further = further - headroom
-        self.min_first = math.ceil(places / 12) // 2  # the lines that may have an open wait even beyond max_first
-        self.waiting = 0  # its lines with an open wait
+        self.max_first = max(1, places - max(further, for_probes) - headroom)
+        self.max_further = further - max(headroom, for_probes)
         self.first: Heap[Line] = Heap()  # the ready lines without an open wait
         self.further: Heap[Line] = Heap()  # and those with one
         self.tenants: dict[str, Tenant] = {}
         self.clock = 0.0  # the latest tag that got a place
 
-    def enqueue(self, line: Line, job: Job) -> None:
-        """Gives a line's next job a turn, by start-time fair queueing. A retry is not charged again."""
+    def assign_tag(self, line: Line, job: Job) -> float:
+        """Returns the turn of a line's next job, by start-time fair queueing. A retry is not charged again."""
         if line.tag is None:
             line.tag = max(line.tenant.counter, self.clock)
             line.charged = 0 if job.sent else job.cost
             line.tenant.counter = line.tag + line.charged
-        line.heap = self.further if line.open else self.first
-        line.heap.add(line, line.tag, job.arrival)
+        return line.tag
+
+    def take_turn(self, line: Line) -> None:
+        """Uses up a line's tag."""
+        self.clock = max(self.clock, line.tag or 0)
+        line.tag, line.charged = None, 0
 
 
 class Scheduler:
-    def __init__(self, places: int) -> None:
-        self._lock = threading.Lock()  # owns the rest, and all lines, tenants and jobs
-        self._tiers = {priority: Tier(places, rank) for rank, priority in enumerate(PRIORITIES)}
+    def __init__(self, max_waits: int) -> None:
+        self._lock = threading.Lock()  # owns the rest, and all buckets, lines, tenants and jobs
+        self._places = max(2, max_waits)  # one for a wait, and one for probes
+        self._tiers = {priority: Tier(self._places, rank) for rank, priority in enumerate(PRIORITIES)}
+        self._buckets: dict[str, Bucket] = {}
         self._lines: dict[LineID, Line] = {}
-        self._open = {"first": 0, "further": 0}
+        self._probes: Heap[Bucket] = Heap()  # the buckets for which a probe is due
+        self._overdue: dict[Bucket, set[Job]] = {}  # the held jobs that have reached their deadline, and wait for a node's decision
+        self._open = {"first": 0, "further": 0, "probes": 0}
         self._arrivals = count()
 
-    def add(self, job: Job, now: float) -> None:
+    def add(self, job: Job) -> None:
         """Puts a job at the end of its line. The caller must call `remove`."""
         with self._lock:
             job.line, job.arrival = self._get_or_create(job.line_id), next(self._arrivals)
-            job.expires = max(now + UNSENT_GRACE, job.deadline)
             job.line.held.add(job, job.arrival)
             self._update(job.line)
 
     def check(self, job: Job, now: float) -> tuple[State, float]:
-        """Also returns the seconds until the next check of a held job, or the Retry-After of one that has ended."""
+        """Also returns the seconds until the next check of a held job. Once a job has ended, its `denial` is the one to report."""
         with self._lock:
-            line = job.line
+            line, left = job.line, job.deadline - now
             if job.state != "held":
                 return job.state, 0
-            if line.denied and line.retry_at - job.expires > EARLY_DENIAL:
-                return "ended", line.retry_at - now
-            if now >= job.expires:
+            if line.denied and (left <= 0 or line.retry_at - job.deadline > EARLY_DENIAL):
+                self._end(job, line.denied.denial)
+                self._dispatch()
                 return "ended", 0
-            if line.denied and line.held.first() is job:  # the first job keeps the line's time
-                if now < line.ask_at:
-                    return "held", min(line.ask_at, job.expires) - now
-                line.denied = None
+            if left <= 0:
+                self._overdue.setdefault(line.bucket, set()).add(job)
                 self._update(line)
-            return job.state, job.expires - now
+                return job.state, math.inf
+            if line.denied and line.held.first() is not job:  # the first job keeps the line's time
+                return "held", left
+            until = line.ask_at if line.denied else job.probe_at
+            if now < until:
+                return "held", min(until - now, left)
+            line.denied, job.probe_at = None, 0
+            self._update(line)
+            return job.state, left
 
-    def retry(self, job: Job, now: float, delay: float) -> None:
+    def retry(self, job: Job, now: float, delay: float, denial: Result) -> None:
         """Returns a denied job to its position, and makes its line hold back."""
         with self._lock:
             line = job.line
-            self._vacate(line)
-            job.state, job.expires = "held", job.deadline
-            line.held.add(job, job.arrival)
-            since_settled = now - line.settled_at
-            if since_settled >= SETTLEMENT_LAG:
-                line.freed = 0
-            if line.freed:
-                delay = min(delay, max(since_settled, QUICKEST_RETRY))
+            self._vacate(job)
+            job.denial = denial
+            delay = line.shorten(delay, now)
             if not line.denied or line.held.first() is job:
                 line.denied, line.retry_at, line.ask_at = job, now + delay, now + min(delay, LONGEST_HOLD)
             line.window = 1
             self._update(line)
+
+    def postpone(self, job: Job, now: float, denial: Result) -> None:
+        """Ends a probe that a node has denied. The denial also ends the overdue jobs behind it."""
+        with self._lock:
+            line, retry_after = job.line, denial.retry_after or 0
+            self._vacate(job)
+            job.denial = denial
+            job.probe_at = now + line.shorten(self._probe_delay(job, retry_after), now)
+            job.forecast = retry_after
+
+            behind = list(self._overdue.get(line.bucket, ())) if line.bucket.next() is job else []  # a job may have arrived ahead of it
+            # A settlement may yet free tokens for a job that its forecast rules out, so it leaves early only to let a cheaper one try.
+            left = job.deadline - now
+            leaves = left <= 0 or (retry_after - left > EARLY_DENIAL and any(other.cost < job.cost for other in behind))
+            for other in behind:
+                if not leaves or other.cost >= job.cost:
+                    self._end(other, denial)
+            if leaves:
+                self._end(job)
+            else:
+                self._file(line)
+            self._dispatch()
+
+    def deny_overdue(self, denial: Result) -> None:
+        """Ends all overdue jobs after a probe has reached no node, because their own probes could take a timeout each."""
+        with self._lock:
+            for job in [job for jobs in self._overdue.values() for job in jobs]:
+                self._end(job, denial)
+            self._dispatch()
 
     def remove(self, job: Job, granted: bool) -> None:
         """Ends a job in any state."""
@@ -158,44 +224,35 @@ class Scheduler:
             line = job.line
             if job.state == "ended":
                 return
-            if job.state == "placed":
-                self._vacate(line)
-            else:
-                line.held.remove(job)
-            job.state = "ended"
-            if line.denied is job:  # the next job may cost less
-                line.denied = None
+            if granted and job.state == "probing":
+                line.tier.take_turn(line)
             if granted:
                 line.window += 1 / GRANTS_PER_PLACE
                 line.freed = max(0, line.freed - 1)
-            self._update(line)
+            self._end(job)
+            self._dispatch()
 
     def settled(self, line_id: LineID, now: float) -> None:
-        """Resumes the lines that a settlement may have made room for: the tenant's most urgent one, and the reservation's own."""
+        """Resumes the lines that a settlement may have made room for: the tenant's most urgent one, its bucket's first, and its own."""
         with self._lock:
-            urgent, own = self._most_urgent(line_id.tenant), self._lines.get(line_id)
-            if urgent and urgent is not own:
-                self._resume(urgent, now)
-            if own:
-                self._resume(own, now)
+            bucket = self._buckets.get(line_id.bucket)
+            for line in {self._most_urgent(line_id.tenant), bucket.lines.first() if bucket else None, self._lines.get(line_id)}:
+                if line:
+                    self._resume(line, now)
+            self._dispatch()
 
     def end_held(self) -> None:
         """Ends all jobs that have no place."""
         with self._lock:
-            for line in list(self._lines.values()):
-                while job := line.held.first():
-                    line.held.remove(job)
-                    job.state = "ended"
-                    job.wake()
-                line.denied = None
-                self._file(line)
+            for job in [job for line in self._lines.values() for job in line.held.values() if job.state == "held"]:
+                self._end(job)
 
     def _get_or_create(self, line_id: LineID) -> Line:
         if line_id not in self._lines:
             tier = self._tiers[line_id.priority]
             tenant = tier.tenants.setdefault(line_id.tenant, Tenant())
             tenant.lines += 1
-            self._lines[line_id] = Line(line_id, tier, tenant)
+            self._lines[line_id] = Line(line_id, tier, tenant, self._buckets.setdefault(line_id.bucket, Bucket()))
         return self._lines[line_id]
 
     def _drop(self, line: Line) -> None:
@@ -203,6 +260,8 @@ class Scheduler:
         line.tenant.lines -= 1
         if not line.tenant.lines:
             del line.tier.tenants[line.id.tenant]
+        if not line.bucket.lines.first() and not line.bucket.open.first():
+            del self._buckets[line.id.bucket]
 
     def _most_urgent(self, name: str) -> Line | None:
         for tier in self._tiers.values():
@@ -214,56 +273,127 @@ class Scheduler:
     def _resume(self, line: Line, now: float) -> None:
         line.freed += 1
         line.denied, line.settled_at = None, now
-        self._update(line)
+        if job := line.held.first():
+            job.probe_at = 0
+        self._file(line)
+
+    def _set_state(self, job: Job, state: State) -> None:
+        if overdue := self._overdue.get(job.line.bucket):
+            overdue.discard(job)
+            if not overdue:
+                del self._overdue[job.line.bucket]
+        job.state = state
+        job.wake()
+
+    def _end(self, job: Job, denial: Result | None = None) -> None:
+        line = job.line
+        self._vacate(job)
+        line.held.remove(job)
+        if denial is not None:
+            job.denial = denial
+        self._set_state(job, "ended")
+        if line.denied is job:  # the next job may cost less
+            line.denied = None
+        self._file(line)
 
     def _update(self, changed: Line) -> None:
-        """Follows a change to a line, and hands out the free places."""
+        """Follows a change to a line."""
         self._file(changed)
-        for tier in self._tiers.values():
-            while line := self._next_of(tier):
+        self._dispatch()
+
+    def _dispatch(self) -> None:
+        """Hands out the free places: to waits in order of priority, and then to probes."""
+        while sum(self._open.values()) < self._places:
+            if line := self._next_line():
                 self._place(line)
+            elif bucket := self._probes.first():
+                self._start_probe(bucket)
+            else:
+                return
 
     def _file(self, line: Line) -> None:
-        """Puts a line where its state belongs."""
+        """Puts a line and its bucket where their states belong."""
+        tier, bucket = line.tier, line.bucket
         if line.heap:
             line.heap.remove(line)
             line.heap = None
-        job = line.held.first()
-        if not job:
+        bucket.lines.remove(line)
+        if job := line.held.first():
+            tag = tier.assign_tag(line, job)
+            bucket.lines.add(line, tier.rank, tag + job.cost, job.arrival)
+            is_probed = bucket.probe is not None and bucket.probe.line is line
+            if line.denied:
+                line.heap = line.tenant.holding_back
+                line.heap.add(line, job.arrival)
+                job.wake()
+            elif not is_probed and line.open + 1 <= line.window:
+                line.heap = tier.further if line.open else tier.first
+                line.heap.add(line, tag, job.arrival)
+        else:
             line.tenant.counter -= line.charged
             line.tag, line.charged = None, 0
             if not line.open:
                 self._drop(line)
-        elif line.denied:
-            line.heap = line.tenant.holding_back
-            line.heap.add(line, job.arrival)
-            job.wake()
-        elif line.open + 1 <= line.window:
-            line.tier.enqueue(line, job)
+        self._file_probe(bucket)
 
-    def _next_of(self, tier: Tier) -> Line | None:
-        """No line gets a further wait while another lacks its first, or it could keep its place forever."""
-        if line := tier.first.first():
-            bound = self._tiers["high"].max_first if tier.waiting < tier.min_first else tier.max_first
-            return line if self._open["first"] < bound else None
-        return tier.further.first() if self._open["further"] < tier.max_further else None
+    def _file_probe(self, bucket: Bucket) -> None:
+        """Within a priority, first probes precede repeated ones, and then the earliest deadline goes first."""
+        self._probes.remove(bucket)
+        job = bucket.next()
+        if not job or bucket.probe:
+            return
+        line, overdue = job.line, bucket in self._overdue
+        futile = line.open or line.denied or job.probe_at or bucket.has_wait_ahead(job)
+        if overdue or not futile:
+            self._probes.add(bucket, line.tier.rank, job.denial is not None, -math.inf if overdue else job.deadline, job.arrival)
+
+    def _probe_delay(self, job: Job, retry_after: float) -> float:
+        """Retry-After is only a forecast: a settlement can free tokens sooner, and other callers can take them first.
+
+        So it is followed only while it keeps shrinking. Otherwise the delay grows with the number of buckets, which bounds the probes.
+        """
+        delay = max(min(retry_after, LONGEST_HOLD), len(self._buckets) * RECHECK_EVERY)
+        return min(delay, retry_after) if retry_after < job.forecast / 2 else delay
+
+    def _next_line(self) -> Line | None:
+        """No line gets a further wait while another of its priority lacks its first, or it could keep its place forever."""
+        for tier in self._tiers.values():
+            first, further = tier.first.first(), tier.further.first()
+            if first and self._open["first"] < tier.max_first:
+                return first
+            if not first and further and self._open["further"] < tier.max_further:
+                return further
+        return None
 
     def _place(self, line: Line) -> None:
         job = line.held.first()
-        assert job and line.tag is not None  # as the line is ready
+        assert job  # as the line is ready
         line.held.remove(job)
-        job.state, job.sent = "placed", True
-        job.wake()
-        line.tier.clock = max(line.tier.clock, line.tag)
-        line.tag, line.charged = None, 0
+        line.bucket.open.add(job, line.tier.rank, job.cost)
+        job.sent = True
+        self._set_state(job, "placed")
+        line.tier.take_turn(line)
         self._open["further" if line.open else "first"] += 1
-        if not line.open:
-            line.tier.waiting += 1
         line.open += 1
         self._file(line)
 
-    def _vacate(self, line: Line) -> None:
-        line.open -= 1
-        if not line.open:
-            line.tier.waiting -= 1
-        self._open["further" if line.open else "first"] -= 1
+    def _start_probe(self, bucket: Bucket) -> None:
+        job = bucket.next()
+        assert job  # as a probe is due
+        bucket.probe = job
+        self._open["probes"] += 1
+        self._set_state(job, "probing")
+        self._file(job.line)
+
+    def _vacate(self, job: Job) -> None:
+        """Frees a job's place, if it has one, and holds the job at its original position."""
+        line = job.line
+        if job.state == "probing":
+            line.bucket.probe = None
+            self._open["probes"] -= 1
+        elif job.state == "placed":
+            line.bucket.open.remove(job)
+            line.held.add(job, job.arrival)
+            line.open -= 1
+            self._open["further" if line.open else "first"] -= 1
+        job.state = "held"

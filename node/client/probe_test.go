@@ -1,0 +1,107 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+func lineFor(key, tenant string, rank int) lineID { return lineID{tenantID{tenant, rank}, key} }
+
+// newFullBench returns a bench whose only place for a wait is taken.
+func newFullBench() *bench {
+	b := newBench(1)
+	b.arriveAt(lineFor("other", "", normalRank), 1, time.Hour)
+	return b
+}
+
+func expectStates(t *testing.T, jobs []*queuedJob, want ...jobState) {
+	t.Helper()
+	var got []jobState
+	for _, j := range jobs {
+		got = append(got, j.state)
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("the states are %v, want %v", got, want)
+	}
+}
+
+func TestEachOf10000KeysIsProbedOnceWithinMaxWaits(t *testing.T) {
+	b := newBench(96)
+	for key := range 10_000 {
+		b.arriveAt(lineFor(fmt.Sprint(key), "", normalRank), 1, time.Hour)
+	}
+	urgent := b.arriveAt(lineFor("urgent", "", normalRank), 1, time.Minute)
+	if b.firstOpen != 56 || b.probing != 40 {
+		t.Fatal(b.firstOpen, "waits and", b.probing, "probes are open")
+	}
+	b.remove(b.jobs[56], true)
+	expectStates(t, []*queuedJob{urgent}, jobProbing)
+	if probes := b.denyProbes(30 * time.Minute); probes != 10_000-56 {
+		t.Error(probes, "probes")
+	}
+	if _, wait := b.check(b.jobs[57], b.now); wait != 200*time.Second {
+		t.Error("a key is probed again after", wait)
+	}
+}
+
+func TestProbesFollowRetryAfterOnlyWhileItShrinks(t *testing.T) {
+	b := newFullBench()
+	j := b.arriveAt(lineFor("k", "", normalRank), 1, time.Hour)
+	const ms = time.Millisecond
+	for _, step := range [][2]time.Duration{{time.Minute, longestHold}, {10 * ms, 10 * ms}, {10 * ms, 2 * recheckEvery}, {ms, ms}} {
+		b.denyProbes(step[0])
+		_, wait := b.check(j, b.now)
+		if wait != step[1] {
+			t.Fatalf("after a Retry-After of %v, the job waits for %v, want %v", step[0], wait, step[1])
+		}
+		b.now = b.now.Add(wait)
+		b.check(j, b.now)
+	}
+	b.denyProbes(time.Minute)
+	b.settled(lineFor("k", "another tenant", lowRank), b.now)
+	expectStates(t, b.jobs[1:], jobProbing)
+}
+
+func TestOnlyAJobThatCouldBeNextIsProbed(t *testing.T) {
+	b := newBench(1)
+	b.arriveAt(lineFor("k", "open", normalRank), 5, time.Hour)
+	b.arriveAt(lineFor("k", "low", lowRank), 1, time.Hour)
+	b.arriveAt(lineFor("k", "equal", normalRank), 5, time.Hour)
+	expectStates(t, b.jobs, jobPlaced, jobHeld, jobHeld)
+	b.arriveAt(lineFor("k", "cheaper", normalRank), 1, time.Hour)
+	expectStates(t, b.jobs, jobPlaced, jobHeld, jobHeld, jobProbing)
+}
+
+func TestAnOverdueJobGetsTheDenialOfTheJobAhead(t *testing.T) {
+	for retryAfter, want := range map[time.Duration][]jobState{
+		time.Second: {jobHeld, jobEnded, jobEnded},
+		time.Hour:   {jobEnded, jobEnded, jobProbing}, // the first job will hardly be granted, so the cheaper one may try
+	} {
+		b := newFullBench()
+		first := b.arriveAt(lineFor("k", "", highRank), 5, time.Minute)
+		b.denyProbes(time.Minute)
+		equal := b.arriveAt(lineFor("k", "", highRank), 5, 0)
+		b.arriveAt(lineFor("k", "", lowRank), 1, 0)
+		expectStates(t, b.jobs[1:], jobProbing, jobHeld, jobHeld)
+		denial := denialFor(retryAfter)
+		b.postpone(first, b.now, denial)
+		expectStates(t, b.jobs[1:], want...)
+		if equal.denial != denial {
+			t.Error("the job has ended with", equal.denial)
+		}
+	}
+}
+
+func TestAnOutageEndsAllOverdueJobs(t *testing.T) {
+	b := newFullBench()
+	for key, maxWait := range []time.Duration{0, 0, 0, time.Hour} {
+		b.arriveAt(lineFor(fmt.Sprint(key), "", normalRank), 1, maxWait)
+	}
+	b.denyOverdue(denialFor(time.Second))
+	expectStates(t, b.jobs[1:], jobProbing, jobEnded, jobEnded, jobHeld)
+	if len(b.overdue) != 0 {
+		t.Error(b.overdue)
+	}
+}
