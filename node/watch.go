@@ -18,11 +18,13 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/mistake"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -175,10 +177,26 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 // apply activates the gossip keys and the limits of a file. Caller holds mu.
 func (r *reloader) apply(c *config.Config, force bool) error {
 	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}
+	if err := r.checkWithoutMajority(file); err != nil {
+		return err
+	}
 	if err := r.rotateKeys(c, file); err != nil {
 		return err
 	}
 	return limiter.AgreementOf(r.node.Limiter).Reload(file, force)
+}
+
+// checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this node has a majority. The other side of a
+// partition may have assigned any plan.
+func (r *reloader) checkWithoutMajority(file agreement.File) error {
+	if len(file.Mistakes) == 0 || r.node.refill.State.Load().Majority {
+		return nil
+	}
+	set, err := crdt.NewSet(0, file.Version, file.Limits)
+	if err != nil {
+		return err
+	}
+	return mistake.Check(file.Mistakes, mistake.Working{Set: r.node.InForce().Set}, set)
 }
 
 // rotateKeys activates the gossip keys of a file, even if its version is outdated, but not if it is rejected for a mistake. Caller holds mu.

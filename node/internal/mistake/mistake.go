@@ -4,6 +4,9 @@ package mistake
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -28,15 +31,29 @@ func Check(mistakes []Mistake, working Working, file *crdt.Set) error {
 	var all []error
 	for _, m := range mistakes {
 		if m.setting.isReplaced(working, file) {
-			all = append(all, fmt.Errorf("%s. This mistake would replace a working value%s", m.text, detail(m.setting)))
+			all = append(all, fmt.Errorf("%s. This mistake would replace a working value%s", m.text, detail(m.setting, working)))
 		}
 	}
 	return errors.Join(all...)
 }
 
-func detail(s Setting) string {
-	if _, ok := s.(NoPlans); ok {
-		return ": a plan that customers may still have"
+func detail(s Setting, working Working) string {
+	if _, ok := s.(NoPlans); !ok {
+		return ""
 	}
-	return ""
+	plans := strings.Join(working.plansInUse(), ", ")
+	if working.Assigned == nil {
+		return ": this node is starting or has no majority, so it cannot tell yet whether customers have the plan " + plans
+	}
+	return ": customers still have the plan " + plans
+}
+
+// plansInUse returns the sorted names of the working plans that have customers, or may have some.
+func (w Working) plansInUse() []string {
+	plans := slices.Sorted(maps.Keys(plansOf(w.Set)))
+	if len(plans) == 0 || w.Assigned == nil {
+		return plans
+	}
+	assigned := w.Assigned()
+	return slices.DeleteFunc(plans, func(plan string) bool { return assigned[plan] == 0 })
 }

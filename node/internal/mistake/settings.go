@@ -116,18 +116,7 @@ func (NoGroups) isReplaced(Working, *crdt.Set) bool { return false }
 // NoPlans is the Setting for an empty plans section. Like NoGroups, it may be intended, so only a plan that has customers counts as a working value.
 type NoPlans struct{}
 
-func (NoPlans) isReplaced(working Working, _ *crdt.Set) bool {
-	plans := plansOf(working.Set)
-	if len(plans) == 0 || working.Assigned == nil {
-		return len(plans) > 0
-	}
-	for plan := range working.Assigned() {
-		if plans[plan] {
-			return true
-		}
-	}
-	return false
-}
+func (NoPlans) isReplaced(working Working, _ *crdt.Set) bool { return len(working.plansInUse()) > 0 }
 
 // PlanName is the Setting for the name of a plan. An invalid name may have been meant as any working plan that the file lacks.
 type PlanName struct{}

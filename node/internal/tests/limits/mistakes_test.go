@@ -361,3 +361,17 @@ func TestBarePlansKeepAPlanThatWasAssignedDuringAPartition(t *testing.T) {
 		c.expect(1, 50000)
 	})
 }
+
+func TestANodeWithoutAMajorityRejectsBarePlans(t *testing.T) {
+	withBilledCluster(t, workingLimits, func(c *billedCluster) {
+		first := c.nodes[0]
+		first.OK("DELETE /-/plans/org=ann")
+		harness.Partition(c.net, true, first.Machine, c.nodes[1].Machine, c.nodes[2].Machine)
+		time.Sleep(10 * time.Second)
+		c.nodes[1].OK(`PUT /-/plans/org=ann {"plan":"pro"}`)
+		_, err := reloadFile(first, harness.AccountsFile(2, barePlans), false)
+		if err == nil || !strings.Contains(err.Error(), "cannot tell yet whether customers have the plan pro") {
+			t.Errorf("the reload returns %v", err)
+		}
+	})
+}
