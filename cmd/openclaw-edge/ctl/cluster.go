@@ -188,7 +188,7 @@ func storeText(st *api.StoreState) string {
 // diskAdvice has a format with the member's name for each value of api.Member.Disk.
 var diskAdvice = map[string]string{
 	"slow":    "the disk of %s takes a second or more to sync; repair it before you stop another voter, or strict requests may time out",
-	"failing": "%s cannot write to its data directory, so it does not vote on strict limits; free or repair its disk before you stop another voter",
+	"failing": "the disk of %s is full, broken or too slow to respond, so that node does not vote on strict limits; repair it before you stop another voter",
 }
 
 func (*membersCmd) Run(s *session) error {
