@@ -87,7 +87,7 @@ func (s *session) isLeaderless(m Member) bool {
 // candidacy returns what this replica announces while it has no leader.
 func (s *session) candidacy() candidate {
 	own := candidate{node: s.self.Node}
-	if s.impaired == nil && s.election.yield <= 0 && isVoter(s.applied.members, s.self.ID) {
+	if s.mayLead() && s.election.yield <= 0 && isVoter(s.applied.members, s.self.ID) {
 		c, _ := s.store.view()
 		own.term, own.index = c.termAt(c.lastIndex()), c.lastIndex()
 		own.ready = s.isMajority(s.isLeaderless)
@@ -209,7 +209,7 @@ func (s *session) acceptHandover() {
 		return
 	}
 	s.election.handover = nil
-	if s.impaired == nil {
+	if s.mayLead() {
 		s.step(m)
 	}
 }

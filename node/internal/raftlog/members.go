@@ -28,8 +28,9 @@ type peer struct {
 // membership is a session's state for changes of members.
 type membership struct {
 	peers    map[string]peer
-	wanted   *map[string]bool // the last values of Replica.voters and Replica.leaving that were seen
+	wanted   *map[string]bool // the last values of Replica.voters, Replica.leaving and Replica.yielding that were seen
 	leaving  bool
+	yielding bool
 	helloDue bool
 	keptIn   uint64 // the term whose leader has told this replica that it remains a voter when it stops
 
@@ -118,6 +119,13 @@ func (s *session) manageMembers() {
 		m.leaving, m.helloDue = true, true
 		s.beginRound()
 	}
+	if s.yielding.Load() && !m.yielding {
+		m.yielding = true
+		s.beginRound()
+	}
+	if m.yielding && !s.leads() {
+		s.finishLeave(false)
+	}
 	switch {
 	case m.helloDue && s.leader == raft.None:
 		s.announce()
@@ -179,7 +187,7 @@ func (s *session) stateOf(member Member) replicaState {
 	p, known := m.peers[member.Node]
 	switch {
 	case member.ID == s.self.ID:
-		return replicaState{Member: member, leader: true, live: true, wanted: wanted && !m.leaving, leaving: m.leaving}
+		return replicaState{Member: member, leader: true, live: true, wanted: wanted && !m.leaving, leaving: m.leaving, impaired: m.yielding}
 	case !known:
 		return replicaState{Member: member, wanted: wanted}
 	case p.id != member.ID:
@@ -194,7 +202,7 @@ func (s *session) changeMembers() {
 	m := &s.membership
 	replicas := s.survey()
 	next, member := nextChange(replicas)
-	m.unsettled = next != noAction || slices.ContainsFunc(replicas, func(r replicaState) bool { return r.joined && (r.Learner || !r.wanted) })
+	m.unsettled = next != noAction || m.yielding || slices.ContainsFunc(replicas, func(r replicaState) bool { return r.joined && (r.Learner || !r.wanted) })
 	switch next {
 	case addLearner:
 		s.proposeChange(pb.ConfChangeAddLearnerNode, member)

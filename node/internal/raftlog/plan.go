@@ -10,7 +10,7 @@ type replicaState struct {
 	wanted   bool // its node should vote, is not stopping, and has no newer replica
 	leaving  bool // its node is stopping
 	live     bool
-	impaired bool
+	impaired bool // it cannot lead, or its node is stopping without leaving
 	caughtUp bool
 	match    uint64 // the highest index that the replica is known to have
 }
@@ -48,7 +48,7 @@ func nextChange(replicas []replicaState) (action, Member) {
 		}
 	}
 	for _, r := range replicas {
-		if r.leader && !r.wanted && isDispensable(r, replicas) {
+		if r.leader && (r.impaired || !r.wanted && isDispensable(r, replicas)) {
 			if next, ok := successor(replicas); ok {
 				return handOver, next.Member
 			}

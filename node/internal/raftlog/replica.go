@@ -30,7 +30,8 @@ type Replica struct {
 	voters   atomic.Pointer[map[string]bool]
 	applyErr atomic.Pointer[error]
 	leaving  atomic.Bool
-	left     chan struct{} // closed when Leave may return
+	yielding atomic.Bool
+	left     chan struct{} // closed when Leave or Yield may return
 	leftOnce sync.Once
 	removed  bool // valid once left is closed
 
@@ -148,7 +149,7 @@ func (r *Replica) reportDisk(err error) {
 		r.cfg.Logger.Error("the log of strict decisions cannot be written; this node does not vote until its disk works again", "err", err)
 	}
 	r.publish(r.idleStatus(err))
-	if r.leaving.Load() {
+	if r.leaving.Load() || r.yielding.Load() {
 		r.finishLeave(false)
 	}
 }
@@ -249,6 +250,17 @@ func (r *Replica) Leave(ctx context.Context) (removed bool) {
 		return r.removed
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// Yield hands over leadership, but keeps this replica's vote. It returns when the replica does not lead, or when ctx ends. The replica does not
+// lead again.
+func (r *Replica) Yield(ctx context.Context) {
+	r.yielding.Store(true)
+	notify(r.wake)
+	select {
+	case <-r.left:
+	case <-ctx.Done():
 	}
 }
 

@@ -265,6 +265,19 @@ func TestPanicLosesOnlyThisReplica(t *testing.T) {
 	})
 }
 
+func TestYieldHandsOverAndKeepsTheVote(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		leader, followers := c.found("a", "b", "c")
+		followers[0].replica.Yield(c.ctx)
+		time.Sleep(time.Second)
+		leader.replica.Yield(c.ctx)
+		time.Sleep(tickEvery)
+		if s := followers[1].replica.Status(); !s.Leading || countVoters(s.Members) != 3 {
+			c.t.Errorf("the only voter that keeps running has the status %+v", s)
+		}
+	})
+}
+
 func TestGracefulStop(t *testing.T) {
 	for name, test := range map[string]struct {
 		dead, leave string // node names; node a is the leader

@@ -112,6 +112,8 @@ func (s *session) process(ctx context.Context) {
 
 func (s *session) leads() bool { return s.role == raft.StateLeader }
 
+func (s *session) mayLead() bool { return s.impaired == nil && !s.yielding.Load() }
+
 // step passes a message to the library. It ignores errors, which only mean that the sender is not a member.
 func (s *session) step(m *pb.Message) { _ = s.node.Step(m) }
 
@@ -309,7 +311,7 @@ func (s *session) send(node string, m message) {
 		return
 	}
 	m.log, m.from = s.logID, s.self
-	m.leaving, m.impaired = s.membership.leaving, s.impaired != nil
+	m.leaving, m.impaired = s.membership.leaving, !s.mayLead()
 	s.cfg.Send(node, m.encode())
 }
 
