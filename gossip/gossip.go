@@ -55,6 +55,10 @@ type Config struct {
 
 	FoundAfter time.Duration // how long a node without a roster tries its seeds before it founds a cluster; default 10s
 
+	// Voters returns how many voters the cluster is meant to have, or 0 if that is unknown. A node without a roster founds no cluster until
+	// more than half of them have met, and FoundAfter counts from then. Optional.
+	Voters func() int
+
 	Handlers map[Method]Handler // answer the calls of other members, see Gossip.Call; more may be added until Run
 
 	Transport memberlist.NodeAwareTransport // nil: sockets

@@ -114,6 +114,7 @@ func newNode(cfg config.Config) *Node {
 	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg), stores: newStoreMetrics()}
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
+	n.setVoters(cfg.Voters)
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.tokens = token.New(n.log)
@@ -148,7 +149,7 @@ func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]goss
 			Rejoin: n.rejoin,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
-		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers,
+		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.voters,
 	})
 	return err
 }
@@ -219,6 +220,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	maps.Copy(all, n.copier.Handlers())
 	all[methodIsStopping] = n.answerIsStopping
+	all[methodStopped] = n.answerStopped
 	all[methodRelayCommit] = n.answerRelayCommit
 	all[methodCommit] = n.committer.Receive
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }

@@ -11,6 +11,28 @@ import (
 // evictsSince is the gossip version from which a member that was removed automatically keeps its data.
 const evictsSince = 5
 
+// evictIfDue evicts a silent member after gossip.forget_after. With gossip.voters, it evicts only a member that has lost its vote, because the nodes do
+// not agree on evictions, and evicting a voter could leave two majorities. Such a member goes at once if it has announced its stop, and the cluster
+// has enough voters.
+func (n *Node) evictIfDue(v *gossip.View, m *gossip.Member) {
+	a, wanted, silent := n.refill.State.Load(), n.voters(), n.silent[m.Writer]
+	votes, _ := a.Votes()
+	isOverdue := n.cfg.ForgetAfter > 0 && silent >= n.cfg.ForgetAfter && !slices.Contains(n.gossip.OtherKey(), m.Node)
+	switch {
+	case wanted > 0 && (a.HasVote(m.Node) || n.strict.Needs(m.Node)):
+		return
+	case wanted > 0 && votes >= wanted && a.HasEnded(m.Node):
+		n.log.Info("removing a stopped member, because the cluster has enough voters without it", "member", m.Node)
+	case isOverdue:
+		n.log.Warn("removing a member that has been unreachable for longer than gossip.forget_after", "member", m.Node, "silent", silent)
+	default:
+		return
+	}
+	if err := n.evict(v, m.Node); err != nil {
+		n.log.Info("member was not removed", "member", m.Node, "err", err) // another node was faster
+	}
+}
+
 // evict removes an unreachable member in a way that lets it return with its data. Older releases do not support that, so while one is running, evict
 // removes the member for good with Gossip.Forget.
 func (n *Node) evict(v *gossip.View, node string) error {

@@ -160,4 +160,6 @@ type PeerStats struct {
 	Peer string        // node name
 	Lag  time.Duration // age of the oldest change it has not acknowledged; 0: none
 	Skew time.Duration // its clock less ours
+
+	Stopped bool // it has shut down without leaving, and counts as neither alive nor unreachable
 }

@@ -41,8 +41,9 @@ var (
 	descReady = desc("ready", "1 if this node is ready for traffic, 0 if /readyz returns 503.")
 	descDisk  = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
-	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them. Non-voting members are not counted.", "state")
+	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them. Non-voting and stopped members are not counted.", "state")
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed. Non-voting members are not counted.")
+	descStopped  = desc("cluster_member_stopped", "1 if the peer has shut down cleanly and is still a member, otherwise 0.", "peer")
 	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
@@ -123,8 +124,11 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	counter(descBytes, float64(s.BytesSent), "sent")
 	counter(descBytes, float64(s.BytesReceived), "received")
 	for _, p := range s.Peers {
-		gauge(descLag, p.Lag.Seconds(), p.Peer)
-		gauge(descSkew, p.Skew.Seconds(), p.Peer)
+		gauge(descStopped, truthValue(p.Stopped), p.Peer)
+		if !p.Stopped {
+			gauge(descLag, p.Lag.Seconds(), p.Peer)
+			gauge(descSkew, p.Skew.Seconds(), p.Peer)
+		}
 	}
 	counter(descRepaired, float64(s.Repairs))
 	ready, _ := c.node.Ready()

@@ -27,8 +27,12 @@ type keptSegments struct {
 }
 
 // Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
-// node's changes, its successor, is still a member.
+// node's changes, its successor, is still a member. With gossip.voters, a node that stops may stay a member. It still saves all segments, like
+// one that leaves, because their owners may be stopping too.
 func (s keptSegments) Owns(segment int) bool {
+	if s.keeper.n.voters() > 0 && s.Refill.Stopping() {
+		return true
+	}
 	_, handedOver := memberByWriter(s.View(), s.keeper.successor.Load())
 	return !handedOver && s.Segments.Owns(segment)
 }

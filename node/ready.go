@@ -93,11 +93,26 @@ func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 		return "no majority: this node has not reached any other node yet; if this lasts more than a few seconds, check that its --join and gossip key match those of the other nodes"
 	}
 	const most = 20
-	gone := strings.Join(names[:min(most, len(names))], " ")
-	if len(otherKey) > 0 {
-		return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; %s uses a different gossip key: correct gossip.keys, then run openclaw-edge reload",
-			len(names), votes, strings.ReplaceAll(gone, " ", ", "), otherKey[0])
+	missing := fmt.Sprintf("%d of %d votes are missing (%s)", len(names), votes, strings.Join(names[:min(most, len(names))], ", "))
+	if others := unconfirmedMembers(v, a); len(others) > 0 {
+		missing += fmt.Sprintf(", as are members that may have a vote (%s)", strings.Join(others[:min(most, len(others))], ", "))
+		names = append(names, others...)
 	}
-	return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes with their disks; only if they are permanently gone, run: openclaw-edge forget %s --force",
-		len(names), votes, strings.ReplaceAll(gone, " ", ", "), gone)
+	if len(otherKey) > 0 {
+		return fmt.Sprintf("no majority: %s, so quorum limits do not refill on this node; %s uses a different gossip key: correct gossip.keys, then run openclaw-edge reload",
+			missing, otherKey[0])
+	}
+	return fmt.Sprintf("no majority: %s, so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes with their disks; only if they are permanently gone, run: openclaw-edge forget %s --force",
+		missing, strings.Join(names[:min(most, len(names))], " "))
+}
+
+// unconfirmedMembers returns the unreachable members that count for the majority, although this node knows of no vote of theirs.
+func unconfirmedMembers(v *gossip.View, a *refill.Authority) (names []string) {
+	for _, m := range v.Members {
+		isKnown := m.NonVoter || a.HasVote(m.Node) || a.IsReplaced(m.Node)
+		if !isKnown && !a.HasLinkTo(m.Node) {
+			names = append(names, m.Node)
+		}
+	}
+	return names
 }

@@ -27,6 +27,11 @@ func (n *Node) Stats() Stats {
 		case m.NonVoter && !reached: // its loss must fire no alert
 			delete(s.FramesReceived, m.Node)
 			continue
+		case a.HasEnded(m.Node): // only its own alert may fire
+			delete(s.FramesReceived, m.Node)
+			s.Peers = append(s.Peers, PeerStats{Peer: m.Node, Stopped: true})
+			s.ExpectedMembers++
+			continue
 		case m.NonVoter:
 		case reached:
 			s.AliveMembers++
@@ -37,7 +42,7 @@ func (n *Node) Stats() Stats {
 			s.Peers = append(s.Peers, PeerStats{Peer: m.Node, Lag: m.Lag, Skew: m.Skew})
 		}
 	}
-	s.ExpectedMembers = s.AliveMembers + s.UnreachableMembers
+	s.ExpectedMembers += s.AliveMembers + s.UnreachableMembers
 	s.Store = n.storeStats()
 	l := n.Limiter.Stats()
 	s.Limits, s.FramesDropped["impossible"], s.FramesDropped["no_memory"] = l.Limits, l.Impossible, l.NotKept

@@ -48,6 +48,8 @@ func (p testParts) SyncedLog() map[string]int64 { return p.n.logStore.Synced() }
 
 func (p testParts) SetLogSync(sync func(*os.File) error) { p.n.logStore.SetSync(sync) }
 
+func (p testParts) SetVoters(count int) { p.n.setVoters(count) }
+
 func (p testParts) Commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
 	return p.n.committer.Commit(ctx, batches)
 }

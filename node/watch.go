@@ -30,7 +30,7 @@ import (
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
 // content changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
-// Limits, gossip keys, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
+// Limits, gossip keys and voters, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
 	file  string         // "": there is none
@@ -162,12 +162,16 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.denials.SetLogging(c.LogDenials)
 		r.applied.LogDenials = c.LogDenials
 	}
+	advice := append(r.reloadVoters(&c), r.node.firstStrictWarnings()...)
+	for _, warning := range advice {
+		r.node.log.Warn(warning)
+	}
 	r.node.reloaded.Set(1)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.fault.Store(nil)
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
-	done.Warnings = withoutLabels(warnings)
+	done.Warnings = withoutLabels(append(warnings, advice...))
 	if done.Restart {
 		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
 	}

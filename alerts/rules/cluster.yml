@@ -63,6 +63,20 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmembersmissing
 
+      # With gossip.voters, a node stays a member while it restarts. It does not count as unreachable then.
+      - alert: OpenClawMemberStopped
+        expr: |
+          (min_over_time(openclaw_cluster_member_stopped[1m]) == 1)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} has stopped and not returned"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has been waiting for {{ $labels.peer }} for five minutes. That member has shut down cleanly, and the cluster needs it to have as many voters as gossip.voters."
+          promised: 5m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemberstopped
+
       # Fires when a node reaches fewer nodes than are up. A crash or a rollout lowers both numbers, so it does not fire.
       # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
       # The exporter also detects partitions among nodes that this Prometheus does not scrape.
@@ -140,7 +154,7 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawclockskew
 
       # Fires on three losses of a member or four restarts in ten minutes. A rolling restart does not fire it:
-      # nodes leave cleanly, so none becomes unreachable, and each process restarts once.
+      # nodes stop cleanly, so none becomes unreachable, and each process restarts once.
       - alert: OpenClawFlapping
         expr: |
           (

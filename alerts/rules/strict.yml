@@ -27,7 +27,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} denies strict limits because it may have missed their data"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) denies every request to a strict limit with the reason undecided. Its join list has not answered, it has not read a store, or two clusters have met. The body of /readyz gives the reason."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) denies every request to a strict limit with the reason undecided. Too few nodes have answered, it has not read a store, or two clusters have met. The body of /readyz gives the reason."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictwaitingfordata
 

@@ -425,3 +425,18 @@ tests:
       - {expr: *notready, eval_time: 7m5s, exp_samples: &notready1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *notready, eval_time: 8m5s, exp_samples: *notready1}
       - {expr: *notready, eval_time: 10m20s}
+
+  - name: a member stops and does not return
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # edge-3 is away from 5m to 15m, and n1 fails a scrape at 11m. edge-2 is away for four minutes.
+      - {series: 'openclaw_cluster_member_stopped{job="edge",instance="n1",peer="edge-3"}', values: '0x19 1x23 stale 1x14 0x60'}
+      - {series: 'openclaw_cluster_member_stopped{job="edge",instance="n1",peer="edge-2"}', values: '0x19 1x15 0x84'}
+    promql_expr_test:
+      - {expr: &stopped 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawMemberStopped",alertstate="firing"})', eval_time: 9m35s}
+      - {expr: *stopped, eval_time: 10m5s, exp_samples: &stopped1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",peer="edge-3",severity="warning"}', value: 1}]}
+      - {expr: *stopped, eval_time: 11m5s, exp_samples: *stopped1}
+      - {expr: *stopped, eval_time: 15m5s}

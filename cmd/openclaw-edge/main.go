@@ -37,6 +37,7 @@ type flags struct {
 	Gossip      string   `env:"OPENCLAW_GOSSIP" help:"Listen address for gossip, on UDP and TCP (default ${default})."`
 	Advertise   string   `env:"OPENCLAW_ADVERTISE" placeholder:"HOST:PORT" help:"Gossip address that other nodes connect to, if it differs from --gossip."`
 	Join        []string `env:"OPENCLAW_JOIN" placeholder:"HOST:PORT" help:"Gossip addresses of nodes to join. List every node: one is enough to join, but strict limits rely on the full list."`
+	Voters      int      `env:"OPENCLAW_VOTERS" placeholder:"N" help:"Number of voting nodes that the cluster is meant to have, in all regions. Overrides gossip.voters, also after a reload."`
 	Insecure    bool     `env:"OPENCLAW_INSECURE" help:"Allow unencrypted gossip on a non-loopback address. Use only on trusted networks."`
 	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for state that survives a restart (default ${default})."`
 	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`

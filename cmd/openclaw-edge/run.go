@@ -116,6 +116,9 @@ func (f *flags) config() (config.Config, []string, error) {
 	if len(f.Join) > 0 {
 		c.Join = f.Join
 	}
+	if f.Voters != 0 {
+		c.Voters, c.VotersFixed = f.Voters, true
+	}
 	c.HTTP, c.GRPC, c.Redis, c.Gossip, c.Advertise = f.HTTP, f.GRPC, f.Redis, f.Gossip, f.Advertise
 	c.MetricsPort, c.DataDir, c.Insecure = f.MetricsPort, f.DataDir, f.Insecure
 	c.HTTPSocket = f.HTTPSocket

@@ -76,6 +76,8 @@ type Problem struct {
 	State  State  `json:"state,omitempty"`  // of the node, from /readyz
 	Reason Reason `json:"reason,omitempty"` // of a denial
 
+	StrictUnavailable string `json:"strict_unavailable,omitempty"` // from /readyz: see Cluster
+
 	Violated []string `json:"violated-policies,omitempty"` // as draft-ietf-httpapi-ratelimit-headers has it
 }
 

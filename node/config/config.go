@@ -64,6 +64,8 @@ type Config struct {
 	MaxExtrapolation time.Duration     // gossip.max_extrapolation: how long a peer may be silent before the refill slows down; more: smoother, but more granted in a partition
 	Lease            time.Duration     // unheard for so long, a peer is unreachable; less: partitions show sooner, and slow links look like one
 	ForgetAfter      time.Duration     // a majority forgets a node that has been silent for so long; 0: only people do
+	Voters           int               // gossip.voters: how many voters the cluster is meant to have, in all regions; 0: unknown
+	VotersFixed      bool              // a flag has set Voters, so reloads do not change it
 	NoVote           bool              // gossip.vote: false. The node counts for no majority, and is removed soon after it dies; it refills only with the voters
 	RoundRegion      time.Duration     // between frames to a peer in this region; less: fresher counts, more packets
 	RoundWAN         time.Duration     // the same, to other regions
@@ -187,6 +189,9 @@ func (c *Config) Check() error {
 	}
 	if c.Gossip == "" && c.Transport == nil && c.NoVote {
 		return fmt.Errorf("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
+	}
+	if c.Voters < 0 || c.Voters > maxVoters {
+		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
 		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)

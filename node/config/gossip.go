@@ -17,6 +17,9 @@ import (
 
 // What a file says of gossip, and who may reach it.
 
+// maxVoters is the size of the largest supported cluster. The schema of gossip.voters has the same bound.
+const maxVoters = 100
+
 func (r *reader) gossip(f *fileSchema, c *Config) {
 	g := &f.Gossip
 	for i, a := range g.Join {
@@ -30,6 +33,10 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 	c.MaxExtrapolation = g.MaxExtrapolation.or(c.MaxExtrapolation)
 	c.Lease = g.Lease.or(c.Lease)
 	c.ForgetAfter = g.ForgetAfter.or(c.ForgetAfter)
+	c.Voters = int(g.Voters.or(0))
+	if c.Voters == 2 {
+		r.warn(g.Voters.pos, "gossip.voters: two voters have no majority when one fails, and a node that stops gives up its vote; run three")
+	}
 	c.NoVote = !g.Vote.or(true)
 	c.RoundRegion = g.Round.Region.or(c.RoundRegion)
 	c.RoundWAN = g.Round.WAN.or(c.RoundWAN)

@@ -107,12 +107,13 @@ type planNumbers struct {
 
 type gossipSchema struct {
 	Join             []at[string]      `yaml:"join" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
+	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"unknown" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes."`
 	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
 	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
 	Encryption       at[string]        `yaml:"encryption" default:"require" enum:"accept,send,require" doc:"Stage of enabling encryption in a running cluster. 'accept' sends plaintext and 'send' sends encrypted messages, while both accept either. 'require' accepts only encrypted messages. Applies only if there is a gossip key."`
 	Lease            at[time.Duration] `yaml:"lease" default:"3s" range:"100ms..5m" doc:"Failure-detection timeout: a peer that is silent for this long is unreachable. It must be at least 'max_extrapolation' and twice the longer gossip interval."`
 	MaxExtrapolation at[time.Duration] `yaml:"max_extrapolation" default:"600ms" range:"10ms..10s" doc:"How long a peer can be silent before refilling slows down. A higher value tolerates more jitter but admits more requests at the start of a partition."`
-	ForgetAfter      at[time.Duration] `yaml:"forget_after" unset:"never" range:"10s..8760h" doc:"Time after which the majority removes an unreachable node from the cluster. If the node returns within 35 days, it rejoins with its data."`
+	ForgetAfter      at[time.Duration] `yaml:"forget_after" unset:"never" range:"10s..8760h" doc:"Time after which the majority removes an unreachable node from the cluster. If the node returns within 35 days, it rejoins with its data. With 'gossip.voters', only a node that has lost its vote is removed."`
 	Vote             at[bool]          `yaml:"vote" default:"true" doc:"Whether this node counts for the majority. Set it to 'false' on short-lived nodes in a cluster of permanent ones. Such a node is never the leader of strict limits, and is removed automatically after it dies."`
 	Round            struct {
 		Region at[time.Duration] `yaml:"region" default:"50ms" range:"1ms..10s" doc:"Gossip interval for peers in the same region."`

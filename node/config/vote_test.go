@@ -17,3 +17,21 @@ func TestANodeVotesUnlessItsFileSaysOtherwise(t *testing.T) {
 		}
 	}
 }
+
+func TestVoters(t *testing.T) {
+	const limits = "limits: [{name: a, capacity: 1, refill_rate: 1}]\n"
+	for value, want := range map[string]int{"1": 1, "2": 2, `"3"`: 3, "100": 100, "0": 0, "-1": 0, "101": 0, "2.5": 0, "three": 0, "true": 0, "[a, b]": 0} {
+		c, warnings, err := Parse("", []byte(limits+"gossip: {voters: "+value+"}"))
+		if (err != nil) != (want == 0) || err == nil && c.Voters != want {
+			t.Errorf("%s: Voters is %d, %v", value, c.Voters, err)
+		}
+		if len(warnings) > 0 != (want == 2) || len(c.Mistakes) > 0 {
+			t.Errorf("%s: the warnings are %q, and the mistakes %v", value, warnings, c.Mistakes)
+		}
+	}
+	a, b := Default(), Default()
+	b.Voters = -1
+	if err := b.Check(); err == nil || !SameButLimits(a, b) {
+		t.Errorf("a negative flag is accepted (%v), or a change needs a restart", err)
+	}
+}

@@ -48,6 +48,12 @@ func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err != nil || !config.IsLabel(node) {
 		return 0, api.Refuse("missing or invalid node name; use /-/forget/NODE with a name from GET /v1/cluster")
 	}
+	body := map[string]string{"forgotten": node}
+	if s.ForgetWarning != nil {
+		if warning := s.ForgetWarning(node); warning != "" {
+			body["warning"] = warning
+		}
+	}
 	force, _, err := readBool(r, "force")
 	if err == nil {
 		err = s.Forget(node, force)
@@ -56,7 +62,7 @@ func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, 
 		return 0, err
 	}
 	s.record(r, audit.Event{Action: audit.Forget, Details: []any{"member", node, "force", force}})
-	return reply(w, map[string]string{"forgotten": node})
+	return reply(w, body)
 }
 
 // failover is POST /-/failover: ?on=true or false, or what Alertmanager sends to a webhook

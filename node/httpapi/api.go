@@ -80,6 +80,8 @@ type Config struct {
 	Restore     func(ctx context.Context, file []byte) (api.Restored, error)
 	Reload      func(force bool) (api.Reloaded, error)
 
+	ForgetWarning func(node string) string // what Forget can lose now, or ""; optional
+
 	// EnvoyJSON decides the body of POST /json. It calls authorize if the request needs more than access.Open.
 	EnvoyJSON func(body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
 

@@ -61,15 +61,17 @@ func (s *API) healthz(w http.ResponseWriter, _ *http.Request, _ string) (int, er
 }
 
 func (s *API) readyz(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
+	var strict string
+	if s.Cluster != nil {
+		strict = s.Cluster().StrictUnavailable
+	}
 	if state, why := s.State(); state != api.Ready {
-		api.Problem{Status: http.StatusServiceUnavailable, Detail: why, State: state}.Write(w)
+		api.Problem{Status: http.StatusServiceUnavailable, Detail: why, State: state, StrictUnavailable: strict}.Write(w)
 		return http.StatusServiceUnavailable, nil
 	}
 	body := map[string]string{"status": "ready"}
-	if s.Cluster != nil {
-		if why := s.Cluster().StrictUnavailable; why != "" {
-			body["strict_unavailable"] = why
-		}
+	if strict != "" {
+		body["strict_unavailable"] = strict
 	}
 	return reply(w, body)
 }

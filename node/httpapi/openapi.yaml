@@ -178,6 +178,7 @@ components:
         detail: {type: string, description: What is wrong and what to do.}
         reason: {$ref: "#/components/schemas/Reason"}
         state: {$ref: "#/components/schemas/State"}
+        strict_unavailable: {type: string, description: "From /readyz: why the node denies all requests to strict limits."}
     Quota:
       description: The fields that only some limits have.
       type: object
@@ -528,9 +529,11 @@ components:
               version: {type: integer, description: The gossip protocol version; 0 if unknown.}
               voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one that lost its vote while it was unreachable."}
               never_votes: {type: boolean, description: "True for a member with `gossip.vote: false`, and otherwise absent."}
+              stopped: {type: boolean, description: "True for an unreachable member that has shut down cleanly without leaving, and otherwise absent."}
               disk: {type: string, enum: [slow, failing], description: "Present if the cluster has strict limits, and the member's syncs take a second or more, or its disk is full, broken or hung."}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}
+        wanted_voters: {type: integer, description: "This node's `gossip.voters`; absent if it is not set."}
         lease_ms: {type: integer, description: The failure-detection timeout.}
         policies:
           description: The refill clock of each on_partition policy. A speed of 1 is real time.
@@ -1153,7 +1156,7 @@ paths:
       tags: [operations]
       security: *operator
       parameters: [{name: node, in: path, required: true, schema: *string}, *force]
-      responses: {"200": {description: The node is removed., content: {application/json: {schema: {type: object, required: [forgotten], properties: {forgotten: *string}}}}}, default: *error}
+      responses: {"200": {description: The node is removed., content: {application/json: {schema: {type: object, required: [forgotten], properties: {forgotten: *string, warning: {type: string, description: Present if the removal may have lost strict usage or top-ups.}}}}}}, default: *error}
   /v1/cluster:
     get:
       operationId: getCluster

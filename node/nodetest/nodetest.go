@@ -65,6 +65,11 @@ func SetLogSync(n Node, sync func(*os.File) error) {
 	testhook.Parts(n).(interface{ SetLogSync(func(*os.File) error) }).SetLogSync(sync)
 }
 
+// SetVoters changes gossip.voters of a running node, as a reload does.
+func SetVoters(n Node, count int) {
+	testhook.Parts(n).(interface{ SetVoters(int) }).SetVoters(count)
+}
+
 // Handler returns the HTTP API of a node that has no listeners.
 func Handler(n Node) (http.Handler, error) {
 	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()

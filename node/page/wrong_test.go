@@ -53,6 +53,7 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"two clocks, of which this one may be right", `s.members.pop(); s.members[1].clock_skew_ms = 3000`, "The clocks of eu-1 and us-1 are 3 s apart", "This machine"},
 		{"the other one of the two sees the same", `s.members.pop(); s.members[1].clock_skew_ms = -3000`, "are 3 s apart", "This machine"},
 		{"this clock", `s.members[1].clock_skew_ms = s.members[2].clock_skew_ms = -3000`, "This machine’s clock is off by 3 s", "apart"},
+		{"a restart", `Object.assign(s.members[1], { state: "unreachable", stopped: true })`, "(us-1): stopped.|lower gossip.voters", "unreachable|Forget"},
 		{"a full disk", `s.members[1].disk = "failing"`, "us-1 cannot write to disk|before you stop another voter", "second"},
 		{"a slow disk", `s.members[2].disk = "slow"`, "a second or more on ap-1", "cannot write"},
 		{"KV is down", `s.cluster.store.fallback_active = true`, "Cloudflare KV is failing|Snapshots go to Redis", "old"},

@@ -150,8 +150,7 @@ func (r *Clock) commit() {
 	r.progress, r.pending, r.proposed = Progress{Epoch: r.progress.Epoch + 1}, Change{}, 0
 }
 
-// wanted returns the change that this node would propose. It reduces the number of voters only if that number is even, because an even number
-// tolerates no more failures than the odd number below it.
+// wanted returns the change that this node would propose. It reduces the number of voters only if there are spare ones: see hasSpareVoter.
 func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
@@ -184,10 +183,17 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if out := cmp.Or(voter, demoted); out != "" && candidate != "" {
 		return Change{Out: out, In: candidate}
 	}
-	if votes := a.votes.len(); overdue != "" && votes >= 4 && votes%2 == 0 && a.allRun(demotesSince) {
+	if overdue != "" && r.hasSpareVoter(a) && a.allRun(demotesSince) {
 		return Change{Out: overdue}
 	}
 	return Change{Out: newcomer, In: added}
+}
+
+// hasSpareVoter reports whether the cluster has more voters than it is meant to have, or an even number of at least four, which tolerates no more
+// failures than the odd number below it.
+func (r *Clock) hasSpareVoter(a *Authority) bool {
+	votes, wanted := a.votes.len(), int(r.Voters.Load())
+	return wanted > 0 && votes > wanted || votes >= 4 && votes%2 == 0
 }
 
 func (r *Clock) isStable(now time.Time, p *peer) bool {

@@ -29,6 +29,7 @@ type promise struct {
 
 	intact    since[*sim.Machine]
 	following since[*sim.Machine]
+	joining   since[string] // members that have not had a vote yet, where a test tracks them
 	together  since[[2]*sim.Machine]
 	proposed  []*sim.Machine // the voters that the leader lists
 	unchanged time.Duration  // since when the voters have been unchanged
@@ -62,7 +63,7 @@ func (s since[K]) lasted(key K, d time.Duration) bool {
 // start a second cluster, because the checker does not model those faults.
 func (c *strictCluster) watchPromise() {
 	c.clients.Wait()
-	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{},
+	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{}, joining: since[string]{},
 		together: since[[2]*sim.Machine]{}, covered: since[*node.Node]{}}
 	c.sleep(copiedWithin + time.Second)
 }
@@ -116,7 +117,7 @@ func (p *promise) votersOf(m *sim.Machine) (voters []*sim.Machine, pending bool)
 		if member.Voter {
 			voters = append(voters, p.c.Machines[slices.IndexFunc(p.c.Machines, func(o *sim.Machine) bool { return o.Name == member.Node })])
 		}
-		pending = pending || !member.Voter && member.State == "alive"
+		pending = pending || !member.Voter && (member.State == "alive" || p.joining.lasted(member.Node, 0))
 	}
 	return voters, pending
 }
@@ -150,6 +151,9 @@ func (p *promise) followVoters() {
 		p.proposed, p.unchanged = voters, c.Now()
 	} else if c.Now()-p.unchanged >= copiedWithin {
 		p.voters = voters
+		for _, m := range voters {
+			p.joining.set(m.Name, false)
+		}
 	}
 }
 
@@ -194,11 +198,15 @@ func (p *promise) stopped(m *sim.Machine) {
 	}
 	var roster struct{ Entries []entry }
 	text, err := os.ReadFile(filepath.Join(m.Dir(), "roster"))
+	if os.IsNotExist(err) { // the node has not joined yet
+		return
+	}
 	must(p.c.t, err)
 	must(p.c.t, json.Unmarshal(text, &roster))
 	if slices.ContainsFunc(roster.Entries, func(e entry) bool { return e.Node == m.Name && e.State != int(gossip.Joined) }) {
 		p.losesData(m)
 		p.membersChange()
+		p.joining.set(m.Name, p.c.voters > 0) // with gossip.voters, its next run stays a member even if it stops before it has a vote
 	}
 }
 

@@ -57,7 +57,6 @@ func (c *strictCluster) takeEverywhere(d, every time.Duration, required func(*si
 			})
 		}
 	}
-	c.clients.Wait()
 }
 
 func (c *strictCluster) wantDisk(of *sim.Machine, want string) {
@@ -136,7 +135,7 @@ func TestEquallySlowDisksKeepTheirLeader(t *testing.T) {
 			c.takeEverywhere(time.Minute, time.Second, none) // at first, a disk that has suddenly become very slow counts as hung
 			leader := c.roles()[0]
 			for range 40 {
-				c.takeEverywhere(time.Second, time.Second, none)
+				c.takeEverywhere(2*time.Second, time.Second, none)
 				if leads, _ := leader.Node.Coordinates(); !leads {
 					t.Fatalf("with syncs of %v, %s no longer leads at %v", typical, leader.Name, c.Now())
 				}

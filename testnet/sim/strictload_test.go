@@ -44,6 +44,7 @@ type strictCluster struct {
 	store     *sharedStore         // nil: nodes have only their disks
 	snapshots bool                 // nodes take periodic snapshots, whose random timing could hide a missing journal from a test
 	slowDisks bool                 // each start gets a disk of a random speed
+	voters    int                  // gossip.voters of each start
 	retune    func(*config.Config) // changes the config of the next start
 	outside   []*sim.Machine       // machines that the load balancer does not know yet
 
@@ -92,7 +93,7 @@ func playStrictWith(t *testing.T, c *strictCluster, seed uint64, nodes int, yaml
 }
 
 func (c *strictCluster) tune(cfg *config.Config) error {
-	cfg.Tick = 50 * time.Millisecond
+	cfg.Tick, cfg.Voters = 50*time.Millisecond, c.voters
 	if !c.snapshots {
 		cfg.Persist.SnapshotEvery = time.Hour
 	}

@@ -160,7 +160,8 @@ type membersCmd struct{}
 
 func (*membersCmd) Help() string {
 	return `The table shows the cluster as the queried node sees it. LAG is the age of the oldest change that a member has not acknowledged.
-CLOCK SKEW is how far the member's clock is ahead. If the cluster has strict limits, STATE also shows a disk that is slow or failing.
+CLOCK SKEW is how far the member's clock is ahead. STATE is "stopped" for a member that has shut down and is expected back.
+If the cluster has strict limits, STATE also shows a disk that is slow or failing.
 
 Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.
 If the cluster has strict limits and this node reaches their Raft leader, its name is shown too.`
@@ -185,6 +186,24 @@ func storeText(st *api.StoreState) string {
 	return text
 }
 
+// votersText compares the number of voters with gossip.voters.
+func votersText(c *api.Cluster) string {
+	voters := 0
+	for _, m := range c.Members {
+		if m.Voter {
+			voters++
+		}
+	}
+	text := fmt.Sprintf("%s; gossip.voters is %d", Plural(voters, "voter"), c.WantedVoters)
+	switch {
+	case voters < c.WantedVoters:
+		return text + ", so the cluster has fewer voters than it should: start more nodes, or lower the setting"
+	case voters > c.WantedVoters:
+		return fmt.Sprintf("%s, so %d can leave", text, voters-c.WantedVoters)
+	}
+	return text
+}
+
 // diskAdvice has a format with the member's name for each value of api.Member.Disk.
 var diskAdvice = map[string]string{
 	"slow":    "the disk of %s takes a second or more to sync; repair it before you stop another voter, or strict requests may time out",
@@ -202,6 +221,9 @@ func (*membersCmd) Run(s *session) error {
 		if m.Node == c.Node {
 			row = []string{name(m.Node), name(m.Region), m.State, "-", "-", "-"} // that we asked
 		}
+		if m.Stopped {
+			row[2] = "stopped"
+		}
 		if m.NeverVotes {
 			row[2] += " (never votes)"
 		} else if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // older nodes report no voters
@@ -213,6 +235,9 @@ func (*membersCmd) Run(s *session) error {
 		rows = append(rows, row)
 	}
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW", rows)
+	if c.WantedVoters > 0 {
+		s.say("%s", votersText(&c))
+	}
 	if c.Coordinator != "" {
 		s.say("leader of strict limits: %s", name(c.Coordinator))
 	}

@@ -122,7 +122,10 @@ type forgetCmd struct {
 
 func (*forgetCmd) Help() string {
 	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it sets its old state aside
-and exits. At its next start, it joins as a new member.`
+and exits. At its next start, it joins as a new member.
+
+While strict limits have no leader, the node may hold strict usage and payments (top-ups) that the others lack, and removing it loses them. The
+command warns if that can be the case. With a leader, only what the node has reported as not applied, or as stored on one node, is lost.`
 }
 
 func (*forgetCmd) Examples() string {
@@ -133,11 +136,15 @@ func (c *forgetCmd) Run(s *session) error {
 	for _, node := range c.Nodes {
 		var body struct {
 			Forgotten string `json:"forgotten"`
+			Warning   string `json:"warning"`
 		}
 		if _, err := s.ask("POST", fmt.Sprintf("/-/forget/%s?force=%v", url.PathEscape(node), c.Force), &body); err != nil {
 			return s.meant(err, node, s.memberNames)
 		}
 		s.say("removed from the cluster: %s", name(body.Forgotten))
+		if body.Warning != "" {
+			s.warn("%s", body.Warning)
+		}
 	}
 	return nil
 }

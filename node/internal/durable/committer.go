@@ -90,10 +90,11 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 
 	var sending sync.WaitGroup
 	var confirmed atomic.Int32
-	v := c.cfg.View()
+	v, a := c.cfg.View(), c.cfg.Refill.State.Load()
 	for _, m := range v.Members {
 		// Peers whose release does not support this call need no special case, because a call to them fails immediately.
-		if m.Node != v.Self && (v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease || c.cfg.Refill.State.Load().HasLinkTo(m.Node)) {
+		isHeard := v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease && !a.HasEnded(m.Node)
+		if m.Node != v.Self && (isHeard || a.HasLinkTo(m.Node)) {
 			sending.Go(func() {
 				if c.send(ctx, m, entries) {
 					confirmed.Add(1)

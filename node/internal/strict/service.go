@@ -110,10 +110,20 @@ func (s *Service) Run(ctx context.Context) {
 
 // Leave waits for up to Deadline for pending requests to finish, and then calls Group.Leave.
 func (s *Service) Leave(givesUpVote bool) {
+	s.awaitRequests()
+	s.Group.Leave(givesUpVote)
+}
+
+// Stay is like Leave, but calls Group.Stay.
+func (s *Service) Stay() {
+	s.awaitRequests()
+	s.Group.Stay()
+}
+
+func (s *Service) awaitRequests() {
 	for end := time.Now().Add(Deadline); s.hasRequests() && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
-	s.Group.Leave(givesUpVote)
 }
 
 func (s *Service) hasRequests() bool {

@@ -29,9 +29,9 @@ function member({ node }, forget) {
   const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, vote, " ", word, " ", hears), button);
   return { root, show(m) {
     const alive = m.state === "alive";
-    attribute(root, "class", "member " + (!alive ? (m.never_votes ? "note" : "bad") : m.misses?.length ? "note" : "good"));
+    attribute(root, "class", "member " + (!alive ? (m.never_votes || m.stopped ? "note" : "bad") : m.misses?.length ? "note" : "good"));
     text(sign, !alive ? "✕" : m.misses?.length ? "◐" : "●");
-    text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
+    text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.stopped ? "stopped" : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
     text(hears, !m.misses ? "" : m.misses.length ? "cannot reach " + names(m.misses) : "reaches all members");
     role.hidden = !m.coordinates;
     vote.hidden = !m.never_votes;

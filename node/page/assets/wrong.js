@@ -82,7 +82,10 @@ function strict(s, say) {
 }
 
 function members(s, say) {
-  const gone = s.members.filter((m) => m.state !== "alive" && !m.never_votes), cut = gone.filter((m) => m.witness), silent = gone.filter((m) => !m.witness).map((m) => m.node);
+  const gone = s.members.filter((m) => m.state !== "alive" && !m.never_votes && !m.stopped), cut = gone.filter((m) => m.witness), silent = gone.filter((m) => !m.witness).map((m) => m.node);
+  const stopped = s.members.filter((m) => m.stopped).map((m) => m.node);
+  if (stopped.length > 0)
+    say("stopped", "note", `${where(s, stopped)}: stopped.`, "If this is not a restart, start the node, replace it, or lower gossip.voters.", "OpenClawMemberStopped");
   if (cut.length > 0)
     say("link", "note", `This node cannot reach ${names(cut.map((m) => m.node))}, but ${cut[0].witness} can. A network link has failed, not a node.`,
       "No data is lost, because other nodes relay the updates. Check that the gossip port is open between these nodes for UDP and TCP, in both directions.", "OpenClawLinkFailing", { lost: longest(s), after: 6000 }); // what others say is a little older

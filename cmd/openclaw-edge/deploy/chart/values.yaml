@@ -14,6 +14,7 @@ config:
   # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
+    # voters: 3   # set this to the number of pods in all regions. Images up to 5391c9f reject it
     keys: ["${GOSSIP_KEY}"]
     forget_after: 1h # remove members that have been unreachable for this long
   api: {token_env: OPENCLAW_API_TOKEN}

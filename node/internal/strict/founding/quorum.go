@@ -93,6 +93,7 @@ type Obstacles struct {
 	Missing []string // unreachable members
 	Leavers []string // absent voters that stopped together with voters that have returned
 	Failing []string // members that cannot write to their disks
+	Covered bool     // every majority of the voters includes an intact one, so the missing members have no decision that the others lack
 }
 
 // Obstacles returns what an operator has to repair.
@@ -103,6 +104,8 @@ func (v *View) Obstacles() Obstacles {
 		return o
 	}
 	o.Missing, o.Leavers = s.missingMembers(), s.missingLeavers()
+	lacksHalf := func(voters []Voter) bool { return 2*count(voters, s.isIntact) < len(voters) }
+	o.Covered = len(s.latest) > 0 && !slices.ContainsFunc(s.configs, lacksHalf)
 	for _, m := range s.members {
 		if m.Status.Failing && s.needs(m) {
 			o.Failing = append(o.Failing, m.Name)

@@ -72,12 +72,16 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	}
 	unanswered, source := g.askMembers(ctx)
 	unread := g.cfg.Unread(false)
+	met, wanted := g.metVoters(), int(g.cfg.Refill.Voters.Load())
 	switch {
 	case source != nil:
 		g.copyToEstablish(ctx, *source)
 		return "it is copying the data from " + source.Node
 	case why != "":
 		return why
+	case len(met) < wanted:
+		return fmt.Sprintf("only %d of the %d voters in gossip.voters have met (%s), and the others may have earlier usage; start them, or lower gossip.voters",
+			len(met), wanted, names(met))
 	case len(unread) > 0:
 		return fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))
 	case len(unanswered) > 0:
@@ -85,6 +89,17 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	}
 	e.established = true
 	return ""
+}
+
+// metVoters returns the members that have a vote.
+func (g *Group) metVoters() (met []string) {
+	a := g.cfg.Refill.State.Load()
+	for _, m := range g.cfg.Peers.View().Members {
+		if a.HasVote(m.Node) {
+			met = append(met, m.Node)
+		}
+	}
+	return met
 }
 
 // askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.

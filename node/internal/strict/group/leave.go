@@ -13,15 +13,29 @@ import (
 // running. A node that keeps its vote in the cluster passes false for givesUpVote and keeps its vote in the log too, so that the cluster and
 // the log have the same majorities.
 func (g *Group) Leave(givesUpVote bool) {
-	g.mu.Lock()
-	g.leaving = true
-	g.mu.Unlock()
-	g.Wake()
+	g.beginStop()
 	if r := g.replica.Load(); r != nil && givesUpVote {
 		ctx, cancel := context.WithTimeout(context.Background(), Deadline)
 		defer cancel()
 		r.Leave(ctx)
 	}
+}
+
+// Stay is for a node that stops, and keeps its vote because of gossip.voters. It only hands over leadership. Gossip must still be running.
+func (g *Group) Stay() {
+	g.beginStop()
+	if r := g.replica.Load(); r != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 2*silence)
+		defer cancel()
+		r.Yield(ctx)
+	}
+}
+
+func (g *Group) beginStop() {
+	g.mu.Lock()
+	g.leaving = true
+	g.mu.Unlock()
+	g.Wake()
 }
 
 // Retire gives up this node's Raft ID, and reports whether that has been saved to disk. Only then may the node leave the cluster, because

@@ -78,37 +78,75 @@ func (g *Group) explain(waitsFor string) reason {
 	if g.active {
 		o = g.view.Obstacles()
 	}
-	gone := slices.DeleteFunc(slices.Clone(o.Missing), g.cfg.Refill.State.Load().HasLinkTo)
-	if len(gone) > 0 { // name only these: the forget command rejects nodes that still have a link, which may only be slow
-		o.Missing = gone
+	if !o.Met && len(o.Leavers) == 0 && g.hears(func(s *status) bool { return s.Fit }) { // a peer is about to found a log
+		o = founding.Obstacles{}
 	}
-	err, replicaErr := g.diskFailure(), g.replicaStatus().Err
+	causes := slices.Concat(g.diskCauses(o), g.memberCauses(o))
 	switch {
-	case o.Met && len(o.Missing) > 0:
-		return reason{fmt.Sprintf("two clusters have met, and it needs the usage from %s; %s", names(o.Missing), g.startOrForget(o.Missing)), true}
-	case len(o.Leavers) > 0:
-		return reason{fmt.Sprintf("several voters stopped together, and %s may have continued apart; %s", names(o.Leavers), g.startOrForget(o.Leavers)), true}
+	case len(causes) == 0 && o.Met:
+		return reason{"two clusters have met, and the voters are still merging their data", true}
+	case len(causes) == 0: // the test of rolling upgrades matches the start of this text, so keep the wording
+		return reason{text: "they have no coordinator yet: the voters are still loading or copying their data"}
 	case o.Met:
-		return reason{"two clusters have met, and " + g.missingVoters(o), true}
-	case err != nil:
-		return reason{text: fmt.Sprintf("they have no leader, and it cannot write to its data directory (%v); repair the disk", err)}
-	case replicaErr != nil:
-		return reason{text: fmt.Sprintf("they have no leader, and %v; check that all nodes have the same limits", replicaErr)}
+		return reason{"two clusters have met, and " + strings.Join(causes, "; "), true}
 	}
-	return reason{text: g.missingVoters(o)}
+	return reason{"they have no leader: " + strings.Join(causes, "; "), len(o.Leavers) > 0}
 }
 
-// missingVoters returns a message that names the members whose absence or failing disk prevents the election of a leader.
-func (g *Group) missingVoters(o founding.Obstacles) string {
-	switch {
-	case g.hears(func(s *status) bool { return s.Fit }):
-	case len(o.Failing) > 0:
-		return fmt.Sprintf("they have no leader: %s cannot write to the data directory; repair the disk", names(o.Failing))
-	case len(o.Missing) > 0:
-		return fmt.Sprintf("they have no leader: it does not reach %s, which may have usage that the other voters lack; %s", names(o.Missing), g.startOrForget(o.Missing))
+// diskCauses describes the disks and replicas that prevent the election of a leader.
+func (g *Group) diskCauses(o founding.Obstacles) (causes []string) {
+	if err := g.diskFailure(); err != nil {
+		causes = append(causes, fmt.Sprintf("it cannot write to its data directory (%v), so repair the disk", err))
+	} else if err := g.replicaStatus().Err; err != nil {
+		causes = append(causes, fmt.Sprintf("%v, so check that all nodes have the same limits", err))
 	}
-	// The test of rolling upgrades matches the start of this text, so keep the wording.
-	return "they have no coordinator yet: the voters are still loading or copying their data"
+	others := slices.DeleteFunc(slices.Clone(o.Failing), func(node string) bool { return node == g.cfg.Node })
+	if len(others) > 0 {
+		causes = append(causes, names(others)+" cannot write to the data directory, so repair the disk")
+	}
+	return causes
+}
+
+// memberCauses names every member whose absence prevents the election of a leader, with the reason. The last item says what to do.
+func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
+	a := g.cfg.Refill.State.Load()
+	var silent, gone, forMajority []string
+	for _, m := range g.view.Members {
+		missing := slices.Contains(o.Missing, m.Name)
+		switch {
+		case missing && a.HasLinkTo(m.Name): // the forget command rejects these
+			silent = append(silent, m.Name)
+		case missing:
+			gone = append(gone, m.Name)
+		case !a.Majority && !m.NonVoter && !m.Replaced && !a.HasLinkTo(m.Name):
+			forMajority = append(forMajority, m.Name)
+		}
+	}
+	leavers := slices.DeleteFunc(slices.Clone(o.Leavers), func(node string) bool { return slices.Contains(o.Missing, node) })
+	add := func(nodes []string, format string) {
+		if len(nodes) > 0 {
+			causes = append(causes, fmt.Sprintf(format, names(nodes)))
+		}
+	}
+	add(silent, "it has no answer from %s, which may be starting or behind a broken link")
+	switch {
+	case o.Met:
+		add(gone, "it needs the usage from %s")
+	case g.neverHadLog():
+		add(gone, "the first strict limit needs every voter, and it does not reach %s")
+	case g.mayLackDecisions(o):
+		add(gone, "it does not reach %s, which may have usage that the other voters lack")
+	default:
+		forMajority = append(forMajority, gone...)
+	}
+	add(forMajority, "the cluster has no majority without %s")
+	add(leavers, "several voters stopped together, and %s may have continued apart")
+	absent := slices.Concat(gone, forMajority, leavers)
+	if len(absent) > 0 {
+		slices.Sort(absent)
+		causes = append(causes, g.startOrForget(slices.Compact(absent)))
+	}
+	return causes
 }
 
 // maxNames is the maximum number of nodes that a message lists.

@@ -1,5 +1,6 @@
 {{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. So are the names of the pods. */}}
 {{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
+{{- $_ := unset $lasting.gossip "voters" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
