@@ -45,10 +45,11 @@ type Options struct {
 	Join         []string // gossip addresses of others
 	Config       string   // YAML; "": built-in limits. It may be changed before a Restart
 	Env          []string
-	Dir          string  // data directory; "": a new one
-	Binary       string  // openclaw-edge; "": built from this module
-	Machine      Machine // of a Network; the zero value is this one
-	Hasty        bool    // Start does not wait until it is ready
+	Flags        []string // added to the command line
+	Dir          string   // data directory; "": a new one
+	Binary       string   // openclaw-edge; "": built from this module
+	Machine      Machine  // of a Network; the zero value is this one
+	Hasty        bool     // Start does not wait until it is ready
 }
 
 // Addresses are HOST:PORT, the same after each start.
@@ -122,7 +123,7 @@ func (n *Node) Restart() {
 		}
 		words = append(words, "--config", file)
 	}
-	cmd := exec.Command(words[0], words[1:]...)
+	cmd := exec.Command(words[0], append(words[1:], n.Flags...)...)
 	cmd.Env = append(os.Environ(), n.Env...)
 	cmd.Stdout, cmd.Stderr = &n.log, &n.log
 	child, err := program.Run(cmd)

@@ -33,12 +33,13 @@ func strictSize(short, long int) int {
 	return short
 }
 
-// strictCluster is three nodes with strictLimits and a Redis port each.
+// strictCluster is nodes with strictLimits.
 type strictCluster struct {
 	t     *testing.T
 	nodes []*process.Node
 }
 
+// newStrictCluster starts three nodes with a Redis port each.
 func newStrictCluster(t *testing.T) *strictCluster {
 	c := &strictCluster{t: t}
 	gossip := []string{}
@@ -51,12 +52,12 @@ func newStrictCluster(t *testing.T) *strictCluster {
 	return c
 }
 
-// awaitVoters waits until every node is ready, reaches a coordinator and counts three voters.
+// awaitVoters waits until every node is ready, reaches a coordinator and counts all nodes as voters.
 func (c *strictCluster) awaitVoters() {
 	for _, n := range c.nodes {
 		n.Ready(soon)
-		n.Eventually(soon, "has a coordinator and three voters", func() bool {
-			return n.Metric("openclaw_strict_available") == 1 && n.Metric("openclaw_strict_voters") == 3
+		n.Eventually(soon, "has a coordinator and all voters", func() bool {
+			return n.Metric("openclaw_strict_available") == 1 && n.Metric("openclaw_strict_voters") == float64(len(c.nodes))
 		})
 	}
 }
