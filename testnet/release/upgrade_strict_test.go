@@ -11,7 +11,9 @@ import (
 )
 
 const strictConfig = `version: 1
-limits: [{name: budget, capacity: 1000, window: lifetime, strict: true}]
+limits:
+  - {name: budget, capacity: 1000, window: lifetime, strict: true}
+  - {name: load, capacity: 1000000, window: lifetime, strict: true}
 persist: {snapshot_every: 1h}
 `
 
@@ -44,7 +46,11 @@ func (c *strictCluster) spend(nodes ...*process.Node) {
 		c.spent++
 		var body []byte
 		n.Eventually(patience, "allows a strict take", func() bool {
-			_, body, _ = askWith(n, "POST /v1/take/budget/ann", http.Header{"Idempotency-Key": {fmt.Sprint(c.spent)}})
+			var response *http.Response
+			response, body, _ = ask(n, fmt.Sprint("POST /v1/take/budget/ann?idempotency_key=", c.spent))
+			if response != nil && response.StatusCode == http.StatusBadRequest { // 58d0024 has no idempotency keys
+				_, body, _ = ask(n, "POST /v1/take/budget/ann")
+			}
 			return strings.Contains(string(body), `"allowed":true`)
 		})
 		if !strings.Contains(string(body), fmt.Sprintf(`"remaining":%d,`, 1000-c.spent)) {
