@@ -13,6 +13,8 @@
 //	                                    TestRollingUpgradeKeepsAccounts
 //	                                    TestStrictLimitsSurviveUpgradesAndRollbacks
 //	                                    TestReleasesShareTheRaftLog
+//	                                    TestAnUpgradedClusterAdoptsVotersByReload
+//	                                    TestARollbackWithVotersLeftSetKeepsStrictUsage
 //	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
 // These tests only look for what was released. TestAdditionsAreListed also requires that additions.txt lists each new name in the Go, npm

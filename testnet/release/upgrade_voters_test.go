@@ -1,0 +1,97 @@
+package release_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	before, today := releasedBinary(t, sixthRelease), process.Binary(t)
+	t.Parallel() // only after the builds
+	c := startStrictCluster(t, before)
+	awaitTake := c.load()
+	c.replaceAll(today)
+	for _, n := range c.nodes {
+		if status, body := reloadWith(t, n, strictConfig+"gossip: {voters: 3}\n"); status != http.StatusOK {
+			t.Fatal(status, body)
+		}
+		n.Eventually(patience, "counts three voters", func() bool { return n.Metric("openclaw_strict_voters") == 3 })
+	}
+	c.nodes[0].Stop()
+	c.nodes[1].Kill()
+	restartAs(c.nodes[0], today)
+	c.spend(c.nodes[0], c.nodes[2])
+	awaitTake()
+}
+
+// Older releases ignore the variable, so nothing reminds an operator to remove it.
+func TestARollbackWithVotersLeftSetKeepsStrictUsage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	for _, release := range []string{fifthRelease, sixthRelease} {
+		t.Run(release, func(t *testing.T) {
+			before, today := releasedBinary(t, release), process.Binary(t)
+			t.Parallel() // only after the builds
+			c := startStrictCluster(t, before)
+			for _, n := range c.nodes {
+				n.Env = []string{"OPENCLAW_VOTERS=3"}
+			}
+			awaitTake := c.load()
+			c.replaceAll(today)
+			for _, n := range c.nodes {
+				n.Eventually(patience, "counts three voters", func() bool { return n.Metric("openclaw_strict_voters") == 3 })
+			}
+			c.replaceAll(before)
+			awaitTake()
+		})
+	}
+}
+
+// replaceAll restarts the nodes in turn with another binary, and checks the usage after each.
+func (c *strictCluster) replaceAll(binary string) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		n.Stop()
+		restartAs(n, binary)
+		c.spend(c.nodes...)
+	}
+}
+
+// load takes from the limit "load" on the nodes in turn until the test ends. It repeats each take until it is allowed, and the response must count
+// exactly the earlier takes. awaitTake waits for a take that began after the call.
+func (c *strictCluster) load() (awaitTake func()) {
+	var taken atomic.Int64
+	var running sync.WaitGroup
+	c.t.Cleanup(running.Wait)
+	running.Go(func() {
+		for i := 0; c.t.Context().Err() == nil; i++ {
+			time.Sleep(20 * time.Millisecond)
+			n, take := c.nodes[i%len(c.nodes)], taken.Load()+1
+			response, body, err := ask(n, fmt.Sprint("POST /v1/take/load/ann?idempotency_key=", take))
+			if err != nil || response.StatusCode != http.StatusOK {
+				continue
+			}
+			var decision struct{ Remaining int64 }
+			if err := json.Unmarshal(body, &decision); err != nil || decision.Remaining != 1_000_000-take {
+				c.t.Errorf("%s: take %d of the load: %s", n.Node, take, body)
+				return
+			}
+			taken.Store(take)
+		}
+	})
+	return func() {
+		inFlight := taken.Load() + 1
+		c.nodes[0].Eventually(patience, "serves the load", func() bool { return taken.Load() > inFlight || c.t.Failed() })
+	}
+}
