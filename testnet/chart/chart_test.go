@@ -219,6 +219,24 @@ func TestNewLimitsRestartNoPod(t *testing.T) {
 	}
 }
 
+// A restart during a scale-down would take the majority away.
+func TestChangingTheVotersRestartsNoPod(t *testing.T) {
+	unset := install(t, nil, nil)
+	for _, voters := range []string{"3", "5"} {
+		o := install(t, read(t, "config: {gossip: {voters: "+voters+"}}"), nil)
+		if text := o.config().Data["edge.yaml"] + "\n"; !strings.Contains(text, "voters: "+voters+"\n") {
+			t.Errorf("the config lacks %s voters:\n%s", voters, text)
+		}
+		if !reflect.DeepEqual(unset.set().Spec.Template, o.set().Spec.Template) {
+			t.Errorf("%s voters restart the pods", voters)
+		}
+	}
+	const released = "82d7f4a713ac6a9625e718cec890f279802d66b3fb82976a7f80b6a455bb2504" // from the chart of 5391c9f
+	if got := unset.set().Spec.Template.Annotations["checksum/config"]; got != released {
+		t.Errorf("the default values have the checksum %s, so an upgrade of the chart alone restarts the pods", got)
+	}
+}
+
 // A node's name and its cluster's have at most 64 letters. Long ones of a namespace are cut, and differ all the same.
 // The Service of the pods does not list those that are down.
 func TestPodsJoinEachOtherByNameAndScalingRestartsNone(t *testing.T) {
