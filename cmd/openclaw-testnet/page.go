@@ -41,7 +41,7 @@ func (c *pageCmd) play(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	defer l.Close()
-	testnet, err := local.New(local.Config{Seed: c.Seed, Endless: true,
+	testnet, err := local.New(local.Config{Seed: c.Seed, Endless: true, KnownSize: true,
 		Regions: []local.Region{{Name: "eu", Nodes: c.Nodes}, {Name: "us", Nodes: c.Nodes}, {Name: "ap", Nodes: c.Nodes}}})
 	if err != nil {
 		return err

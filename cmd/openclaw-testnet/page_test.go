@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/leak"
 )
 
@@ -46,12 +48,17 @@ func TestThePageIsUpAndLeavesNothing(t *testing.T) {
 	if !found || !strings.HasSuffix(first, "("+taken.Addr().String()+" is in use)\n") || url == taken.Addr().String() {
 		t.Fatalf("first it says %q; want where the page is, and that the port asked for is taken", first)
 	}
+	_, _ = lines.ReadString('\n')
+	node, _ := lines.ReadString('\n')
 	rest := make(chan string, 1)
 	go func() {
 		all, _ := io.ReadAll(lines)
-		rest <- string(all)
+		rest <- node + string(all)
 	}()
 	admits(t, "http://"+url)
+	if got := wantedVoters(t, strings.Fields(node)[2]); got != 3 {
+		t.Errorf("gossip.voters is %d, want 3", got)
+	}
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)
@@ -68,6 +75,20 @@ func TestThePageIsUpAndLeavesNothing(t *testing.T) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+}
+
+func wantedVoters(t *testing.T, url string) int {
+	t.Helper()
+	res, err := http.Get(url + "/v1/cluster")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	var cluster api.Cluster
+	if err := json.NewDecoder(res.Body).Decode(&cluster); err != nil {
+		t.Fatal(err)
+	}
+	return cluster.WantedVoters
 }
 
 // admits waits until the page shows that takes are admitted.

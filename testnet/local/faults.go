@@ -39,6 +39,7 @@ func (t *Testnet) Start(name string) error {
 	if err := t.Cluster.Start(m); err != nil {
 		return err
 	}
+	delete(t.stopped, name)
 	t.note(judge.Start, name)
 	return nil
 }
@@ -50,6 +51,7 @@ func (t *Testnet) Stop(name string) error {
 		return err
 	}
 	t.Cluster.Stop(m)
+	t.stopped[name] = true
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -25,6 +26,8 @@ type Config struct {
 
 	Virtual bool // made inside a synctest bubble: nothing listens, and there are no stores
 	Endless bool // for a run without end: Observed forgets old takes
+
+	KnownSize bool // sets gossip.voters to the number of nodes, so a node that stops stays a member
 }
 
 // One-way delays: what is usual between three continents, some of a continent's, and a jitter of
@@ -76,6 +79,9 @@ type Testnet struct {
 	skew   map[string]time.Duration
 	closed bool
 
+	voters  int             // gossip.voters of later starts
+	stopped map[string]bool // nodes whose last run was ended by Stop
+
 	mu    sync.Mutex                  // guards bound
 	bound map[string]config.Addresses // as nodes say when they start
 }
@@ -95,7 +101,7 @@ func New(cfg Config) (_ *Testnet, err error) {
 		return nil, fmt.Errorf("local: %w", err)
 	}
 	t := &Testnet{cfg: cfg, byName: make(map[string]*sim.Machine), skew: make(map[string]time.Duration),
-		bound: make(map[string]config.Addresses)}
+		bound: make(map[string]config.Addresses), stopped: make(map[string]bool)}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -126,6 +132,12 @@ func New(cfg Config) (_ *Testnet, err error) {
 	if err := t.Found(wholeWithin); err != nil {
 		return nil, errors.Join(err, t.Failed())
 	}
+	if cfg.KnownSize { // only now, because Found starts the first node alone
+		t.voters = len(t.byName)
+		for _, m := range t.Cluster.Machines {
+			nodetest.SetVoters(m.Node, t.voters)
+		}
+	}
 	return t, nil
 }
 
@@ -135,6 +147,7 @@ const virtualTick = 20 * time.Millisecond
 // tune makes a start's configuration what this testnet needs.
 func (t *Testnet) tune(c *config.Config) error {
 	c.Cluster, c.WallAhead = "testnet", t.skew[c.Node]
+	c.Voters = t.voters
 	if t.cfg.Virtual {
 		c.Tick = virtualTick
 	} else {
@@ -186,9 +199,9 @@ func (t *Testnet) State(name string) State {
 	case m == nil:
 		return State{Reason: "there is no such node"}
 	case m.Node == nil && !m.Ended():
-		return State{Reason: "stopping"}
+		return State{Reason: "stopping", Stopped: t.stopped[name]}
 	case m.Node == nil:
-		return State{Reason: "down"}
+		return State{Reason: "down", Stopped: t.stopped[name]}
 	}
 	s := State{Up: true, Cluster: m.Node.Cluster(), Limits: make(map[string]Limit)}
 	s.Ready, s.Reason = m.Node.Ready()

@@ -21,6 +21,7 @@ type Machine struct {
 // State is a node as it shows itself at one moment.
 type State struct {
 	Up      bool // a process runs
+	Stopped bool // it is not up because of Stop, rather than a crash
 	Ready   bool // as /readyz says
 	Reason  string
 	Cluster api.Cluster      // as GET /v1/cluster

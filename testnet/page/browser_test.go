@@ -101,7 +101,7 @@ func share(region string) string {
 
 // serveLocal runs the page of a testnet of real nodes, under load, until the test ends.
 func serveLocal(t *testing.T) (url string) {
-	testnet, err := local.New(local.Config{Seed: 1, Endless: true})
+	testnet, err := local.New(local.Config{Seed: 1, Endless: true, KnownSize: true})
 	if err != nil {
 		t.Fatal(err)
 	}

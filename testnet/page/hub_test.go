@@ -20,7 +20,7 @@ func virtually(t *testing.T, story func(t *testing.T, h *hub)) {
 	t.Helper()
 	t.Setenv("TMPDIR", nodetest.Disk(t))
 	synctest.Test(t, func(t *testing.T) {
-		testnet, err := local.New(local.Config{Virtual: true, Endless: true, Seed: 1})
+		testnet, err := local.New(local.Config{Virtual: true, Endless: true, KnownSize: true, Seed: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,6 +99,31 @@ func TestThePageSaysWhy(t *testing.T) {
 				}
 			}
 			pass(t, h, 15*time.Second, command{Do: "repair"})
+		}
+	})
+}
+
+func TestACleanStopIsNotShownAsACrash(t *testing.T) {
+	virtually(t, func(t *testing.T, h *hub) {
+		for _, name := range []string{"us-1", "us-2"} {
+			if err := h.w.Stop(name); err != nil {
+				t.Fatal(err)
+			}
+			pass(t, h, 2*time.Second)
+			text := fmt.Sprint(why(h.sight()), h.log)
+			if !strings.Contains(text, name+" has stopped cleanly") || strings.Contains(text, " down") || strings.Contains(text, "cannot reach") {
+				t.Errorf("after %s has stopped, the page says %s", name, text)
+			}
+		}
+		pass(t, h, 5*time.Second, command{Do: "repair"})
+		for _, m := range h.machines {
+			if got := h.w.State(m.Name).Cluster.WantedVoters; got != 6 {
+				t.Errorf("%s has gossip.voters %d, want 6", m.Name, got)
+			}
+		}
+		pass(t, h, time.Second, command{Do: "node", Name: "us-1", Act: "crash"})
+		if logged(h, "us-1 is down") != 1 {
+			t.Errorf("after a later crash, the log is %+v", h.log)
 		}
 	})
 }

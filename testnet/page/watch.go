@@ -62,6 +62,8 @@ func (w *watch) nodes(s *sight, say func(text, tone string)) {
 		switch {
 		case n.Up && !was.Up:
 			say(n.Name+" is running again", good)
+		case n.Stopped && was.Up:
+			say(n.Name+" has stopped", note)
 		case !n.Up && was.Up:
 			say(n.Name+" is down", bad)
 		}
@@ -115,14 +117,14 @@ func (w *watch) hearing(s *sight, r *regionSight, say func(text, tone string)) {
 	}
 }
 
-// unreachable tells whether every node of the region that knows a member finds it unreachable.
+// unreachable tells whether every node of the region that knows a member finds it unreachable, and has not been told of its stop.
 func (r *regionSight) unreachable(node string) (deaf, known bool) {
 	deaf = true
 	for _, n := range r.up() {
 		for _, m := range n.Cluster.Members {
 			if m.Node == node {
 				known = true
-				deaf = deaf && m.State != "alive"
+				deaf = deaf && m.State != "alive" && !m.Stopped
 			}
 		}
 	}

@@ -31,6 +31,7 @@ func why(s *sight) (lines []line) {
 	for _, r := range s.regions {
 		reachable, n, ok := r.hears()
 		switch {
+		case !slices.ContainsFunc(r.nodes, func(n *nodeSight) bool { return !n.Stopped }): // each node has its own line
 		case len(r.up()) == 0:
 			say(bad, "%s: all nodes are down. The other regions refill at the full rate after %v.", r.name, s.lease*3/2)
 		case !ok:
@@ -54,6 +55,8 @@ func why(s *sight) (lines []line) {
 	}
 	for _, n := range s.nodes {
 		switch {
+		case n.Stopped:
+			say(note, "%s has stopped cleanly. It tells the nodes that it reaches, so they do not wait for a timeout.", n.Name)
 		case !n.Up && len(s.region(n.Region).up()) > 0:
 			say(bad, "%s is down. The other nodes refill at the full rate after %v, so the limits stay the same.", n.Name, s.lease*3/2)
 		case n.Up && n.Cluster.RefillPaused:
