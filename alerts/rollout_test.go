@@ -20,6 +20,7 @@ const (
 // rollout replaces pods one at a time. Each new pod has a new address.
 type rollout struct {
 	renames bool // each new pod gets a new name, as in a Deployment
+	voters  bool // gossip.voters is set, so a stopped pod stays a member until its successor is ready
 	every   int  // seconds between two replacements
 	gap     int  // from the stop of a pod to the start of its successor; negative if they overlap
 	scrape  int  // scrape interval in seconds
@@ -56,7 +57,7 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 			}
 		}
 	}
-	return map[string]int{
+	all := map[string]int{
 		`openclaw_build_info{cluster="c",region="eu",node="` + p.name + `",`: 1,
 
 		`openclaw_cluster_members{state="alive",`:           alive,
@@ -72,6 +73,40 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 		`openclaw_snapshot_interval_seconds{`:               10,
 		`openclaw_snapshot_last_success_timestamp_seconds{`: ready * now,
 		`process_start_time_seconds{`:                       p.start,
+
+		`openclaw_strict_request_duration_seconds_count{result="decided",`:   max(0, now-p.start-podStartup),
+		`openclaw_strict_request_duration_seconds_count{result="undecided",`: min(now-p.start, podStartup),
+	}
+	if r.voters {
+		r.addPeers(all, p, now)
+	}
+	return all
+}
+
+// addPeers adds what a pod with gossip.voters exports about the other members. Until it is ready, it reaches none of them.
+func (r rollout) addPeers(metrics map[string]int, p pod, now int) {
+	const unreachable = `openclaw_cluster_members{state="unreachable",`
+	if now < p.start+podStartup {
+		metrics[unreachable] = rolloutPods - 1
+		return
+	}
+	metrics[unreachable] = 0
+	members := map[int]pod{} // by slot
+	for _, q := range r.pods() {
+		if q.slot != p.slot && q.start+podStartup <= now {
+			members[q.slot] = q
+		}
+	}
+	for _, q := range members {
+		peer := `{peer="` + q.name + `",`
+		if now >= q.stop {
+			metrics["openclaw_cluster_member_stopped"+peer] = 1
+			continue
+		}
+		metrics["openclaw_cluster_member_stopped"+peer] = 0
+		metrics["openclaw_replication_lag_seconds"+peer] = 0
+		metrics["openclaw_clock_skew_seconds"+peer] = 0
+		metrics["openclaw_gossip_frames_received_total"+peer] = now - max(p.start, q.start)
 	}
 }
 
@@ -79,19 +114,20 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 // writes those late for a removed target.
 func (r rollout) series() (all []map[string]string) {
 	for i, p := range r.pods() {
-		values := map[string]string{}
+		values := map[string][]string{}
 		for now := 0; now <= rolloutEnds; now += 5 {
-			scraped := (now+5*i)%r.scrape == 0 && p.start <= now && now < p.stop
+			if (now+5*i)%r.scrape != 0 || now < p.start || now >= p.stop {
+				continue
+			}
 			for name, value := range r.metrics(p, now) {
-				if scraped {
-					values[name] += fmt.Sprint(" ", value)
-				} else {
-					values[name] += " _"
+				if values[name] == nil {
+					values[name] = slices.Repeat([]string{"_"}, rolloutEnds/5+1)
 				}
+				values[name][now/5] = fmt.Sprint(value)
 			}
 		}
-		for name, text := range values {
-			all = append(all, map[string]string{"series": fmt.Sprintf(`%sjob="edge",instance="10.0.0.%d"}`, name, i), "values": text})
+		for name, samples := range values {
+			all = append(all, map[string]string{"series": fmt.Sprintf(`%sjob="edge",instance="10.0.0.%d"}`, name, i), "values": strings.Join(samples, " ")})
 		}
 	}
 	return all
@@ -132,6 +168,15 @@ func TestRolloutFiresNoCriticalAlert(t *testing.T) {
 	for name, r := range rollouts {
 		t.Run(name, func(t *testing.T) {
 			r.expect(t, `count(last_over_time(ALERTS{alertstate="firing",alertname=~"`+strings.Join(critical, "|")+`"}[1h]))`, rolloutEnds, 0)
+		})
+	}
+}
+
+func TestRolloutWithVotersFiresNoAlert(t *testing.T) {
+	for name, r := range rollouts {
+		t.Run(name, func(t *testing.T) {
+			r.voters = true
+			r.expect(t, `count(last_over_time(ALERTS{alertstate="firing",alertname!="OpenClawWatchdog"}[1h]))`, rolloutEnds, 0)
 		})
 	}
 }
