@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -54,6 +55,11 @@ func TestARollbackWithVotersLeftSetKeepsStrictUsage(t *testing.T) {
 			}
 			c.replaceAll(before)
 			awaitTake()
+			for i, n := range c.nodes { // only the first one stopped while no older voter was reachable
+				if stayed := strings.Contains(n.Logs(), "fewer voters than gossip.voters"); stayed != (i == 0) {
+					t.Errorf("%s has kept its vote: %v", n.Node, stayed)
+				}
+			}
 		})
 	}
 }
