@@ -138,6 +138,37 @@ func TestUnpaidAttemptsOfSeveralNodesArePaidOnce(t *testing.T) {
 	})
 }
 
+// Gossip can deliver the voided attempt before the leader's own. A caller that was told to use a new key would be charged twice.
+func TestARetryOfAChargeThatTheLeaderHasTakenOverIsARepetition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, cutOff := newTestLeader(t), newTestLeader(t)
+		charge := func() (*limiter.Operation, []Part) {
+			op := &limiter.Operation{Kind: limiter.OpCharge, Asks: cutOff.asks("bench", 70), TTL: time.Minute, Key: [12]byte{1}}
+			parts, _ := Keyed{cutOff.Reservations}.DoHere(op, 0)
+			return op, parts
+		}
+		send := func(from, to *testLeader, parts []Part) {
+			if _, err := (Strict{to.Reservations}).Merge(Strict{from.Reservations}.Pack(nil, parts)); err != nil {
+				t.Fatal(err)
+			}
+			to.Reservations.Tick()
+		}
+		_, parts := charge()
+		send(cutOff, leader, parts)
+		owed := state{leader.Reservations}.Owed(10)
+		leader.edit(func(r *Reservations) { r.Review(owed) })
+		leader.commit(1)
+		cutOff.recordOf(&limiter.Operation{Kind: limiter.OpCharge, Key: [12]byte{1}}, &cutOff.asks("bench", 70)[0]).Void = true
+
+		retry, parts := charge()
+		if retry.Repeat != limiter.Again || !(state{cutOff.Reservations}).IsUnpaid(retry) {
+			t.Errorf("the retry is a %v, or is reported as applied", retry.Repeat)
+		}
+		send(cutOff, leader, parts)
+		wantLevel(t, leader.node, "ann", 230)
+	})
+}
+
 func TestAFullTableStillAppliesTheLog(t *testing.T) {
 	leader := newTestLeader(t)
 	leader.edit(func(r *Reservations) { r.ReserveHere("", leader.asks("bench", 70), time.Minute) })

@@ -152,6 +152,9 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		parts = append(parts, rec.ID)
 	}
 	hasEnded := func(rec *reservation) bool {
+		if op.Kind == limiter.OpCharge { // it cannot be refunded. If its record is void, the attempt that counts has not arrived yet
+			return false
+		}
 		if rec.Request == reservations.Refund || rec.Void {
 			return true
 		}

@@ -13,11 +13,12 @@ import (
 // private.StateOf.
 
 // IsUnpaid reports whether an operation with an idempotency key has left a record whose usage the leader has yet to charge to a strict bucket.
+// A void record counts as one, because this node does not know yet what became of the attempt that has replaced it.
 func (s state) IsUnpaid(op *limiter.Operation) bool {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
 	for i := range op.Asks {
-		if rec := s.r.recordOf(op, &op.Asks[i]); rec != nil && rec.isUnpaid() {
+		if rec := s.r.recordOf(op, &op.Asks[i]); rec != nil && (rec.isUnpaid() || rec.Void) {
 			return true
 		}
 	}
