@@ -12,6 +12,9 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
+// maxNames is the maximum number of nodes that a message lists.
+const maxNames = 20
+
 // Ready reports whether the node is ready for traffic. If it is not, the string gives the reason.
 func (n *Node) Ready() (bool, string) {
 	s, why := n.State()
@@ -29,16 +32,18 @@ func (n *Node) State() (api.State, string) {
 	case v.Phase == gossip.Joining:
 		return api.Joining, "joining: " + cmp.Or(v.PhaseNote, "looking for other nodes")
 	case v.Phase == gossip.Syncing:
-		return api.Syncing, "syncing: " + cmp.Or(v.PhaseNote, "looking for other nodes")
+		return api.Syncing, "syncing: " + cmp.Or(v.PhaseNote, "looking for other nodes") + n.unreachedNote(v)
 	case n.CannotObey() != nil:
 		return api.OtherLimits, n.CannotObey().Error()
 	case !n.CaughtUp():
-		return api.Syncing, "syncing: waiting for the refill clock"
+		return api.Syncing, "syncing: waiting for the refill clock" + n.unreachedNote(v)
 	case !n.tokens.IsReady():
 		return api.Syncing, "syncing: fetching the keys of jwt.jwks_url"
 	case n.lacksMajority() && (n.voteWait.over.Load() || n.voteWait.blocked.Load()):
 		return api.NoMajority, noMajority(v, n.refill.State.Load(), n.gossip.OtherKey())
 	case n.voteWait.over.Load():
+	case !n.cfg.NoVote && !n.refill.State.Load().Majority:
+		return api.Joining, "joining: waiting for a majority" + n.unreachedNote(v)
 	case n.HasStrict() && n.refill.State.Load().HasVote(n.cfg.Node):
 		return api.Syncing, "syncing: copying the state of strict limits"
 	case n.cfg.NoVote:
@@ -47,6 +52,21 @@ func (n *Node) State() (api.State, string) {
 		return api.Joining, fmt.Sprintf("joining: waiting for a vote; taking over the vote of an unreachable member takes about %v", 3*n.cfg.Lease)
 	}
 	return api.Ready, ""
+}
+
+// unreachedNote names the members that may vote, and that this node does not reach. It continues a sentence, and is empty if there are none.
+func (n *Node) unreachedNote(v *gossip.View) string {
+	a := n.refill.State.Load()
+	var names []string
+	for _, m := range a.Expected(v) {
+		if m.Node != v.Self && !m.NonVoter && !a.Reaches(m.Node) {
+			names = append(names, m.Node)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; this node has not reached " + strings.Join(names[:min(maxNames, len(names))], ", ")
 }
 
 // starting reports whether the node is running but has not caught up with the cluster yet.
@@ -92,10 +112,9 @@ func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 		}
 		return "no majority: this node has not reached any other node yet; if this lasts more than a few seconds, check that its --join and gossip key match those of the other nodes"
 	}
-	const most = 20
-	missing := fmt.Sprintf("%d of %d votes are missing (%s)", len(names), votes, strings.Join(names[:min(most, len(names))], ", "))
+	missing := fmt.Sprintf("%d of %d votes are missing (%s)", len(names), votes, strings.Join(names[:min(maxNames, len(names))], ", "))
 	if others := unconfirmedMembers(v, a); len(others) > 0 {
-		missing += fmt.Sprintf(", as are members that may have a vote (%s)", strings.Join(others[:min(most, len(others))], ", "))
+		missing += fmt.Sprintf(", as are members that may have a vote (%s)", strings.Join(others[:min(maxNames, len(others))], ", "))
 		names = append(names, others...)
 	}
 	if len(otherKey) > 0 {
@@ -103,7 +122,7 @@ func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 			missing, otherKey[0])
 	}
 	return fmt.Sprintf("no majority: %s, so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes with their disks; only if they are permanently gone, run: openclaw-edge forget %s --force",
-		missing, strings.Join(names[:min(most, len(names))], " "))
+		missing, strings.Join(names[:min(maxNames, len(names))], " "))
 }
 
 // unconfirmedMembers returns the unreachable members that count for the majority, although this node knows of no vote of theirs.

@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -74,13 +73,13 @@ func (r *reloader) reloadVoters(c *config.Config) (warnings []string) {
 	return warnings
 }
 
-// firstStrictWarnings names the voters for which the cluster's first strict limit will wait.
+// firstStrictWarnings names the nodes for which the cluster's first strict limit will wait.
 func (n *Node) firstStrictWarnings() []string {
-	_, missing := n.refill.State.Load().Votes()
-	if len(missing) == 0 || !n.HasStrict() || !n.strict.NeverHadLog() {
+	if !n.HasStrict() {
 		return nil
 	}
-	return []string{fmt.Sprintf("the first strict limit needs every voter, so strict limits deny all requests while they wait for %s; "+
-		"start the missing nodes or revert the change; only if they are permanently gone, run: openclaw-edge forget %s",
-		strings.Join(missing, ", "), strings.Join(missing, " "))}
+	if why := n.strict.FirstLogWaitsFor(); why != "" {
+		return []string{"this node denies all requests to strict limits, because " + why}
+	}
+	return nil
 }

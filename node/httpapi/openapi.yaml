@@ -529,6 +529,7 @@ components:
               version: {type: integer, description: The gossip protocol version; 0 if unknown.}
               voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one that lost its vote while it was unreachable."}
               never_votes: {type: boolean, description: "True for a member with `gossip.vote: false`, and otherwise absent."}
+              wanted_voters: {type: integer, description: "The member's `gossip.voters`; absent if it is not set or not known."}
               stopped: {type: boolean, description: "True for an unreachable member that has shut down cleanly without leaving, and otherwise absent."}
               disk: {type: string, enum: [slow, failing], description: "Present if the cluster has strict limits, and the member's syncs take a second or more, or its disk is full, broken or hung."}
         expected_members: *integer

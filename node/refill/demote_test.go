@@ -107,9 +107,17 @@ func TestDemotedMembersFollowTheStanceInTheHeader(t *testing.T) {
 	if got, err := decodeHeader(b); err != nil || got != s || string(b) != older+"d\x01\x02" {
 		t.Errorf("%x is read as %+v, %v", b, got.stance, err)
 	}
+	for _, with := range []report{{roster: 7}, s} {
+		without := string(with.append(nil))
+		with.voters = 5
+		b := with.append(nil)
+		if got, err := decodeHeader(b); err != nil || got != with || string(b) != without+"n\x05" {
+			t.Errorf("%x is read with %d voters, %v", b, got.voters, err)
+		}
+	}
 	var last Members
 	last.Add(maxReplacing - 1)
-	s = report{reach: last, recent: last, votes: last, reading: crdt.Readings{maxReading},
+	s = report{voters: MaxMembers, reach: last, recent: last, votes: last, reading: crdt.Readings{maxReading},
 		stance: stance{Progress{1 << 63, 1 << 63, 1 << 63}, true, maxReplacing, maxReplacing, last, last}}
 	if size := len(s.append(nil)); size > gossip.MaxHeader {
 		t.Errorf("the largest header has %d bytes", size)

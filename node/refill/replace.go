@@ -190,9 +190,14 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 }
 
 // hasSpareVoter reports whether the cluster has more voters than it is meant to have, or an even number of at least four, which tolerates no more
-// failures than the odd number below it.
+// failures than the odd number below it. The highest setting of the reachable members counts, so that a typo on one node cannot shrink the cluster.
 func (r *Clock) hasSpareVoter(a *Authority) bool {
 	votes, wanted := a.votes.len(), int(r.Voters.Load())
+	for i := range a.Members {
+		if wanted > 0 && a.Reach.Has(i) {
+			wanted = max(wanted, r.peers[a.view.Members[i].Node].report.voters)
+		}
+	}
 	return wanted > 0 && votes > wanted || votes >= 4 && votes%2 == 0
 }
 

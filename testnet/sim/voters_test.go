@@ -220,6 +220,18 @@ func TestSurplusVotersThatHaveStoppedAreRemoved(t *testing.T) {
 	})
 }
 
+func TestALowerSettingOnOneNodeRemovesNoVoter(t *testing.T) {
+	playSized(t, 3, startsYAML, func(c *strictCluster) {
+		nodetest.SetVoters(c.Machines[0].Node, 1)
+		c.stop(c.Machines[1])
+		c.sleep(40 * time.Second)
+		c.wantMembers(c.Machines...)
+		if got := c.Machines[2].Node.Cluster().Members[0].WantedVoters; got != 1 {
+			t.Errorf("a peer reports the lower setting as %d", got)
+		}
+	})
+}
+
 func TestNodesAreReplacedUnderNewNames(t *testing.T) {
 	for _, surge := range []bool{false, true} {
 		playSized(t, 3, startsYAML, func(c *strictCluster) {
@@ -259,7 +271,11 @@ func TestNewNodesWaitUntilEnoughHaveMet(t *testing.T) {
 		c.awaitReady(first, second)
 		c.sleep(20 * time.Second)
 		c.wantWaiting(first, "only 2 of the 3 voters")
-		c.startWith(third, second)
+		c.kill(second)
+		c.startWith(third, first)
+		c.sleep(30 * time.Second)
+		c.wantAdvice(first, "forget "+second.Name+" --force")
+		c.startWith(second, first)
 		c.recover()
 	})
 }

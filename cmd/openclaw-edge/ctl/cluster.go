@@ -199,9 +199,25 @@ func votersText(c *api.Cluster) string {
 	case voters < c.WantedVoters:
 		return text + ", so the cluster has fewer voters than it should: start more nodes, or lower the setting"
 	case voters > c.WantedVoters:
-		return fmt.Sprintf("%s, so %d can leave", text, voters-c.WantedVoters)
+		return text + ", so the cluster has more voters than it needs"
 	}
 	return text
+}
+
+// otherVotersSettings describes the running members whose gossip.voters differs from that of the queried node, unless that node never votes.
+func otherVotersSettings(c *api.Cluster) (others []string) {
+	for _, m := range c.Members {
+		switch {
+		case m.Node == c.Node && m.NeverVotes:
+			return nil
+		case m.State != "alive" || m.NeverVotes || m.WantedVoters == c.WantedVoters:
+		case m.WantedVoters == 0:
+			others = append(others, "not set on "+name(m.Node))
+		default:
+			others = append(others, fmt.Sprintf("%d on %s", m.WantedVoters, name(m.Node)))
+		}
+	}
+	return others
 }
 
 // diskAdvice has a format with the member's name for each value of api.Member.Disk.
@@ -237,6 +253,9 @@ func (*membersCmd) Run(s *session) error {
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW", rows)
 	if c.WantedVoters > 0 {
 		s.say("%s", votersText(&c))
+	}
+	if others := otherVotersSettings(&c); len(others) > 0 {
+		s.say("gossip.voters differs: %s; set the same number on all nodes", strings.Join(others, ", "))
 	}
 	if c.Coordinator != "" {
 		s.say("leader of strict limits: %s", name(c.Coordinator))

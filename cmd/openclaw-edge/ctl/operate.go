@@ -110,7 +110,7 @@ func (c *reloadCmd) Run(s *session) error {
 		s.say("warning: %s", warning)
 	}
 	if body.Restart {
-		s.say("some changes need a restart: only limits, gossip keys and Envoy rules are reloaded")
+		s.say("some changes need a restart, and take effect at the next start; the limits and all reloadable settings are applied")
 	}
 	return nil
 }

@@ -72,16 +72,15 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	}
 	unanswered, source := g.askMembers(ctx)
 	unread := g.cfg.Unread(false)
-	met, wanted := g.metVoters(), int(g.cfg.Refill.Voters.Load())
+	tooFew := g.tooFewMet()
 	switch {
 	case source != nil:
 		g.copyToEstablish(ctx, *source)
 		return "it is copying the data from " + source.Node
 	case why != "":
 		return why
-	case len(met) < wanted:
-		return fmt.Sprintf("only %d of the %d voters in gossip.voters have met (%s), and the others may have earlier usage; start them, or lower gossip.voters",
-			len(met), wanted, names(met))
+	case tooFew != "":
+		return tooFew
 	case len(unread) > 0:
 		return fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))
 	case len(unanswered) > 0:
@@ -91,15 +90,29 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	return ""
 }
 
-// metVoters returns the members that have a vote.
-func (g *Group) metVoters() (met []string) {
-	a := g.cfg.Refill.State.Load()
+// tooFewMet says why a new node waits for more of gossip.voters, or returns "". Only reachable members count, because a dead one may have
+// returned under another name.
+func (g *Group) tooFewMet() string {
+	a, wanted := g.cfg.Refill.State.Load(), int(g.cfg.Refill.Voters.Load())
+	var met, missing []string
 	for _, m := range g.cfg.Peers.View().Members {
-		if a.HasVote(m.Node) {
+		switch {
+		case m.NonVoter:
+		case a.Reaches(m.Node):
 			met = append(met, m.Node)
+		default:
+			missing = append(missing, m.Node)
 		}
 	}
-	return met
+	if len(met) >= wanted {
+		return ""
+	}
+	why := fmt.Sprintf("only %d of the %d voters in gossip.voters have met (%s), and the others may have earlier usage; "+
+		"start them and check that gossip.join and the gossip key match, or lower gossip.voters", len(met), wanted, names(met))
+	if len(missing) > 0 {
+		why += fmt.Sprintf("; it does not reach %s: %s", names(missing), g.startOrForget(missing))
+	}
+	return why
 }
 
 // askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.

@@ -211,36 +211,6 @@ func (g *Group) Needs(node string) bool {
 	return !g.active || g.view.Needs(node) || g.upgrade.Needs(node)
 }
 
-// HasOnlyCopy reports whether removing a member, or a voter that has left, can lose decisions. It cannot while there is a leader, which has all of them.
-func (g *Group) HasOnlyCopy(node string) bool {
-	if !g.data.Limiter.HasStrict() || g.route.Load().isAvailable() {
-		return false
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.active || g.upgrade.Needs(node) {
-		return true
-	}
-	o := g.view.Obstacles()
-	return slices.Contains(o.Leavers, node) || slices.Contains(o.Missing, node) && g.mayLackDecisions(o)
-}
-
-// mayLackDecisions reports whether the members in o.Missing may have decisions that the reachable ones lack.
-func (g *Group) mayLackDecisions(o founding.Obstacles) bool {
-	return !o.Covered && !g.neverHadLog()
-}
-
-// NeverHadLog reports whether this node has its cluster's data, and knows of no election of a leader.
-func (g *Group) NeverHadLog() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.neverHadLog()
-}
-
-func (g *Group) neverHadLog() bool {
-	return g.hasData() && !g.saved.Log.Exists() && max(g.own.Term, g.advice.Term) == 0
-}
-
 // Coordinator returns the name of the leader, or "" if this node reaches none.
 func (g *Group) Coordinator() string {
 	route := g.route.Load()

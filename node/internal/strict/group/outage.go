@@ -16,6 +16,8 @@ type outage struct {
 	warnedAt time.Time
 }
 
+const needsEveryVoter = "the first strict limit needs every voter, and it does not reach %s"
+
 // reason is why there is no leader.
 type reason struct {
 	text    string
@@ -86,11 +88,29 @@ func (g *Group) explain(waitsFor string) reason {
 	case len(causes) == 0 && o.Met:
 		return reason{"two clusters have met, and the voters are still merging their data", true}
 	case len(causes) == 0: // the test of rolling upgrades matches the start of this text, so keep the wording
-		return reason{text: "they have no coordinator yet: the voters are still loading or copying their data"}
+		return reason{text: "they have no coordinator yet: " + g.delayCause()}
 	case o.Met:
 		return reason{"two clusters have met, and " + strings.Join(causes, "; "), true}
 	}
 	return reason{"they have no leader: " + strings.Join(causes, "; "), len(o.Leavers) > 0}
+}
+
+// delayCause says why there is no leader although no member is missing. Statuses travel over UDP, but the log needs TCP.
+func (g *Group) delayCause() string {
+	if g.cfg.NonVoter {
+		return "the voters are still starting; if this lasts, run openclaw-edge members on a voter for the reason"
+	}
+	var unconnected []string
+	for _, m := range g.view.Members {
+		hasReplica := m.Status != nil && m.Status.Runs() && m.Writer != g.cfg.Writer
+		if hasReplica && g.saved.Runs() && !g.streams.Connected(m.Writer) {
+			unconnected = append(unconnected, m.Name)
+		}
+	}
+	if len(unconnected) > 0 {
+		return fmt.Sprintf("it has no TCP connection to %s; if this lasts, check that the gossip port is open for TCP in both directions", names(unconnected))
+	}
+	return "the voters are still loading or copying their data"
 }
 
 // diskCauses describes the disks and replicas that prevent the election of a leader.
@@ -110,11 +130,13 @@ func (g *Group) diskCauses(o founding.Obstacles) (causes []string) {
 // memberCauses names every member whose absence prevents the election of a leader, with the reason. The last item says what to do.
 func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
 	a := g.cfg.Refill.State.Load()
-	var silent, gone, forMajority []string
+	var otherKey, silent, gone, forMajority []string
 	for _, m := range g.view.Members {
 		missing := slices.Contains(o.Missing, m.Name)
 		switch {
-		case missing && a.HasLinkTo(m.Name): // the forget command rejects these
+		case slices.Contains(g.cfg.Peers.OtherKey(), m.Name): // the forget command rejects these
+			otherKey = append(otherKey, m.Name)
+		case missing && a.HasLinkTo(m.Name): // and these
 			silent = append(silent, m.Name)
 		case missing:
 			gone = append(gone, m.Name)
@@ -128,14 +150,17 @@ func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
 			causes = append(causes, fmt.Sprintf(format, names(nodes)))
 		}
 	}
+	add(otherKey, "the gossip key of %s differs, so correct gossip.keys and reload")
 	add(silent, "it has no answer from %s, which may be starting or behind a broken link")
 	switch {
 	case o.Met:
 		add(gone, "it needs the usage from %s")
 	case g.neverHadLog():
-		add(gone, "the first strict limit needs every voter, and it does not reach %s")
+		add(gone, needsEveryVoter)
+	case g.cfg.NonVoter && g.own.Term == 0: // it cannot tell a first log from a lost one
+		add(gone, "it does not reach %s, for which the voters wait")
 	case g.mayLackDecisions(o):
-		add(gone, "it does not reach %s, which may have usage that the other voters lack")
+		add(gone, "it does not reach %s, which may have usage and payments that the other voters lack")
 	default:
 		forMajority = append(forMajority, gone...)
 	}
@@ -147,6 +172,50 @@ func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
 		causes = append(causes, g.startOrForget(slices.Compact(absent)))
 	}
 	return causes
+}
+
+// HasOnlyCopy reports whether removing a member, or a voter that has left, can lose decisions. It cannot while there is a leader, which has all of them.
+func (g *Group) HasOnlyCopy(node string) bool {
+	if !g.data.Limiter.HasStrict() || g.route.Load().isAvailable() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.active || g.upgrade.Needs(node) {
+		return true
+	}
+	o := g.view.Obstacles()
+	return slices.Contains(o.Leavers, node) || slices.Contains(o.Missing, node) && g.mayLackDecisions(o)
+}
+
+// mayLackDecisions reports whether the members in o.Missing may have decisions that the reachable ones lack.
+func (g *Group) mayLackDecisions(o founding.Obstacles) bool {
+	return !o.Covered && !g.neverHadLog()
+}
+
+// FirstLogWaitsFor says which nodes keep the cluster from founding its first log, and what to do. It returns "" if none does, or if there has been a log.
+func (g *Group) FirstLogWaitsFor() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.establishment.checked && !g.hasData() {
+		return g.tooFewMet()
+	}
+	var missing []string
+	a, v := g.cfg.Refill.State.Load(), g.cfg.Peers.View()
+	for _, m := range v.Members {
+		if a.HasVote(m.Node) && (v.At.Sub(m.ProvenAt) > silence+m.RTT || !a.Reaches(m.Node)) {
+			missing = append(missing, m.Node)
+		}
+	}
+	if len(missing) == 0 || !g.neverHadLog() {
+		return ""
+	}
+	return fmt.Sprintf(needsEveryVoter+"; %s", names(missing), g.startOrForget(missing))
+}
+
+// neverHadLog reports whether this node has its cluster's data, and knows of no election of a leader.
+func (g *Group) neverHadLog() bool {
+	return g.hasData() && !g.saved.Log.Exists() && max(g.own.Term, g.advice.Term) == 0
 }
 
 // maxNames is the maximum number of nodes that a message lists.

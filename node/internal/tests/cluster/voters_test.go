@@ -47,12 +47,12 @@ func TestOnlyTheFirstStrictLimitWaitsForAMissingVoter(t *testing.T) {
 		harness.Story(t, 3, before, func(_ *memnet.Network, nodes []*harness.Operator) {
 			time.Sleep(5 * time.Second)
 			harness.Kill(nodes[2].Machine)
-			time.Sleep(5 * time.Second)
+			time.Sleep(1500 * time.Millisecond)
 			warnings := reloadWarnings(nodes[0].Machine, 2, strictYAML)
 			time.Sleep(5 * time.Second)
 			reason := nodes[1].Cluster().StrictUnavailable
 			explains := strings.Contains(reason, "the first strict limit needs every voter, and it does not reach edge-2")
-			if strings.Contains(warnings, "wait for edge-2") != wantWaits || explains != wantWaits {
+			if strings.Contains(warnings, "does not reach edge-2") != wantWaits || explains != wantWaits {
 				t.Errorf("after %s the reload says %q, and a peer %q", before, warnings, reason)
 			}
 			if body := nodes[0].Do("POST /-/forget/edge-2", ""); strings.Contains(body, "payments") {
@@ -90,5 +90,22 @@ func TestReadyzNamesTheMissingVotersAlsoWithoutAMajority(t *testing.T) {
 		split(net, true, nodes[:1], nodes[1:])
 		time.Sleep(10 * time.Second)
 		nodes[0].Want("GET /readyz", `503.*votes are missing \(edge-1, edge-2\).*"strict_unavailable":"[^"]*does not reach edge-1, edge-2`)
+	})
+}
+
+func TestANodeThatRestartsAloneNamesTheOthersAtOnce(t *testing.T) {
+	harness.Story(t, 3, strictYAML, func(net *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(5 * time.Second)
+		split(net, true, nodes[:1], nodes[1:])
+		time.Sleep(5 * time.Second)
+		nodes[0].Stop()
+		nodes[0].Launch()
+		time.Sleep(5 * time.Second)
+		for range 100 {
+			if ready, why := nodes[0].Ready(); !ready && !strings.Contains(why, "edge-1, edge-2") {
+				t.Fatalf("the reason is %q", why)
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
 	})
 }
