@@ -4,6 +4,7 @@ import asyncio
 import math
 import socket
 import threading
+import time
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -242,3 +243,27 @@ def test_reservation_is_settled_on_the_node_that_has_granted_it(scripted):
     with client.reserve("llm", "k", queue={}):
         pass
     assert client.routes() == ["a/wait/reserve", "b/wait/reserve", "b/settle/r1?used=1"]
+
+
+def test_cancellation_is_not_lost_when_the_connect_timeout_is_due_too(monkeypatch):
+    monkeypatch.setattr(_failover, "CONNECT_SECONDS", 0.05)
+
+    async def main():
+        loop, attempts = asyncio.get_running_loop(), asyncio.Queue()
+
+        async def hang(*_args, **_options):
+            attempts.put_nowait(None)
+            await asyncio.Event().wait()
+
+        loop.sock_connect = hang
+        async with AsyncClient("http://127.0.0.1:1", on_failure="closed", timeout=0.05) as client:
+            client._cluster.later = Mock()
+            job = asyncio.create_task(client.wait("llm", "k", timeout=3, queue={}))
+            for _ in range(2):  # the first attempt times out
+                await asyncio.wait_for(attempts.get(), PATIENCE)
+            loop.call_later(0.01, job.cancel)
+            time.sleep(0.1)
+            await asyncio.wait([job])
+            assert job.cancelled()
+
+    asyncio.run(main())

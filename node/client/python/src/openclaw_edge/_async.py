@@ -27,13 +27,14 @@ from ._types import Amounts, Key, Queue, Result, Usage
 from ._wakeup import Hold
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
+NO_TIMEOUT = aiohttp.ClientTimeout()  # the timeouts of aiohttp 3.8 swallow a cancellation that is due at the same time
 
 
 @asynccontextmanager
-async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) -> AsyncIterator[None]:
+async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) -> AsyncIterator[Callable[[], None]]:
     """Like asyncio.timeout, but made of consecutive timers. Blocking code uses up only one, so it does not count against a healthy node.
 
-    If `extend` returns true when the time is up, it starts again.
+    If `extend` returns true when the time is up, it starts again. It yields a function that stops the timer.
     """
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
@@ -50,7 +51,7 @@ async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) ->
     async with asyncio.timeout(None) as scope:
         timer = loop.call_later(seconds / TIMEOUT_SLICES, wait, TIMEOUT_SLICES - 1)
         try:
-            yield
+            yield lambda: timer.cancel()  # the timer is replaced after each slice
         finally:
             timer.cancel()
 
@@ -61,14 +62,17 @@ class Progress:
 
     connected: bool = False
     reused: bool = False
+    on_connect: Callable[[], object] = bool
 
 
 async def _on_connect(_session: object, context: SimpleNamespace, _params: object) -> None:
     context.trace_request_ctx.connected = True
+    context.trace_request_ctx.on_connect()
 
 
 async def _on_reuse(_session: object, context: SimpleNamespace, _params: object) -> None:
-    context.trace_request_ctx.connected = context.trace_request_ctx.reused = True
+    context.trace_request_ctx.reused = True
+    await _on_connect(_session, context, _params)
 
 
 class CorkedRequest(aiohttp.ClientRequest):
@@ -129,11 +133,16 @@ class LoopPool:
         options: dict[str, Any] = {"headers": send.headers, "data": send.body, "allow_redirects": False, "trace_request_ctx": progress}
         pooled = self._waits if send.waits else self._pooled
         session, url = self._fresh if send.fresh else pooled, URL(send.origin + send.target, encoded=True)
-        if send.hold:
-            options["timeout"] = aiohttp.ClientTimeout(connect=send.timeout)  # the default ends a request after five minutes
+        options["timeout"] = NO_TIMEOUT
+        connecting: Any = _running_timeout(send.timeout) if send.hold else nullcontext(bool)
         watch = send.liveness.watch_task() if send.liveness else nullcontext()
         try:
-            async with watch, _running_timeout(send.hold or send.timeout), session.request(send.method, url, **options) as response:
+            async with (
+                watch,
+                _running_timeout(send.hold or send.timeout),
+                connecting as progress.on_connect,
+                session.request(send.method, url, **options) as response,
+            ):
                 content = b""
                 while len(content) < MAX_BODY and (chunk := await response.content.readany()):
                     content += chunk
