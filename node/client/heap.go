@@ -7,12 +7,20 @@ import (
 
 // entry holds a value and its position in a minHeap. It belongs to at most one heap at a time.
 type entry[T any] struct {
-	value   T
+	position
+	value T
+	heap  *minHeap[T]
+	index int
+}
+
+type position struct {
 	rank    int     // compared first
 	order   float64 // compared next
 	arrival uint64  // breaks ties
-	heap    *minHeap[T]
-	index   int
+}
+
+func (a position) precedes(b position) bool {
+	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.order, b.order), cmp.Compare(a.arrival, b.arrival)) < 0
 }
 
 // remove takes the entry out of its heap, if it is in one.
@@ -53,10 +61,7 @@ type entries[T any] []*entry[T]
 
 func (s *entries[T]) Len() int { return len(*s) }
 
-func (s *entries[T]) Less(i, j int) bool {
-	a, b := (*s)[i], (*s)[j]
-	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.order, b.order), cmp.Compare(a.arrival, b.arrival)) < 0
-}
+func (s *entries[T]) Less(i, j int) bool { return (*s)[i].precedes((*s)[j].position) }
 
 func (s *entries[T]) Swap(i, j int) {
 	all := *s

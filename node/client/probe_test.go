@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 func lineFor(key, tenant string, rank int) lineID { return lineID{tenantID{tenant, rank}, key} }
@@ -60,7 +62,7 @@ func TestProbesFollowRetryAfterOnlyWhileItShrinks(t *testing.T) {
 		b.check(j, b.now)
 	}
 	b.denyProbes(time.Minute)
-	b.settled(lineFor("k", "another tenant", lowRank), b.now)
+	b.settled(lineFor("k", "another tenant", lowRank), nil, b.now)
 	expectStates(t, b.jobs[1:], jobProbing)
 }
 
@@ -103,5 +105,65 @@ func TestAnOutageEndsAllOverdueJobs(t *testing.T) {
 	expectStates(t, b.jobs[1:], jobProbing, jobEnded, jobEnded, jobHeld)
 	if len(b.overdue) != 0 {
 		t.Error(b.overdue)
+	}
+}
+
+func TestSmallJobsPassALargeOneOnlyUntilItsTurn(t *testing.T) {
+	b := newFullBench()
+	b.arriveAt(lineFor("k", "acme", normalRank), 9, time.Hour)
+	b.denyProbes(time.Minute)
+	passed := 0
+	for range 20 {
+		if j := b.arriveAt(lineFor("k", "globex", normalRank), 1, time.Hour); j.state == jobProbing {
+			b.remove(j, true)
+			passed++
+		}
+	}
+	if passed != 8 {
+		t.Error(passed, "jobs have passed")
+	}
+}
+
+func TestALineThatHoldsBackBlocksNoProbe(t *testing.T) {
+	b := newFullBench()
+	b.retry(b.arriveAt(lineFor("k", "acme", highRank), 1, time.Hour), b.now, time.Second, outcome{})
+	b.arriveAt(lineFor("k", "globex", normalRank), 1, time.Hour)
+	expectStates(t, b.jobs[1:], jobHeld, jobProbing)
+}
+
+func TestDoubtfulJobsTakeTurnsOnTheSparePlaces(t *testing.T) {
+	b := newBench(4)
+	for key := range 4 {
+		b.arriveAt(lineFor(fmt.Sprint(key), "", normalRank), 1, time.Minute)
+	}
+	b.denyProbes(time.Hour)
+	expectStates(t, b.jobs[2:], jobPlaced, jobHeld)
+	b.remove(b.jobs[2], false)
+	expectStates(t, b.jobs[3:], jobPlaced)
+}
+
+func TestASettlementResumesJobsThatShareAKey(t *testing.T) {
+	b := newFullBench()
+	jobOf := func(org, user string) *queuedJob {
+		r := Request{Limit: "group", Keys: map[string]string{"org": org, "user": user}, Queue: &api.Queue{Limit: "slots"}}
+		return newQueuedJob(r, b.now.Add(time.Hour))
+	}
+	for i, org := range []string{"globex", "initech", "acme", "acme"} {
+		b.jobs = append(b.jobs, jobOf(org, fmt.Sprint(i)))
+		b.add(b.jobs[i+1])
+	}
+	b.denyProbes(time.Second)
+	ended := jobOf("acme", "alice")
+	b.settled(ended.id, ended.shares, b.now)
+	for _, next := range b.jobs[3:] {
+		expectStates(t, b.jobs[1:3], jobProbing, jobHeld) // the oldest job, in case the limit is global
+		b.postpone(b.jobs[1], b.now, denialFor(time.Second))
+		expectStates(t, []*queuedJob{next}, jobProbing)
+		b.remove(next, true)
+	}
+	b.remove(b.jobs[1], false)
+	b.remove(b.jobs[2], false)
+	if len(b.sharing) != 0 {
+		t.Error(b.sharing)
 	}
 }

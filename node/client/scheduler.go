@@ -44,6 +44,8 @@ type lineID struct {
 // queuedJob is a take or a reservation, from its arrival until its result.
 type queuedJob struct {
 	id       lineID
+	shares   []string // see sharesOf
+	hasKey   bool     // the caller chose the idempotency key, so a node may have granted the job before
 	cost     float64
 	deadline time.Time
 	woken    chan struct{} // signaled by wake; buffered, with capacity 1
@@ -56,6 +58,8 @@ type queuedJob struct {
 	denial   outcome       // the latest one, if any
 	probeAt  time.Time     // when it may be probed again; zero if it may be now
 	forecast time.Duration // the Retry-After of its latest probe
+	doubtful bool          // that Retry-After is beyond its deadline
+	spare    bool          // its wait has a spare place
 }
 
 func (j *queuedJob) wake() {
@@ -80,6 +84,9 @@ type line struct {
 	tagged  bool    // whether tag has been assigned for the next job
 	tag     float64 // the next job's start tag for fair queueing, in the tier's virtual time
 	charged float64 // the cost that was added to tenant.counter for that job
+
+	served  float64 // the cost that has been granted, in the bucket's virtual time
+	pending float64 // the cost of the open waits
 
 	denied  *queuedJob // the job whose denial makes the line hold back, or nil
 	retryAt time.Time  // when the denial's Retry-After ends
@@ -122,9 +129,11 @@ type scheduler struct {
 	lines   map[lineID]*line
 	tenants map[tenantID]*tenant
 	probes  minHeap[*bucket]                // the buckets for which a probe is due
+	doubts  minHeap[*bucket]                // the buckets whose first job is doubtful
+	sharing map[string]*minHeap[*bucket]    // by share, the buckets whose first job depends on probes
 	overdue map[*bucket]map[*queuedJob]bool // the held jobs that have reached their deadline, and wait for a node's decision
 
-	places                          int
+	places, spares                  int // spares is the number of spare places that are free
 	firstOpen, furtherOpen, probing int // the places in use
 	arrivals                        uint64
 }
@@ -136,9 +145,11 @@ func newScheduler(maxWaits int) *scheduler {
 		buckets: map[string]*bucket{},
 		lines:   map[lineID]*line{},
 		tenants: map[tenantID]*tenant{},
+		sharing: map[string]*minHeap[*bucket]{},
 		overdue: map[*bucket]map[*queuedJob]bool{},
 	}
 	further, headroom, forProbes := places/3, (places-1)/12+1, (places-1)/24+1
+	s.spares = forProbes
 	for rank := range s.tiers {
 		s.tiers[rank].maxFirst = max(1, places-max(further, forProbes)-rank*headroom)
 		s.tiers[rank].maxFurther = further - max(rank*headroom, forProbes)
@@ -150,11 +161,8 @@ func newScheduler(maxWaits int) *scheduler {
 func (s *scheduler) add(j *queuedJob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.arrivals++
-	j.line, j.entry = s.getOrCreate(j.id), entry[*queuedJob]{value: j, arrival: s.arrivals}
-	j.forecast = math.MaxInt64
-	j.line.held.add(&j.entry)
-	s.update(j.line)
+	s.hold(j, s.getOrCreate(j.id, j.shares))
+	s.dispatch()
 }
 
 // check returns a job's state, and for a held job the time until it should be checked again. Once a job has ended, its denial is the one to report.
@@ -213,26 +221,37 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 	if j.state == jobEnded {
 		return
 	}
-	if granted && j.state == jobProbing {
+	wasProbed := granted && j.state == jobProbing
+	if wasProbed {
 		s.takeTurn(l)
 	}
 	if granted {
+		l.served += j.cost
+		clock := &l.bucket.clocks[l.id.tenant.rank]
+		*clock = max(*clock, l.served)
 		l.window += 1.0 / grantsPerPlace
 		l.freed = max(0, l.freed-1)
 	}
 	s.end(j)
+	if wasProbed { // there may be tokens left for other keys
+		for _, next := range s.firstSharing(j.shares) {
+			next.held.first().probeAt = time.Time{}
+			s.file(next)
+		}
+	}
 	s.dispatch()
 }
 
 // settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the most urgent of the tenant's lines that are backing
-// off after a denial, the first line of the reservation's bucket, and its own line.
-func (s *scheduler) settled(id lineID, now time.Time) {
+// off after a denial, the first line of the reservation's bucket, its own line, and the first line of each of its shares.
+func (s *scheduler) settled(id lineID, shares []string, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lines := []*line{s.mostUrgent(id.tenant.name), nil, s.lines[id]}
 	if b := s.buckets[id.bucket]; b != nil {
 		lines[1] = b.lines.first()
 	}
+	lines = append(lines, s.firstSharing(shares)...)
 	for i, l := range lines {
 		if l != nil && !slices.Contains(lines[:i], l) {
 			s.resume(l, now)
@@ -256,7 +275,16 @@ func (s *scheduler) endHeld() {
 
 // The callers of the remaining methods hold mu.
 
-func (s *scheduler) getOrCreate(id lineID) *line {
+// hold puts a job at the end of a line.
+func (s *scheduler) hold(j *queuedJob, l *line) {
+	s.arrivals++
+	j.line, j.entry = l, entry[*queuedJob]{value: j, position: position{arrival: s.arrivals}}
+	j.state, j.forecast = jobHeld, math.MaxInt64
+	l.held.add(&j.entry)
+	s.file(l)
+}
+
+func (s *scheduler) getOrCreate(id lineID, shares []string) *line {
 	if l := s.lines[id]; l != nil {
 		return l
 	}
@@ -264,12 +292,11 @@ func (s *scheduler) getOrCreate(id lineID) *line {
 		s.tenants[id.tenant] = new(tenant)
 	}
 	if s.buckets[id.bucket] == nil {
-		b := new(bucket)
-		b.entry.value = b
-		s.buckets[id.bucket] = b
+		s.buckets[id.bucket] = newBucket(shares)
 	}
 	l := &line{id: id, tenant: s.tenants[id.tenant], bucket: s.buckets[id.bucket], window: math.Inf(1)}
 	l.entry.value, l.turn.value = l, l
+	l.served = l.bucket.clocks[id.tenant.rank]
 	l.tenant.lines++
 	s.lines[id] = l
 	return l
@@ -337,14 +364,21 @@ func (s *scheduler) update(changed *line) {
 	s.dispatch()
 }
 
-// dispatch hands out the free places: to waits in order of priority, and then to probes.
+// dispatch hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes.
 func (s *scheduler) dispatch() {
 	for s.firstOpen+s.furtherOpen+s.probing < s.places {
-		if l := s.nextLine(); l != nil {
-			s.place(l)
-		} else if b := s.probes.first(); b != nil {
-			s.startProbe(b)
-		} else {
+		mayWait := s.firstOpen+s.furtherOpen < s.places-1 // the last place is for probes
+		next, doubt := s.nextLine(), s.doubts.first()
+		switch {
+		case mayWait && next != nil:
+			s.place(next)
+		case mayWait && doubt != nil && s.spares > 0:
+			s.spares--
+			doubt.lines.first().held.first().spare = true
+			s.place(doubt.lines.first())
+		case s.probes.first() != nil:
+			s.startProbe(s.probes.first())
+		default:
 			return
 		}
 	}
@@ -367,7 +401,11 @@ func (s *scheduler) file(l *line) {
 		return
 	}
 	t.assignTag(l)
-	l.turn.rank, l.turn.order, l.turn.arrival = l.id.tenant.rank, l.tag+j.cost, j.entry.arrival
+	l.turn.rank, l.turn.order, l.turn.arrival = l.id.tenant.rank, l.served+l.pending+j.cost, j.entry.arrival
+	if l.denied != nil { // it would not be in the node's queue either, so it blocks nobody and saves up no turns
+		l.turn.rank += priorities
+		l.served = l.bucket.clocks[l.id.tenant.rank]
+	}
 	l.bucket.lines.add(&l.turn)
 
 	l.entry.order, l.entry.arrival = l.tag, j.entry.arrival
@@ -423,9 +461,10 @@ func (s *scheduler) nextLine() *line {
 func (s *scheduler) place(l *line) {
 	j := l.held.first()
 	j.entry.remove()
-	j.entry.rank, j.entry.order = l.id.tenant.rank, j.cost
+	j.entry.rank, j.entry.order = l.turn.rank, l.turn.order
 	l.bucket.open.add(&j.entry)
-	j.sent = true
+	l.pending += j.cost
+	j.sent, j.doubtful = true, false
 	s.setState(j, jobPlaced)
 	s.takeTurn(l)
 	if l.open == 0 {
@@ -448,6 +487,11 @@ func (s *scheduler) vacate(j *queuedJob) {
 		j.entry.remove()
 		j.entry.rank, j.entry.order = 0, 0
 		l.held.add(&j.entry)
+		l.pending -= j.cost
+		if j.spare {
+			j.spare = false
+			s.spares++
+		}
 		l.open--
 		if l.open == 0 {
 			s.firstOpen--

@@ -126,7 +126,7 @@ func TestADeniedLineSendsOnlyItsFirstJob(t *testing.T) {
 	b.check(jobs[0], b.now)
 	expect("after Retry-After", 0, 3)
 	b.retry(jobs[0], b.now, time.Second, outcome{})
-	b.settled(lineID{tenant: tenantID{"acme", lowRank}}, b.now)
+	b.settled(lineID{tenant: tenantID{"acme", lowRank}}, nil, b.now)
 	expect("after a settlement", 0, 3)
 	b.retry(jobs[0], b.now, time.Second, outcome{})
 	if _, wait := b.check(jobs[0], b.now); wait != quickestRetry {

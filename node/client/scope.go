@@ -77,8 +77,8 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 		if failed := errors.Join(s.misuse(), l.finish(ctx, &renewing)); failed != nil {
 			err = errors.Join(err, failed)
 		}
-		if r.Queue != nil {
-			c.jobs.settled(got.line, time.Now())
+		if got.job != nil {
+			c.jobs.settled(got.job.id, got.job.shares, time.Now())
 		}
 	}()
 	return d, work(s)

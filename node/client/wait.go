@@ -22,7 +22,9 @@ const firstBackoff = 50 * time.Millisecond
 //
 // With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues respond. It retries outages, and never fails open.
 // At the deadline the node decides, which takes a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
-// Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not wait for other keys.
+//
+// Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not wait until other keys are served, but it needs a free
+// connection to ask. So if many keys reach their deadline together, Wait can return many round trips late, even with a grant. For a hard limit, cancel ctx.
 func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -39,10 +41,10 @@ func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 type outcome struct {
 	*Decision
 
-	id     string // the reservation's ID
-	strict bool   // a node has said that the limit is strict
-	line   lineID // the scheduler's line, for a queued request
-	node   *node  // the node that decided a queued request
+	id     string     // the reservation's ID
+	strict bool       // a node has said that the limit is strict
+	job    *queuedJob // of a queued request
+	node   *node      // the node that decided a queued request
 }
 
 // wait repeats a take or a reservation until it is allowed or its time is up. The function poll makes the call once, without a queue.
@@ -102,7 +104,7 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 		case errors.Is(err, context.DeadlineExceeded):
 			return lastDenial(r, j), nil
 		case err != nil, got.isFinal():
-			got.line = j.id
+			got.job = j
 			return got, err
 		case w.probe && !got.Degraded:
 			c.jobs.postpone(j, time.Now(), got)
@@ -144,7 +146,27 @@ func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	}
 	rank := slices.Index([]api.Priority{api.PriorityHigh, api.PriorityNormal, api.PriorityLow}, cmp.Or(r.Queue.Priority, api.PriorityNormal))
 	bucket := fmt.Sprintf("%q %q %q %q", r.Limit, r.Queue.Limit, r.Key, r.Keys) // maps are printed in order
-	return &queuedJob{id: lineID{tenantID{r.Queue.Tenant, rank}, bucket}, cost: float64(cost), deadline: deadline, woken: make(chan struct{}, 1)}
+	return &queuedJob{
+		id:       lineID{tenantID{r.Queue.Tenant, rank}, bucket},
+		shares:   sharesOf(r),
+		hasKey:   r.IdempotencyKey != "",
+		cost:     float64(cost),
+		deadline: deadline,
+		woken:    make(chan struct{}, 1),
+	}
+}
+
+// sharesOf returns names for the buckets that the queue of a group's request may belong to. Only the nodes know which key the queue's limit uses, so there
+// is one for each key, and one for a global limit.
+func sharesOf(r Request) []string {
+	if r.Queue.Limit == "" {
+		return nil
+	}
+	shares := []string{r.Queue.Limit}
+	for name, value := range r.Keys {
+		shares = append(shares, r.Queue.Limit+"\n"+name+"\n"+value)
+	}
+	return shares
 }
 
 // awaitPlace blocks while the job is held and ctx has not ended, and returns the job's state.

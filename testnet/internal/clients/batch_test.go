@@ -24,6 +24,7 @@ limits:
   - {name: closed, key: model, capacity: 0}
   - {name: provider, key: model, capacity: 1000, refill_rate: 1000}
   - {name: own, key: org, capacity: 1, in_flight: true}
+  - {name: slow, key: model, capacity: 10, refill_rate: 1/1h}
 groups:
   llm: [provider, own]
 `

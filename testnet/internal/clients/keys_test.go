@@ -87,3 +87,53 @@ func TestAJobWithoutAPlaceKeepsItsTurn(t *testing.T) {
 		}
 	})
 }
+
+// withAndWithoutOtherKeys runs a test twice with each driver: while places are free, and after other keys have taken them all.
+func withAndWithoutOtherKeys(t *testing.T, test func(b *batch, key string)) {
+	eachBatch(t, func(string) int { return 10 }, func(_ *testing.T, b *batch, capacity int) {
+		test(b, "alone")
+		b.waitForKeys(60, capacity)
+		test(b, "crowded")
+	})
+}
+
+func TestTenantsOfAKeyTakeTurnsWhateverOtherKeysDo(t *testing.T) {
+	withAndWithoutOtherKeys(t, func(b *batch, key string) {
+		b.hold("batch/"+key, 2)
+		b.start(object{"limit": "batch", "key": key, "cost": 9, "count": 1, "label": "acme", "queue": object{"tenant": "acme"}})
+		for i := range 3 { // these grants must not count as turns that Acme has waited for
+			other := object{"op": "wait", "limit": "batch", "key": fmt.Sprint(key, i), "cost": 10, "queue": object{}, "deadline_ms": 600_000}
+			b.call(other, object{"allowed": true})
+		}
+		small := object{"op": "wait", "limit": "batch", "key": key, "queue": object{"tenant": "globex"}, "deadline_ms": 2000}
+		b.call(small, object{"allowed": true})
+	})
+}
+
+func TestAJobIsDeniedEarlyOnlyIfNoSettlementCanHelp(t *testing.T) {
+	withAndWithoutOtherKeys(t, func(b *batch, key string) {
+		b.call(object{"op": "take", "limit": "slow", "key": key, "cost": 9}, object{"allowed": true})
+		hopeless := object{"op": "wait", "limit": "slow", "key": key, "cost": 10, "queue": object{}, "deadline_ms": 600_000}
+		b.call(hopeless, object{"allowed": false, "reason": "rate_limited"}) // the test's patience ends before the deadline
+
+		// The refill rules out this deadline too, but the reservation is released.
+		key += "-reserved"
+		release := b.hold("slow/"+key, 10)
+		b.send(b.t, object{"op": "wait", "limit": "slow", "key": key, "cost": 10, "queue": object{}, "deadline_ms": 300_000})
+		b.node.Eventually(patience, "the job waits on the node", func() bool { return b.node.Metric(`openclaw_waiters{bucket="slow"}`) == 1 })
+		release()
+		expect(b.t, "wait", b.receive(b.t), object{"allowed": true})
+	})
+}
+
+func TestARepeatedKeyIsAllowedBehindABlockedJob(t *testing.T) {
+	withAndWithoutOtherKeys(t, func(b *batch, key string) {
+		job := object{"op": "wait", "limit": "batch", "key": key, "cost": 5, "idempotency_key": key, "queue": object{}, "deadline_ms": 300}
+		b.call(job, object{"allowed": true, "again": false})
+		b.hold("batch/"+key, 5)
+		b.start(object{"limit": "batch", "key": key, "cost": 5, "count": 1, "label": "blocked", "queue": object{}})
+		b.call(job, object{"allowed": true, "again": true})
+		job["idempotency_key"] = key + "-new"
+		b.call(job, object{"allowed": false, "reason": "rate_limited"})
+	})
+}

@@ -76,7 +76,7 @@ class Client {
             return result ?? this.#take(limit, { ...plain }, { open: false });
         };
         try {
-            const claim = (0, waiting_js_1.claimOf)(bucket, options, deadline);
+            const claim = (0, waiting_js_1.claimOf)({ bucket, key }, options, deadline);
             return await (0, waiting_js_1.repeatInLine)(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard);
         }
         finally {
@@ -123,7 +123,7 @@ class Client {
             if (id && !shared)
                 this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
         };
-        const claim = queue && (0, waiting_js_1.claimOf)(bucket, options, deadline);
+        const claim = queue && (0, waiting_js_1.claimOf)({ bucket, key }, options, deadline);
         const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
         const decided = claim ? (0, waiting_js_1.repeatInLine)(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard) : (0, waiting_js_1.repeat)(poll, { deadline, signal }, discard);
         const result = await decided.finally(() => {

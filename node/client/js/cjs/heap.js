@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Heap = void 0;
+exports.precedes = precedes;
 function precedes(a, b) {
     if (a.rank !== b.rank)
         return a.rank < b.rank;

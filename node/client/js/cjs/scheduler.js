@@ -23,11 +23,14 @@ class Job extends Entry {
     denial;
     probeAt = 0;
     forecast = Infinity;
+    doubtful = false;
+    spare = false;
     wake = () => { };
-    constructor({ cost, deadline }, line) {
+    constructor(claim, line) {
         super();
-        this.cost = cost;
-        this.deadline = deadline;
+        this.claim = claim;
+        this.cost = claim.cost;
+        this.deadline = claim.deadline;
         this.line = line;
     }
 }
@@ -35,23 +38,32 @@ class Turn extends Entry {
     constructor(line) {
         super();
         this.line = line;
-        this.rank = line.tier.rank;
+    }
+}
+class Listing extends Entry {
+    constructor(bucket) {
+        super();
+        this.bucket = bucket;
     }
 }
 class Bucket extends Entry {
     lines = new heap_js_1.Heap();
     open = new heap_js_1.Heap();
     probe;
-    constructor(id) {
+    clocks = priorities.map(() => 0);
+    doubt = new Listing(this);
+    constructor({ bucket, shares = [] }) {
         super();
-        this.id = id;
+        this.id = bucket;
+        this.shares = new Map(shares.map((share) => [share, new Listing(this)]));
     }
     get next() {
         return this.lines.first?.line.held.first;
     }
-    hasWaitAhead({ line: { tier }, cost }) {
-        const open = this.open.first;
-        return open !== undefined && (open.rank < tier.rank || (open.rank === tier.rank && open.cost <= cost));
+    isNext({ open, denied, turn }) {
+        if (open > 0 || denied)
+            return false;
+        return !this.open.first || (0, heap_js_1.precedes)(turn, this.open.first);
     }
 }
 class Line extends Entry {
@@ -60,6 +72,7 @@ class Line extends Entry {
     window = Infinity;
     tag;
     charged = 0;
+    pending = 0;
     denied;
     retryAt = 0;
     askAt = 0;
@@ -71,6 +84,7 @@ class Line extends Entry {
         this.tier = tier;
         this.tenant = tenant;
         this.bucket = bucket;
+        this.served = bucket.clocks[tier.rank];
         this.turn = new Turn(this);
     }
     shorten(delay, now) {
@@ -117,22 +131,25 @@ class Tier {
 }
 class Scheduler {
     #places;
+    #spares;
     #tiers;
     #buckets = new Map();
     #lines = new Map();
     #probes = new heap_js_1.Heap();
+    #doubts = new heap_js_1.Heap();
+    #sharing = new Map();
     #overdue = new Map();
     #open = { first: 0, further: 0, probes: 0 };
     #arrivals = 0;
     constructor(maxWaits) {
         this.#places = Math.max(2, maxWaits);
+        this.#spares = Math.ceil(this.#places / 24);
         this.#tiers = priorities.map((_, rank) => new Tier(this.#places, rank));
     }
     add(claim) {
         const job = new Job(claim, this.#getOrCreate(claim));
-        job.arrival = ++this.#arrivals;
-        job.line.held.add(job);
-        this.#update(job.line);
+        this.#hold(job);
+        this.#dispatch();
         return job;
     }
     check(job, now) {
@@ -178,11 +195,15 @@ class Scheduler {
         job.denial = denial;
         job.probeAt = now + line.shorten(this.#probeDelay(job, denial.retryAfterMs), now);
         job.forecast = denial.retryAfterMs;
-        const behind = line.bucket.next === job ? [...(this.#overdue.get(line.bucket) ?? [])] : [];
         const left = job.deadline - now;
+        job.doubtful = job.forecast > left;
+        const behind = line.bucket.next === job ? [...(this.#overdue.get(line.bucket) ?? [])] : [];
         const leaves = left <= 0 || (job.forecast - left > earlyDenial && behind.some(({ cost }) => cost < job.cost));
         for (const other of behind) {
-            if (!leaves || other.cost >= job.cost)
+            const cannotFit = other.cost >= job.cost && job.forecast > earlyDenial;
+            if (other.claim.hasKey && cannotFit)
+                this.#isolate(other);
+            else if (!leaves || other.cost >= job.cost)
                 this.#end(other, denial);
         }
         if (leaves)
@@ -202,18 +223,27 @@ class Scheduler {
         const { line } = job;
         if (job.state === "ended")
             return;
-        if (granted && job.state === "probing")
+        const wasProbed = granted && job.state === "probing";
+        if (wasProbed)
             line.tier.takeTurn(line);
         if (granted) {
+            const { clocks } = line.bucket;
+            line.served += job.cost;
+            clocks[line.tier.rank] = Math.max(clocks[line.tier.rank], line.served);
             line.window += 1 / grantsPerPlace;
             line.freed = Math.max(0, line.freed - 1);
         }
         this.#end(job);
+        for (const next of wasProbed ? this.#firstSharing(job.claim) : []) {
+            next.probeAt = 0;
+            this.#file(next.line);
+        }
         this.#dispatch();
     }
     settled(claim, now) {
         const urgent = this.#tiers.map(({ tenants }) => tenants.get(claim.tenant)?.holdingBack.first).find(Boolean);
-        for (const line of new Set([urgent, this.#buckets.get(claim.bucket)?.next?.line, this.#lines.get(lineID(claim))])) {
+        const sharing = this.#firstSharing(claim).map(({ line }) => line);
+        for (const line of new Set([urgent, this.#buckets.get(claim.bucket)?.next?.line, this.#lines.get(lineID(claim)), ...sharing])) {
             if (!line)
                 continue;
             line.freed++;
@@ -233,6 +263,17 @@ class Scheduler {
             }
         }
     }
+    #hold(job) {
+        job.state = "held";
+        job.arrival = ++this.#arrivals;
+        job.line.held.add(job);
+        this.#file(job.line);
+    }
+    #isolate(job) {
+        this.#end(job);
+        job.line = this.#getOrCreate({ ...job.claim, bucket: `${this.#arrivals}`, shares: [] });
+        this.#hold(job);
+    }
     #getOrCreate(claim) {
         const id = lineID(claim);
         const known = this.#lines.get(id);
@@ -240,7 +281,7 @@ class Scheduler {
             return known;
         const tier = this.#tiers[priorities.indexOf(claim.priority)];
         const tenant = tier.tenants.get(claim.tenant) ?? new Tenant(claim.tenant);
-        const bucket = this.#buckets.get(claim.bucket) ?? new Bucket(claim.bucket);
+        const bucket = this.#buckets.get(claim.bucket) ?? new Bucket(claim);
         const line = new Line(id, { tier, tenant, bucket });
         tenant.lines++;
         tier.tenants.set(tenant.name, tenant);
@@ -280,14 +321,24 @@ class Scheduler {
     }
     #dispatch() {
         while (this.#open.first + this.#open.further + this.#open.probes < this.#places) {
+            const mayWait = this.#open.first + this.#open.further < this.#places - 1;
             const line = this.#nextLine();
+            const doubtful = this.#doubts.first?.bucket.next;
             const job = this.#probes.first?.next;
-            if (line)
+            if (mayWait && line) {
                 this.#place(line);
-            else if (job)
+            }
+            else if (mayWait && doubtful && this.#spares > 0) {
+                this.#spares--;
+                doubtful.spare = true;
+                this.#place(doubtful.line);
+            }
+            else if (job) {
                 this.#startProbe(job);
-            else
+            }
+            else {
                 return;
+            }
         }
     }
     #file(line) {
@@ -297,7 +348,12 @@ class Scheduler {
         const job = line.held.first;
         if (job) {
             line.order = tier.assignTag(line, job);
-            turn.order = line.order + job.cost;
+            turn.rank = tier.rank;
+            turn.order = line.served + line.pending + job.cost;
+            if (line.denied) {
+                turn.rank += priorities.length;
+                line.served = bucket.clocks[tier.rank];
+            }
             line.arrival = turn.arrival = job.arrival;
             bucket.lines.add(turn);
             if (line.denied) {
@@ -320,18 +376,39 @@ class Scheduler {
     }
     #fileProbe(bucket) {
         bucket.heap?.delete(bucket);
-        const job = bucket.next;
+        const { doubt, next: job } = bucket;
+        doubt.heap?.delete(doubt);
+        const isNext = job !== undefined && bucket.isNext(job.line);
+        this.#fileShares(bucket, isNext ? job : undefined);
         if (!job || bucket.probe)
             return;
-        const { line } = job;
         const overdue = this.#overdue.has(bucket);
-        const futile = line.open > 0 || line.denied || job.probeAt > 0 || bucket.hasWaitAhead(job);
-        if (futile && !overdue)
-            return;
-        bucket.rank = 2 * line.tier.rank + (job.denial ? 1 : 0);
+        bucket.rank = doubt.rank = 2 * job.line.tier.rank + (job.denial ? 1 : 0);
+        bucket.arrival = doubt.arrival = job.arrival;
         bucket.order = overdue ? -Infinity : job.deadline;
-        bucket.arrival = job.arrival;
-        this.#probes.add(bucket);
+        doubt.order = job.deadline;
+        if (isNext && job.doubtful)
+            this.#doubts.add(doubt);
+        if (overdue || (isNext && job.probeAt === 0))
+            this.#probes.add(bucket);
+    }
+    #fileShares(bucket, job) {
+        for (const [share, listing] of bucket.shares) {
+            listing.heap?.delete(listing);
+            const heap = this.#sharing.get(share) ?? new heap_js_1.Heap();
+            if (job) {
+                listing.rank = job.line.tier.rank;
+                listing.arrival = job.arrival;
+                heap.add(listing);
+            }
+            if (heap.first)
+                this.#sharing.set(share, heap);
+            else
+                this.#sharing.delete(share);
+        }
+    }
+    #firstSharing({ shares = [] }) {
+        return shares.flatMap((share) => this.#sharing.get(share)?.first?.bucket.next ?? []);
     }
     #probeDelay(job, retryAfter) {
         const delay = Math.max(Math.min(retryAfter, longestHold), this.#buckets.size * recheckEvery);
@@ -348,10 +425,12 @@ class Scheduler {
     #place(line) {
         const job = (line.held.first);
         line.held.delete(job);
-        job.rank = line.tier.rank;
-        job.order = job.cost;
+        job.rank = line.turn.rank;
+        job.order = line.turn.order;
         line.bucket.open.add(job);
+        line.pending += job.cost;
         job.sent = true;
+        job.doubtful = false;
         this.#setState(job, "placed");
         line.tier.takeTurn(line);
         this.#open[line.open === 0 ? "first" : "further"]++;
@@ -374,6 +453,10 @@ class Scheduler {
             line.bucket.open.delete(job);
             job.rank = job.order = 0;
             line.held.add(job);
+            line.pending -= job.cost;
+            if (job.spare)
+                this.#spares++;
+            job.spare = false;
             line.open--;
             this.#open[line.open === 0 ? "first" : "further"]--;
         }

@@ -22,9 +22,15 @@ async function repeat(attempt, { deadline, signal }, discard) {
         await (0, sleep_js_1.sleep)(Math.min(withJitter(result.retryAfterMs), left), signal);
     }
 }
-function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
+function claimOf({ bucket, key }, { cost = 1, amounts, idempotencyKey, queue = {} }, deadline) {
     const { limit = "", tenant = "", priority = "normal" } = queue;
-    return { bucket: `${limit}\n${bucket}`, tenant, priority, cost: Math.max(1, cost, ...Object.values(amounts ?? {})), deadline };
+    const largest = Math.max(1, cost, ...Object.values(amounts ?? {}));
+    return { bucket: `${limit}\n${bucket}`, shares: sharesOf(limit, key), hasKey: Boolean(idempotencyKey), tenant, priority, cost: largest, deadline };
+}
+function sharesOf(limit, key) {
+    if (!limit)
+        return [];
+    return [limit, ...Object.entries(typeof key === "object" ? key : {}).map(([name, value]) => `${limit}\n${name}\n${value}`)];
 }
 async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discard) {
     const job = scheduler.add(claim);

@@ -119,7 +119,7 @@ export class Client {
       return result ?? this.#take(limit, { ...plain }, { open: false });
     };
     try {
-      const claim = claimOf(bucket, options, deadline);
+      const claim = claimOf({ bucket, key }, options, deadline);
       return await repeatInLine(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard);
     } finally {
       if (call.inDoubt && isGenerated(call.key)) this.#refundLater(call);
@@ -189,7 +189,7 @@ export class Client {
       const shared = again && options.idempotencyKey; // an earlier scope may be using it
       if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
     };
-    const claim = queue && claimOf(bucket, options, deadline);
+    const claim = queue && claimOf({ bucket, key }, options, deadline);
     const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
     const decided = claim ? repeatInLine(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard) : repeat(poll, { deadline, signal }, discard);
     const result = await decided.finally(() => {

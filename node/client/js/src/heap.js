@@ -8,7 +8,7 @@
  */
 
 /** @param {Entry} a @param {Entry} b */
-function precedes(a, b) {
+export function precedes(a, b) {
   if (a.rank !== b.rank) return a.rank < b.rank;
   return a.order === b.order ? a.arrival < b.arrival : a.order < b.order;
 }

@@ -1,7 +1,7 @@
 // The scheduler decides which queued jobs may have a wait open on a node. It has no clock, timer or I/O: each job calls `check`, and sleeps
 // for the time that it returns or until it is woken. node/client/DESIGN.md has the rules, which all three clients share.
 
-import { Heap } from "./heap.js";
+import { Heap, precedes } from "./heap.js";
 
 const priorities = ["high", "normal", "low"];
 
@@ -17,6 +17,8 @@ const recheckEvery = 20; // ms, on average, between two probes that are repeated
 /**
  * @typedef {object} Claim
  * @property {string} bucket  The limit or group, the keys and the queue's limit.
+ * @property {string[]} [shares]  Names for the buckets that a group's queue may belong to.
+ * @property {boolean} [hasKey]  The caller chose the idempotency key, so a node may have granted the job before.
  * @property {string} tenant
  * @property {string} priority
  * @property {number} cost
@@ -45,13 +47,16 @@ class Job extends Entry {
   denial;
   probeAt = 0; // when it may be probed again; 0 if it may be now
   forecast = Infinity; // the Retry-After of its latest probe
+  doubtful = false; // that Retry-After is beyond its deadline
+  spare = false; // its wait has a spare place
   wake = () => {};
 
   /** @param {Claim} claim @param {Line} line */
-  constructor({ cost, deadline }, line) {
+  constructor(claim, line) {
     super();
-    this.cost = cost;
-    this.deadline = deadline;
+    this.claim = claim;
+    this.cost = claim.cost;
+    this.deadline = claim.deadline;
     this.line = line;
   }
 }
@@ -62,7 +67,15 @@ class Turn extends Entry {
   constructor(line) {
     super();
     this.line = line;
-    this.rank = line.tier.rank;
+  }
+}
+
+/** A bucket's entry in a further heap. */
+class Listing extends Entry {
+  /** @param {Bucket} bucket */
+  constructor(bucket) {
+    super();
+    this.bucket = bucket;
   }
 }
 
@@ -70,15 +83,18 @@ class Turn extends Entry {
 class Bucket extends Entry {
   /** @type {Heap<Turn>} The lines with held jobs, in the order in which a node would serve them. */
   lines = new Heap();
-  /** @type {Heap<Job>} The jobs with an open wait, by priority and cost. */
+  /** @type {Heap<Job>} The jobs with an open wait, in the same order. */
   open = new Heap();
   /** @type {Job | undefined} The job that is being probed. It keeps its position in its line. */
   probe;
+  clocks = priorities.map(() => 0); // virtual time, as in a node's queue: the highest `served` of a line
+  doubt = new Listing(this);
 
-  /** @param {string} id */
-  constructor(id) {
+  /** @param {Claim} claim */
+  constructor({ bucket, shares = [] }) {
     super();
-    this.id = id;
+    this.id = bucket;
+    this.shares = new Map(shares.map((share) => [share, new Listing(this)]));
   }
 
   /** The job that is probed next. */
@@ -86,10 +102,10 @@ class Bucket extends Entry {
     return this.lines.first?.line.held.first;
   }
 
-  /** Whether an open wait shows that a job would not be granted now: it has a higher priority, or the same one and no higher cost. @param {Job} job */
-  hasWaitAhead({ line: { tier }, cost }) {
-    const open = this.open.first;
-    return open !== undefined && (open.rank < tier.rank || (open.rank === tier.rank && open.cost <= cost));
+  /** Whether a node would serve the first held job of the first line before all of the bucket's open waits. @param {Line} line */
+  isNext({ open, denied, turn }) {
+    if (open > 0 || denied) return false;
+    return !this.open.first || precedes(turn, this.open.first);
   }
 }
 
@@ -102,6 +118,7 @@ class Line extends Entry {
   /** @type {number | undefined} The turn of its next job, by the tier's clock. */
   tag;
   charged = 0; // to the tenant for that turn
+  pending = 0; // the cost of the open waits
   /** @type {Job | undefined} If set, the line holds back. */
   denied;
   retryAt = 0; // by Retry-After
@@ -116,6 +133,7 @@ class Line extends Entry {
     this.tier = tier;
     this.tenant = tenant;
     this.bucket = bucket;
+    this.served = bucket.clocks[tier.rank]; // the cost that has been granted, in the bucket's virtual time
     this.turn = new Turn(this);
   }
 
@@ -181,6 +199,7 @@ class Tier {
 
 export class Scheduler {
   #places;
+  #spares; // the spare places that are free
   #tiers;
   /** @type {Map<string, Bucket>} */
   #buckets = new Map();
@@ -188,6 +207,10 @@ export class Scheduler {
   #lines = new Map();
   /** @type {Heap<Bucket>} The buckets for which a probe is due. */
   #probes = new Heap();
+  /** @type {Heap<Listing>} The buckets whose first job is doubtful. */
+  #doubts = new Heap();
+  /** @type {Map<string, Heap<Listing>>} By share, the buckets whose first job depends on probes. */
+  #sharing = new Map();
   /** @type {Map<Bucket, Set<Job>>} The held jobs that have reached their deadline, and wait for a node's decision. */
   #overdue = new Map();
   #open = { first: 0, further: 0, probes: 0 };
@@ -196,15 +219,15 @@ export class Scheduler {
   /** @param {number} maxWaits */
   constructor(maxWaits) {
     this.#places = Math.max(2, maxWaits); // one for a wait, and one for probes
+    this.#spares = Math.ceil(this.#places / 24);
     this.#tiers = priorities.map((_, rank) => new Tier(this.#places, rank));
   }
 
   /** Puts a job at the end of its line. The caller must call `remove`. @param {Claim} claim */
   add(claim) {
     const job = new Job(claim, this.#getOrCreate(claim));
-    job.arrival = ++this.#arrivals;
-    job.line.held.add(job);
-    this.#update(job.line);
+    this.#hold(job);
+    this.#dispatch();
     return job;
   }
 
@@ -256,13 +279,16 @@ export class Scheduler {
     job.denial = denial;
     job.probeAt = now + line.shorten(this.#probeDelay(job, denial.retryAfterMs), now);
     job.forecast = denial.retryAfterMs;
+    const left = job.deadline - now;
+    job.doubtful = job.forecast > left; // only a node knows whether a settlement could still help, and it tells only a real wait
 
     const behind = line.bucket.next === job ? [...(this.#overdue.get(line.bucket) ?? [])] : []; // a job may have arrived ahead of it
-    // A settlement may yet free tokens for a job that its forecast rules out, so it leaves early only to let a cheaper one try.
-    const left = job.deadline - now;
+    // A cheaper overdue job cannot wait for that answer.
     const leaves = left <= 0 || (job.forecast - left > earlyDenial && behind.some(({ cost }) => cost < job.cost));
     for (const other of behind) {
-      if (!leaves || other.cost >= job.cost) this.#end(other, denial);
+      const cannotFit = other.cost >= job.cost && job.forecast > earlyDenial; // a node grants it only if it is a repeat, so it overtakes nobody
+      if (other.claim.hasKey && cannotFit) this.#isolate(other);
+      else if (!leaves || other.cost >= job.cost) this.#end(other, denial);
     }
     if (leaves) this.#end(job);
     else this.#file(line);
@@ -281,22 +307,32 @@ export class Scheduler {
   remove(job, granted) {
     const { line } = job;
     if (job.state === "ended") return;
-    if (granted && job.state === "probing") line.tier.takeTurn(line);
+    const wasProbed = granted && job.state === "probing";
+    if (wasProbed) line.tier.takeTurn(line);
     if (granted) {
+      const { clocks } = line.bucket;
+      line.served += job.cost;
+      clocks[line.tier.rank] = Math.max(clocks[line.tier.rank], line.served);
       line.window += 1 / grantsPerPlace;
       line.freed = Math.max(0, line.freed - 1);
     }
     this.#end(job);
+    for (const next of wasProbed ? this.#firstSharing(job.claim) : []) {
+      next.probeAt = 0; // there may be tokens left for other keys
+      this.#file(next.line);
+    }
     this.#dispatch();
   }
 
   /**
-   * Resumes the lines that a settlement may have made room for: the tenant's most urgent one, the first of the reservation's bucket, and its own.
+   * Resumes the lines that a settlement may have made room for: the tenant's most urgent one, the first of the reservation's bucket, its own,
+   * and the first of each of its shares.
    * @param {Claim} claim @param {number} now
    */
   settled(claim, now) {
     const urgent = this.#tiers.map(({ tenants }) => tenants.get(claim.tenant)?.holdingBack.first).find(Boolean);
-    for (const line of new Set([urgent, this.#buckets.get(claim.bucket)?.next?.line, this.#lines.get(lineID(claim))])) {
+    const sharing = this.#firstSharing(claim).map(({ line }) => line);
+    for (const line of new Set([urgent, this.#buckets.get(claim.bucket)?.next?.line, this.#lines.get(lineID(claim)), ...sharing])) {
       if (!line) continue;
       line.freed++;
       line.settledAt = now;
@@ -316,6 +352,21 @@ export class Scheduler {
     }
   }
 
+  /** Puts a job at the end of its line. @param {Job} job */
+  #hold(job) {
+    job.state = "held";
+    job.arrival = ++this.#arrivals;
+    job.line.held.add(job);
+    this.#file(job.line);
+  }
+
+  /** Moves an overdue job to a bucket of its own, so that it gets its own probe. @param {Job} job */
+  #isolate(job) {
+    this.#end(job);
+    job.line = this.#getOrCreate({ ...job.claim, bucket: `${this.#arrivals}`, shares: [] });
+    this.#hold(job);
+  }
+
   /** @param {Claim} claim */
   #getOrCreate(claim) {
     const id = lineID(claim);
@@ -323,7 +374,7 @@ export class Scheduler {
     if (known) return known;
     const tier = this.#tiers[priorities.indexOf(claim.priority)];
     const tenant = tier.tenants.get(claim.tenant) ?? new Tenant(claim.tenant);
-    const bucket = this.#buckets.get(claim.bucket) ?? new Bucket(claim.bucket);
+    const bucket = this.#buckets.get(claim.bucket) ?? new Bucket(claim);
     const line = new Line(id, { tier, tenant, bucket });
     tenant.lines++;
     tier.tenants.set(tenant.name, tenant);
@@ -366,14 +417,24 @@ export class Scheduler {
     this.#dispatch();
   }
 
-  /** Hands out the free places: to waits in order of priority, and then to probes. */
+  /** Hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes. */
   #dispatch() {
     while (this.#open.first + this.#open.further + this.#open.probes < this.#places) {
+      const mayWait = this.#open.first + this.#open.further < this.#places - 1; // the last place is for probes
       const line = this.#nextLine();
+      const doubtful = this.#doubts.first?.bucket.next;
       const job = this.#probes.first?.next;
-      if (line) this.#place(line);
-      else if (job) this.#startProbe(job);
-      else return;
+      if (mayWait && line) {
+        this.#place(line);
+      } else if (mayWait && doubtful && this.#spares > 0) {
+        this.#spares--;
+        doubtful.spare = true;
+        this.#place(doubtful.line);
+      } else if (job) {
+        this.#startProbe(job);
+      } else {
+        return;
+      }
     }
   }
 
@@ -385,7 +446,13 @@ export class Scheduler {
     const job = line.held.first;
     if (job) {
       line.order = tier.assignTag(line, job);
-      turn.order = line.order + job.cost;
+      turn.rank = tier.rank;
+      turn.order = line.served + line.pending + job.cost;
+      if (line.denied) {
+        // It would not be in the node's queue either, so it blocks nobody and saves up no turns.
+        turn.rank += priorities.length;
+        line.served = bucket.clocks[tier.rank];
+      }
       line.arrival = turn.arrival = job.arrival;
       bucket.lines.add(turn);
       if (line.denied) {
@@ -407,16 +474,38 @@ export class Scheduler {
   /** Within a priority, first probes precede repeated ones, and then the earliest deadline goes first. @param {Bucket} bucket */
   #fileProbe(bucket) {
     bucket.heap?.delete(bucket);
-    const job = bucket.next;
+    const { doubt, next: job } = bucket;
+    doubt.heap?.delete(doubt);
+    const isNext = job !== undefined && bucket.isNext(job.line);
+    this.#fileShares(bucket, isNext ? job : undefined);
     if (!job || bucket.probe) return;
-    const { line } = job;
     const overdue = this.#overdue.has(bucket);
-    const futile = line.open > 0 || line.denied || job.probeAt > 0 || bucket.hasWaitAhead(job);
-    if (futile && !overdue) return;
-    bucket.rank = 2 * line.tier.rank + (job.denial ? 1 : 0);
+    bucket.rank = doubt.rank = 2 * job.line.tier.rank + (job.denial ? 1 : 0);
+    bucket.arrival = doubt.arrival = job.arrival;
     bucket.order = overdue ? -Infinity : job.deadline;
-    bucket.arrival = job.arrival;
-    this.#probes.add(bucket);
+    doubt.order = job.deadline;
+    if (isNext && job.doubtful) this.#doubts.add(doubt);
+    if (overdue || (isNext && job.probeAt === 0)) this.#probes.add(bucket);
+  }
+
+  /** Lists a bucket under each of its shares by the priority and arrival of a job, or else removes it from there. @param {Bucket} bucket @param {Job} [job] */
+  #fileShares(bucket, job) {
+    for (const [share, listing] of bucket.shares) {
+      listing.heap?.delete(listing);
+      const heap = this.#sharing.get(share) ?? new Heap();
+      if (job) {
+        listing.rank = job.line.tier.rank;
+        listing.arrival = job.arrival;
+        heap.add(listing);
+      }
+      if (heap.first) this.#sharing.set(share, heap);
+      else this.#sharing.delete(share);
+    }
+  }
+
+  /** Returns the first job that is listed under each share. @param {Claim} claim */
+  #firstSharing({ shares = [] }) {
+    return shares.flatMap((share) => this.#sharing.get(share)?.first?.bucket.next ?? []);
   }
 
   /**
@@ -441,10 +530,12 @@ export class Scheduler {
   #place(line) {
     const job = /** @type {Job} */ (line.held.first);
     line.held.delete(job);
-    job.rank = line.tier.rank;
-    job.order = job.cost;
+    job.rank = line.turn.rank;
+    job.order = line.turn.order;
     line.bucket.open.add(job);
+    line.pending += job.cost;
     job.sent = true;
+    job.doubtful = false;
     this.#setState(job, "placed");
     line.tier.takeTurn(line);
     this.#open[line.open === 0 ? "first" : "further"]++;
@@ -470,6 +561,9 @@ export class Scheduler {
       line.bucket.open.delete(job);
       job.rank = job.order = 0;
       line.held.add(job);
+      line.pending -= job.cost;
+      if (job.spare) this.#spares++;
+      job.spare = false;
       line.open--;
       this.#open[line.open === 0 ? "first" : "further"]--;
     }

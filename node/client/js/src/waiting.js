@@ -33,12 +33,23 @@ export async function repeat(attempt, { deadline, signal }, discard) {
 
 /**
  * Returns what the scheduler needs to know of a job. The largest amount is its cost, because only the nodes know which one the queue's limit counts.
- * @param {string} bucket  The path of the limit and the keys.
+ * @param {{bucket: string, key: import("./request.js").Key}} target  `bucket` is the path of the limit and the keys.
  * @param {import("./request.js").Cost & {queue?: import("./request.js").Queue}} options @param {number} deadline @returns {Claim}
  */
-export function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
+export function claimOf({ bucket, key }, { cost = 1, amounts, idempotencyKey, queue = {} }, deadline) {
   const { limit = "", tenant = "", priority = "normal" } = queue;
-  return { bucket: `${limit}\n${bucket}`, tenant, priority, cost: Math.max(1, cost, ...Object.values(amounts ?? {})), deadline };
+  const largest = Math.max(1, cost, ...Object.values(amounts ?? {}));
+  return { bucket: `${limit}\n${bucket}`, shares: sharesOf(limit, key), hasKey: Boolean(idempotencyKey), tenant, priority, cost: largest, deadline };
+}
+
+/**
+ * Returns names for the buckets that a group's queue may belong to. Only the nodes know which key the queue's limit uses, so there is one for each key,
+ * and one for a global limit.
+ * @param {string} limit  The queue's. @param {import("./request.js").Key} key
+ */
+function sharesOf(limit, key) {
+  if (!limit) return [];
+  return [limit, ...Object.entries(typeof key === "object" ? key : {}).map(([name, value]) => `${limit}\n${name}\n${value}`)];
 }
 
 /**

@@ -5,6 +5,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { Client } from "openclaw-edge";
 import { FakeClient } from "openclaw-edge/testing";
 import { Scheduler } from "../src/scheduler.js";
+import { claimOf } from "../src/waiting.js";
 
 const claim = (tenant, priority = "normal", cost = 1) => ({ bucket: "", tenant, priority, cost, deadline: Infinity });
 const arrive = (scheduler, count, job) => Array.from({ length: count }, () => Object.assign(scheduler.add(job), { tenant: job.tenant }));
@@ -145,6 +146,47 @@ test("an overdue job gets the denial of the job ahead", () => {
     scheduler.postpone(jobs[0], 0, { retryAfterMs });
     assert.deepEqual(states(jobs), want);
     assert.deepEqual(jobs[1].denial, { retryAfterMs });
+  }
+});
+
+test("small jobs pass a large one only until its turn", () => {
+  const scheduler = fullScheduler();
+  denyProbes(scheduler, [arriveAt(scheduler, "k", { tenant: "acme", cost: 9 })], 60_000);
+  let passed = 0;
+  for (; passed < 20; passed++) {
+    const job = arriveAt(scheduler, "k", { tenant: "globex" });
+    if (job.state !== "probing") break;
+    scheduler.remove(job, true);
+  }
+  assert.equal(passed, 8);
+});
+
+test("a line that holds back blocks no probe", () => {
+  const scheduler = fullScheduler();
+  scheduler.retry(arriveAt(scheduler, "k", { priority: "high" }), 0, 1_000);
+  assert.equal(arriveAt(scheduler, "k").state, "probing");
+});
+
+test("doubtful jobs take turns on the spare places", () => {
+  const scheduler = new Scheduler(4);
+  const jobs = ["a", "b", "c", "d"].map((key) => arriveAt(scheduler, key, { deadline: 60_000 }));
+  denyProbes(scheduler, jobs, 3_600_000);
+  assert.deepEqual(placed(jobs), [0, 1, 2]);
+  scheduler.remove(jobs[2], false);
+  assert.deepEqual(placed(jobs), [0, 1, 3]);
+});
+
+test("a settlement resumes jobs that share a key", () => {
+  const scheduler = fullScheduler();
+  const claimFor = (org, user) => claimOf({ bucket: `${org}/${user}`, key: { org, user } }, { queue: { limit: "slots" } }, Infinity);
+  const jobs = ["globex", "initech", "acme", "acme"].map((org, user) => scheduler.add(claimFor(org, user)));
+  denyProbes(scheduler, jobs, 1_000);
+  scheduler.settled(claimFor("acme", "alice"), 0);
+  for (const next of jobs.slice(2)) {
+    assert.deepEqual(states(jobs.slice(0, 2)), ["probing", "held"]); // the oldest job, in case the limit is global
+    scheduler.postpone(jobs[0], 0, { retryAfterMs: 1_000 });
+    assert.equal(next.state, "probing");
+    scheduler.remove(next, true);
   }
 });
 

@@ -8,6 +8,7 @@ import pytest
 
 from openclaw_edge import AsyncClient, Result
 from openclaw_edge._failover import Failure, Response
+from openclaw_edge._queue import _shares
 from openclaw_edge._scheduler import Job, LineID, Scheduler
 from openclaw_edge.testing import FakeCall, FakeClient
 
@@ -134,6 +135,49 @@ def test_overdue_job_gets_the_denial_of_the_job_ahead(retry_after: float, want: 
     scheduler.postpone(jobs[0], 0, denial)
     assert states(jobs) == want
     assert jobs[1].denial is denial
+
+
+def test_small_jobs_pass_a_large_one_only_until_its_turn() -> None:
+    scheduler, passed = full_scheduler(), 0
+    deny_probes(scheduler, arrive(scheduler, 1, "acme", cost=9), 60)
+    for _ in range(20):
+        [job] = arrive(scheduler, 1, "globex")
+        if job.state == "probing":
+            scheduler.remove(job, granted=True)
+            passed += 1
+    assert passed == 8
+
+
+def test_line_that_holds_back_blocks_no_probe() -> None:
+    scheduler = full_scheduler()
+    scheduler.retry(arrive_at(scheduler, "k", "high"), 0, 1, DENIAL)
+    assert arrive_at(scheduler, "k").state == "probing"
+
+
+def test_doubtful_jobs_take_turns_on_the_spare_places() -> None:
+    scheduler = Scheduler(4)
+    jobs = [arrive_at(scheduler, key, deadline=60) for key in "abcd"]
+    deny_probes(scheduler, jobs, 3600)
+    assert placed(jobs) == [0, 1, 2]
+    scheduler.remove(jobs[2], granted=False)
+    assert placed(jobs) == [0, 1, 3]
+
+
+def test_settlement_resumes_jobs_that_share_a_key() -> None:
+    def line_of(org: str, user: str) -> LineID:
+        return LineID("normal", "", f"{org}/{user}", _shares("slots", {"org": org, "user": user}))
+
+    scheduler = full_scheduler()
+    jobs = [Job(line_of(org, str(user)), 1, math.inf, lambda: None) for user, org in enumerate(("globex", "initech", "acme", "acme"))]
+    for job in jobs:
+        scheduler.add(job)
+    deny_probes(scheduler, jobs, 1)
+    scheduler.settled(line_of("acme", "alice"), 0)
+    for job in jobs[2:]:
+        assert states(jobs[:2]) == ["probing", "held"]  # the oldest job, in case the limit is global
+        scheduler.postpone(jobs[0], 0, DENIAL)
+        assert job.state == "probing"
+        scheduler.remove(job, granted=True)
 
 
 def test_outage_ends_all_overdue_jobs() -> None:

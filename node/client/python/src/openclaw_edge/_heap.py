@@ -34,6 +34,10 @@ class Heap(Generic[T]):
         """Returns a copy, in no particular order."""
         return list(self._serials)
 
+    def first_order(self) -> tuple[float, ...] | None:
+        """Returns the order with which the first value was added."""
+        return None if self.first() is None else self._entries[0][0]
+
     def first(self) -> T | None:
         while self._entries and self._entries[0][1] not in self._values:
             heapq.heappop(self._entries)

@@ -55,6 +55,14 @@ def cost_of(cost: int | None, amounts: Amounts | None) -> float:
     return max(amount for amount in (1, cost, *(amounts or {}).values()) if isinstance(amount, int))
 
 
+def _shares(limit: str | None, key: Key) -> frozenset[str]:
+    """Only the nodes know which key the limit of a group's queue uses, so there is a share for each key, and one for a global limit."""
+    if not limit:
+        return frozenset()
+    keys = key.items() if isinstance(key, Mapping) else ()
+    return frozenset([limit, *(f"{limit}\n{name}\n{value!s}" for name, value in keys)])
+
+
 class Waiter:
     """A take or reservation that waits for its turn. It never fails open, which would release all waiters at once."""
 
@@ -63,7 +71,7 @@ class Waiter:
         self._call = call
         self._headers = _headers(queue)
         bucket = f"{queue.get('limit') or ''}\n{_calls.bucket_path(limit, key)}"
-        self._line = LineID(queue.get("priority") or "normal", queue.get("tenant") or "", bucket)
+        self._line = LineID(queue.get("priority") or "normal", queue.get("tenant") or "", bucket, _shares(queue.get("limit"), key))
         self._scheduler: Scheduler  # of the process or loop that waits
         self._nodes = deque(cluster.nodes)  # the next to ask is first
         self._older: dict[Node, float] = {}  # nodes without queues, and when to ask them again
@@ -74,7 +82,8 @@ class Waiter:
         self._call.key = self._call.key or generate_key()
         self._scheduler = self._cluster.locals.current().scheduler
         wakeup, result = Wakeup(), None
-        job = Job(self._line, cost, math.inf if timeout is None else time.monotonic() + timeout, wakeup.wake)
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        job = Job(self._line, cost, deadline, wakeup.wake, has_key=not self._call.has_generated_key)
         self._scheduler.add(job)
         try:
             result = yield from self._retry(job, wakeup)

@@ -31,6 +31,7 @@ class LineID(NamedTuple):
     priority: str
     tenant: str
     bucket: str  # the limit or group, the keys and the queue's limit
+    shares: frozenset[str] = frozenset()  # names for the buckets that a group's queue may belong to
 
 
 @dataclass(eq=False)
@@ -41,6 +42,7 @@ class Job:
     cost: float
     deadline: float
     wake: Callable[[], None]
+    has_key: bool = False  # the caller chose the idempotency key, so a node may have granted the job before
     # The rest belongs to the scheduler.
     line: "Line" = field(init=False)
     arrival: int = 0
@@ -49,14 +51,18 @@ class Job:
     denial: Result | None = None  # the latest one
     probe_at: float = 0  # when it may be probed again; 0 if it may be now
     forecast: float = math.inf  # the Retry-After of its latest probe
+    doubtful: bool = False  # that Retry-After is beyond its deadline
+    spare: bool = False  # its wait has a spare place
 
 
 @dataclass(eq=False)
 class Bucket:
     """The lines with one LineID.bucket. Only the first job of its first line is probed, so that a probe overtakes nobody."""
 
+    shares: frozenset[str]
+    clocks: list[float] = field(default_factory=lambda: [0] * len(PRIORITIES))  # as in a node's queue: the highest Line.served
     lines: "Heap[Line]" = field(default_factory=Heap)  # those with held jobs, in the order in which a node would serve them
-    open: Heap[Job] = field(default_factory=Heap)  # the jobs with an open wait, by priority and cost
+    open: Heap[Job] = field(default_factory=Heap)  # the jobs with an open wait, in the same order
     probe: Job | None = None  # the job that is being probed; it keeps its position in its line
 
     def next(self) -> Job | None:
@@ -64,10 +70,12 @@ class Bucket:
         line = self.lines.first()
         return line.held.first() if line else None
 
-    def has_wait_ahead(self, job: Job) -> bool:
-        """Whether an open wait shows that a job would not be granted now: it has a higher priority, or the same one and no higher cost."""
-        other = self.open.first()
-        return other is not None and (other.line.tier.rank, other.cost) <= (job.line.tier.rank, job.cost)
+    def is_next(self, job: Job) -> bool:
+        """Whether a node would serve the first held job before all of the bucket's open waits."""
+        if job.line.open or job.line.denied:
+            return False
+        first_open = self.open.first_order()
+        return first_open is None or job.line.turn(job) < first_open
 
 
 @dataclass(eq=False)
@@ -87,6 +95,8 @@ class Line:
     tier: "Tier"
     tenant: Tenant
     bucket: Bucket
+    served: float  # the cost that has been granted, by the bucket's clock
+    pending: float = 0  # the cost of the open waits
     heap: "Heap[Line] | None" = None  # one of its tier if it is ready for a place, or that of its tenant if it holds back
     held: Heap[Job] = field(default_factory=Heap)  # in order of arrival
     open: int = 0  # waits
@@ -98,6 +108,10 @@ class Line:
     ask_at: float = 0  # when it stops holding back
     freed: int = 0  # settlements that no grant has followed yet
     settled_at: float = -math.inf
+
+    def turn(self, job: Job) -> tuple[float, ...]:
+        """Returns the position of its first held job in the bucket. A line that holds back blocks nobody, as on a node."""
+        return self.tier.rank + (len(PRIORITIES) if self.denied else 0), self.served + self.pending + job.cost, job.arrival
 
     def shorten(self, delay: float, now: float) -> float:
         """Returns the delay before the next attempt, which is shorter while a settlement may be on its way."""
@@ -139,10 +153,13 @@ class Scheduler:
     def __init__(self, max_waits: int) -> None:
         self._lock = threading.Lock()  # owns the rest, and all buckets, lines, tenants and jobs
         self._places = max(2, max_waits)  # one for a wait, and one for probes
+        self._spares = math.ceil(self._places / 24)  # the spare places that are free
         self._tiers = {priority: Tier(self._places, rank) for rank, priority in enumerate(PRIORITIES)}
         self._buckets: dict[str, Bucket] = {}
         self._lines: dict[LineID, Line] = {}
         self._probes: Heap[Bucket] = Heap()  # the buckets for which a probe is due
+        self._doubts: Heap[Bucket] = Heap()  # the buckets whose first job is doubtful
+        self._sharing: dict[str, Heap[Bucket]] = {}  # by share, the buckets whose first job depends on probes
         self._overdue: dict[Bucket, set[Job]] = {}  # the held jobs that have reached their deadline, and wait for a node's decision
         self._open = {"first": 0, "further": 0, "probes": 0}
         self._arrivals = count()
@@ -150,9 +167,8 @@ class Scheduler:
     def add(self, job: Job) -> None:
         """Puts a job at the end of its line. The caller must call `remove`."""
         with self._lock:
-            job.line, job.arrival = self._get_or_create(job.line_id), next(self._arrivals)
-            job.line.held.add(job, job.arrival)
-            self._update(job.line)
+            self._hold(job, job.line_id)
+            self._dispatch()
 
     def check(self, job: Job, now: float) -> tuple[State, float]:
         """Also returns the seconds until the next check of a held job. Once a job has ended, its `denial` is the one to report."""
@@ -197,13 +213,16 @@ class Scheduler:
             job.denial = denial
             job.probe_at = now + line.shorten(self._probe_delay(job, retry_after), now)
             job.forecast = retry_after
+            left = job.deadline - now
+            job.doubtful = retry_after > left  # only a node knows whether a settlement could still help, and it tells only a real wait
 
             behind = list(self._overdue.get(line.bucket, ())) if line.bucket.next() is job else []  # a job may have arrived ahead of it
-            # A settlement may yet free tokens for a job that its forecast rules out, so it leaves early only to let a cheaper one try.
-            left = job.deadline - now
+            # A cheaper overdue job cannot wait for that answer.
             leaves = left <= 0 or (retry_after - left > EARLY_DENIAL and any(other.cost < job.cost for other in behind))
             for other in behind:
-                if not leaves or other.cost >= job.cost:
+                if other.has_key and other.cost >= job.cost and retry_after > EARLY_DENIAL:
+                    self._isolate(other)  # a node grants it only if it is a repeat, so it overtakes nobody
+                elif not leaves or other.cost >= job.cost:
                     self._end(other, denial)
             if leaves:
                 self._end(job)
@@ -224,19 +243,27 @@ class Scheduler:
             line = job.line
             if job.state == "ended":
                 return
-            if granted and job.state == "probing":
+            was_probed = granted and job.state == "probing"
+            if was_probed:
                 line.tier.take_turn(line)
             if granted:
+                line.served += job.cost
+                line.bucket.clocks[line.tier.rank] = max(line.bucket.clocks[line.tier.rank], line.served)
                 line.window += 1 / GRANTS_PER_PLACE
                 line.freed = max(0, line.freed - 1)
             self._end(job)
+            if was_probed:  # there may be tokens left for other keys
+                for other in self._first_sharing(job.line_id):
+                    other.probe_at = 0
+                    self._file(other.line)
             self._dispatch()
 
     def settled(self, line_id: LineID, now: float) -> None:
-        """Resumes the lines that a settlement may have made room for: the tenant's most urgent one, its bucket's first, and its own."""
+        """Resumes the lines that a settlement may help: the tenant's most urgent one, its own, and the first of its bucket and shares."""
         with self._lock:
             bucket = self._buckets.get(line_id.bucket)
-            for line in {self._most_urgent(line_id.tenant), bucket.lines.first() if bucket else None, self._lines.get(line_id)}:
+            sharing = [job.line for job in self._first_sharing(line_id)]
+            for line in {self._most_urgent(line_id.tenant), bucket.lines.first() if bucket else None, self._lines.get(line_id), *sharing}:
                 if line:
                     self._resume(line, now)
             self._dispatch()
@@ -247,12 +274,24 @@ class Scheduler:
             for job in [job for line in self._lines.values() for job in line.held.values() if job.state == "held"]:
                 self._end(job)
 
+    def _hold(self, job: Job, line_id: LineID) -> None:
+        """Puts a job at the end of a line."""
+        job.line, job.arrival, job.state = self._get_or_create(line_id), next(self._arrivals), "held"
+        job.line.held.add(job, job.arrival)
+        self._file(job.line)
+
+    def _isolate(self, job: Job) -> None:
+        """Moves an overdue job to a bucket of its own, so that it gets its own probe."""
+        self._end(job)
+        self._hold(job, LineID(job.line_id.priority, job.line_id.tenant, str(job.arrival)))
+
     def _get_or_create(self, line_id: LineID) -> Line:
         if line_id not in self._lines:
             tier = self._tiers[line_id.priority]
             tenant = tier.tenants.setdefault(line_id.tenant, Tenant())
             tenant.lines += 1
-            self._lines[line_id] = Line(line_id, tier, tenant, self._buckets.setdefault(line_id.bucket, Bucket()))
+            bucket = self._buckets.setdefault(line_id.bucket, Bucket(line_id.shares))
+            self._lines[line_id] = Line(line_id, tier, tenant, bucket, bucket.clocks[tier.rank])
         return self._lines[line_id]
 
     def _drop(self, line: Line) -> None:
@@ -302,10 +341,16 @@ class Scheduler:
         self._dispatch()
 
     def _dispatch(self) -> None:
-        """Hands out the free places: to waits in order of priority, and then to probes."""
+        """Hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes."""
         while sum(self._open.values()) < self._places:
-            if line := self._next_line():
+            may_wait = self._open["first"] + self._open["further"] < self._places - 1  # the last place is for probes
+            line, doubt = self._next_line(), self._doubts.first()
+            if may_wait and line:
                 self._place(line)
+            elif may_wait and self._spares and doubt and (job := doubt.next()):
+                self._spares -= 1
+                job.spare = True
+                self._place(job.line)
             elif bucket := self._probes.first():
                 self._start_probe(bucket)
             else:
@@ -320,9 +365,10 @@ class Scheduler:
         bucket.lines.remove(line)
         if job := line.held.first():
             tag = tier.assign_tag(line, job)
-            bucket.lines.add(line, tier.rank, tag + job.cost, job.arrival)
+            bucket.lines.add(line, *line.turn(job))
             is_probed = bucket.probe is not None and bucket.probe.line is line
             if line.denied:
+                line.served = bucket.clocks[tier.rank]  # it saves up no turns
                 line.heap = line.tenant.holding_back
                 line.heap.add(line, job.arrival)
                 job.wake()
@@ -339,13 +385,32 @@ class Scheduler:
     def _file_probe(self, bucket: Bucket) -> None:
         """Within a priority, first probes precede repeated ones, and then the earliest deadline goes first."""
         self._probes.remove(bucket)
+        self._doubts.remove(bucket)
         job = bucket.next()
+        is_next = job is not None and bucket.is_next(job)
+        self._file_shares(bucket, job if is_next else None)
         if not job or bucket.probe:
             return
         line, overdue = job.line, bucket in self._overdue
-        futile = line.open or line.denied or job.probe_at or bucket.has_wait_ahead(job)
-        if overdue or not futile:
+        if is_next and job.doubtful:
+            self._doubts.add(bucket, line.tier.rank, job.deadline, job.arrival)
+        if overdue or (is_next and not job.probe_at):
             self._probes.add(bucket, line.tier.rank, job.denial is not None, -math.inf if overdue else job.deadline, job.arrival)
+
+    def _file_shares(self, bucket: Bucket, job: Job | None) -> None:
+        """Lists a bucket under each of its shares by the priority and arrival of a job, or else removes it from there."""
+        for share in bucket.shares:
+            heap = self._sharing.setdefault(share, Heap())
+            heap.remove(bucket)
+            if job:
+                heap.add(bucket, job.line.tier.rank, job.arrival)
+            elif not heap.first():
+                del self._sharing[share]
+
+    def _first_sharing(self, line_id: LineID) -> list[Job]:
+        """Returns the first job that is listed under each share."""
+        buckets = [self._sharing[share].first() for share in line_id.shares if share in self._sharing]
+        return [job for bucket in buckets if bucket and (job := bucket.next())]
 
     def _probe_delay(self, job: Job, retry_after: float) -> float:
         """Retry-After is only a forecast: a settlement can free tokens sooner, and other callers can take them first.
@@ -369,8 +434,9 @@ class Scheduler:
         job = line.held.first()
         assert job  # as the line is ready
         line.held.remove(job)
-        line.bucket.open.add(job, line.tier.rank, job.cost)
-        job.sent = True
+        line.bucket.open.add(job, *line.turn(job))
+        line.pending += job.cost
+        job.sent, job.doubtful = True, False
         self._set_state(job, "placed")
         line.tier.take_turn(line)
         self._open["further" if line.open else "first"] += 1
@@ -394,6 +460,10 @@ class Scheduler:
         elif job.state == "placed":
             line.bucket.open.remove(job)
             line.held.add(job, job.arrival)
+            line.pending -= job.cost
+            if job.spare:
+                job.spare = False
+                self._spares += 1
             line.open -= 1
             self._open["further" if line.open else "first"] -= 1
         job.state = "held"
