@@ -70,7 +70,11 @@ func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics ht
 func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err error) {
 	r := &reloader{node: p.n, file: path}
 	done, err := r.onRequest(force)
-	return done.Warnings.List(), err
+	warnings = done.Warnings.List()
+	if done.StrictUnavailable != "" {
+		warnings = append(warnings, done.StrictUnavailable)
+	}
+	return warnings, err
 }
 
 func (p testParts) Handler() (http.Handler, error) { return newServer(p.n) }

@@ -73,13 +73,13 @@ func (r *reloader) reloadVoters(c *config.Config) (warnings []string) {
 	return warnings
 }
 
-// firstStrictWarnings names the nodes for which the cluster's first strict limit will wait.
-func (n *Node) firstStrictWarnings() []string {
+// firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or returns "".
+func (n *Node) firstStrictObstacle() string {
 	if !n.HasStrict() {
-		return nil
+		return ""
 	}
 	if why := n.strict.FirstLogWaitsFor(); why != "" {
-		return []string{"this node denies all requests to strict limits, because " + why}
+		return "this node denies all requests to strict limits, because " + why
 	}
-	return nil
+	return ""
 }

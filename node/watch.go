@@ -162,7 +162,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.denials.SetLogging(c.LogDenials)
 		r.applied.LogDenials = c.LogDenials
 	}
-	advice := append(r.reloadVoters(&c), r.node.firstStrictWarnings()...)
+	advice := r.reloadVoters(&c)
 	for _, warning := range advice {
 		r.node.log.Warn(warning)
 	}
@@ -172,6 +172,10 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
 	done.Warnings = withoutLabels(append(warnings, advice...))
+	done.StrictUnavailable = r.node.firstStrictObstacle()
+	if done.StrictUnavailable != "" {
+		r.node.log.Warn(done.StrictUnavailable)
+	}
 	if done.Restart {
 		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
 	}

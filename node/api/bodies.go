@@ -290,6 +290,8 @@ type Reloaded struct {
 	Version  uint64 `json:"version"`
 	Restart  bool   `json:"restart,omitempty"`  // something else has changed, for which the node must start again
 	Warnings Lines  `json:"warnings,omitempty"` // those of the file, and how the last change of the limits affects customer data
+
+	StrictUnavailable string `json:"strict_unavailable,omitempty"` // the nodes for which the cluster's first strict limit waits
 }
 
 // Spent is what each quota of a spending chain has paid, without zeros. In the response for a group, it covers all chains. Comparable types hold

@@ -1119,7 +1119,7 @@ paths:
       responses:
         "200":
           description: The file is applied. restart says that another changed setting needs a restart.
-          content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, warnings: *strings}}}}
+          content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, warnings: *strings, strict_unavailable: {type: string, description: The nodes for which the cluster's first strict limit waits.}}}}}
         default: *error
   /-/refill:
     post:

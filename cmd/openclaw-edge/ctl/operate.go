@@ -105,7 +105,11 @@ func (c *reloadCmd) Run(s *session) error {
 	if _, err := s.ask("POST", fmt.Sprintf("/-/reload?force=%v", c.Force), &body); err != nil {
 		return err
 	}
-	s.say("reloaded: the limits in the file have version %d", body.Version)
+	result := fmt.Sprintf("reloaded: the limits in the file have version %d", body.Version)
+	if body.StrictUnavailable != "" {
+		result += ", but " + body.StrictUnavailable
+	}
+	s.say("%s", result)
 	for _, warning := range body.Warnings.List() {
 		s.say("warning: %s", warning)
 	}
