@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -126,9 +127,13 @@ func TestCreditsUndoTheNewestTakesAndChargesCountNow(t *testing.T) {
 
 func TestABurstOnSeveralNodesIsRepaid(t *testing.T) {
 	playOn(t, 3, false, func(s *story) {
+		var sinceTick time.Duration // the refill that repays a take counts from its node's last tick
 		for _, o := range s.nodes {
+			clock := harness.PartsOf(o.Node).Refill()
+			sinceTick = max(sinceTick, time.Duration(clock.Interpolate(crdt.Quorum, second)-clock.Reading(crdt.Quorum)))
 			o.OK("POST /v1/take/api/k?cost=10")
 		}
+		s.began = s.began.Add(-sinceTick)
 		s.at(second)
 		s.freeAt(1, 126*second) // 21 tokens at 10 per minute
 	})
