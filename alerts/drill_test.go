@@ -276,7 +276,9 @@ func (d *drill) metricsExist() {
 	for name := range declaredFamilies(d.t) {
 		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_")
 		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit or jwt, or after a wait
-			exported[name], exported[name+"_count"], exported[name+"_bucket"] = true, true, true
+			for _, suffix := range []string{"", "_count", "_sum", "_bucket"} {
+				exported[name+suffix] = true
+			}
 		}
 	}
 	for _, at := range []string{d.metrics["edge-1"], "http://" + d.exporter + "/metrics", d.prometheus + "/metrics"} {
