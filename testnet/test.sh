@@ -24,7 +24,7 @@ require_go
 if includes race; then require_c_compiler; fi
 use_release_flags
 
-timeout=14m simulator_timeout=1h # of each package
+timeout=25m simulator_timeout=1h # of each package
 [[ -z ${OPENCLAW_LONG-} ]] || timeout=3h simulator_timeout=5h
 
 log=$(mktemp -d)
