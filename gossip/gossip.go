@@ -88,6 +88,9 @@ type Gossip struct {
 	runner  atomic.Pointer[runner] // set by Run
 	keysMu  sync.Mutex             // serialises SetKeys
 
+	seeds        atomic.Pointer[[]string] // replaces cfg.Seeds
+	seedsChanged chan struct{}            // wakes the joiner's probe
+
 	accept atomic.Pointer[func(net.Conn) bool] // see AcceptStreams
 }
 
@@ -96,7 +99,8 @@ func New(cfg Config) (*Gossip, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	g := &Gossip{cfg: cfg, started: make(chan struct{})}
+	g := &Gossip{cfg: cfg, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
+	g.seeds.Store(&cfg.Seeds)
 	g.counts.init()
 	if len(cfg.Keys) > 0 {
 		g.keyring = new(memberlist.Keyring)

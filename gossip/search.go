@@ -54,6 +54,18 @@ func (s *search) noteAnswer(a netip.AddrPort) {
 	s.answeredAt[a] = time.Now()
 }
 
+// Seeds returns the join list: Config.Seeds, or what SetSeeds has replaced it with. The caller must not change it.
+func (g *Gossip) Seeds() []string { return *g.seeds.Load() }
+
+// SetSeeds replaces the join list. The node contacts the new entries, and no longer waits for those that are gone.
+func (g *Gossip) SetSeeds(seeds []string) {
+	g.seeds.Store(new(slices.Clone(seeds)))
+	select {
+	case g.seedsChanged <- struct{}{}:
+	default:
+	}
+}
+
 // setSeeds records the latest addresses of the seeds. It forgets the answers that arrived before the given time, and those from addresses that are no
 // longer listed.
 func (s *search) setSeeds(seeds []seed, since time.Time) {
@@ -76,10 +88,10 @@ func (j *joiner) probe(ctx context.Context) {
 	var seeds []seed
 	var resolvedAt, leftAt time.Time
 	var lastLeft uint64
-	for tick := time.Tick(probeEvery); ; {
+	for ticker := time.Tick(probeEvery); ; {
 		missing := len(j.unanswered(seeds)) > 0 || slices.ContainsFunc(seeds, func(e seed) bool { return len(e.addrs) == 0 })
 		if age := time.Since(resolvedAt); age > seedsEvery || missing && age > resolveEvery {
-			seeds, resolvedAt = resolveSeeds(ctx, j.g.cfg.Seeds), time.Now()
+			seeds, resolvedAt = resolveSeeds(ctx, j.g.Seeds()), time.Now()
 		}
 		for _, m := range j.g.View().Known {
 			if m.State != Joined && m.Counter > lastLeft {
@@ -91,14 +103,17 @@ func (j *joiner) probe(ctx context.Context) {
 			since = stopped
 		}
 		j.search.setSeeds(seeds, since)
+		tick := ticker
 		if len(seeds) == 0 {
-			return
+			tick = nil
 		}
 		for _, a := range j.unanswered(seeds) {
 			j.wg.Go(func() { j.probeAddress(ctx, a) })
 		}
 		select {
 		case <-tick:
+		case <-j.g.seedsChanged:
+			resolvedAt = time.Time{}
 		case <-ctx.Done():
 			return
 		}
@@ -251,7 +266,7 @@ func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (wh
 	var silent []string
 	for _, e := range seeds {
 		if len(e.addrs) == 0 {
-			return fmt.Sprintf("the join address %s does not resolve; correct gossip.join and restart the node, or create the DNS record", e.name), true
+			return fmt.Sprintf("the join address %s does not resolve; correct gossip.join, or create the DNS record", e.name), true
 		}
 		addrs, answered := bestFamily(e.addrs, replyOf)
 		if len(addrs) > 1 && 2*answered <= len(addrs) {
@@ -275,7 +290,7 @@ func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (wh
 	if answered = 1 + min(answered, peers); 2*answered <= 1+len(others) {
 		const most = 5
 		return fmt.Sprintf("only %d of the %d nodes in the join list, counting this one, have answered (missing: %s); start them or repair the network, "+
-			"or correct gossip.join and restart the node", answered, 1+len(others), strings.Join(silent[:min(most, len(silent))], ", ")), true
+			"or correct gossip.join", answered, 1+len(others), strings.Join(silent[:min(most, len(silent))], ", ")), true
 	}
 	return "", len(others) > 0
 }

@@ -73,6 +73,21 @@ func (r *reloader) reloadVoters(c *config.Config) (warnings []string) {
 	return warnings
 }
 
+// reloadJoin applies gossip.join if the file has changed it, and returns a warning if the node does not follow the file. Caller holds mu.
+func (r *reloader) reloadJoin(c *config.Config) (warnings []string) {
+	switch {
+	case slices.Equal(c.Join, r.applied.Join):
+		return nil
+	case r.node.isolated():
+		return []string{"gossip.join has no effect, because this node runs without a gossip address"}
+	case r.joinFixed:
+		return []string{"gossip.join has no effect, because --join or OPENCLAW_JOIN overrides it"}
+	}
+	r.applied.Join = c.Join
+	r.node.gossip.SetSeeds(c.Join)
+	return nil
+}
+
 // firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or returns "".
 func (n *Node) firstStrictObstacle() string {
 	if !n.HasStrict() {

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,12 +31,14 @@ import (
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
 // content changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
-// Limits, gossip keys and voters, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
+// Limits, gossip keys, voters and the join list, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
 	file  string         // "": there is none
 	certs *certificates  // nil: none; read again together with the file
 	envoy *envoy.Service // told the file's rules; nil: nobody
+
+	joinFixed bool // the join list is not the file's, but that of a flag or a Go program
 
 	poller filePoller // watch owns it
 
@@ -62,6 +65,7 @@ func newReloader(n *Node) (*reloader, error) {
 	}
 	c, _, err := r.read()
 	r.applied = c
+	r.joinFixed = !slices.Equal(c.Join, n.cfg.Join)
 	if c.LimitsVersion != n.cfg.LimitsVersion || !reflect.DeepEqual(c.Limits, n.cfg.Limits) {
 		r.text = nil // it has changed since the node was configured: changed will see that
 	}
@@ -162,7 +166,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.denials.SetLogging(c.LogDenials)
 		r.applied.LogDenials = c.LogDenials
 	}
-	advice := r.reloadVoters(&c)
+	advice := append(r.reloadVoters(&c), r.reloadJoin(&c)...)
 	for _, warning := range advice {
 		r.node.log.Warn(warning)
 	}

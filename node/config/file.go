@@ -170,6 +170,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
+		c.Join = nil
 		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
 	}
 	return reflect.DeepEqual(a, b)

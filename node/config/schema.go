@@ -106,7 +106,7 @@ type planNumbers struct {
 }
 
 type gossipSchema struct {
-	Join             []at[string]      `yaml:"join" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
+	Join             []at[string]      `yaml:"join" apply:"reload" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
 	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"unknown" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes."`
 	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
 	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
