@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -81,13 +80,11 @@ func start(t *testing.T, o objects, files map[string]string, i int, ips []string
 	return p
 }
 
-// certificate is one for these addresses, and its own authority.
-func certificate(t *testing.T, ips []string) map[string]string {
+// certificate is one for the Service's name, and its own authority.
+func certificate(t *testing.T) map[string]string {
 	t.Helper()
 	c := x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
-	for _, ip := range ips {
-		c.IPAddresses = append(c.IPAddresses, net.ParseIP(ip))
-	}
+	c.DNSNames = []string{"openclaw-edge"}
 	public, private, _ := ed25519.GenerateKey(nil)
 	cert, err := x509.CreateCertificate(rand.Reader, &c, &c, public, private)
 	if err != nil {
@@ -126,7 +123,7 @@ func formCluster(t *testing.T, values string) {
 	for i := range *o.set().Spec.Replicas {
 		ips = append(ips, fmt.Sprintf("127.%d.%d.%d", 1+os.Getpid()>>8%250, os.Getpid()%256, 1+i))
 	}
-	files := certificate(t, ips)
+	files := certificate(t)
 	var pods []*pod
 	for i := range ips {
 		pods = append(pods, start(t, o, files, i, ips))

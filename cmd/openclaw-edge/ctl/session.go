@@ -55,6 +55,9 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	if err != nil {
 		return nil, err
 	}
+	if who.pair != nil && onThisMachine(base) {
+		who.trustOwnCertificate(config, base)
+	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = config
 	t.Proxy = func(r *http.Request) (*url.URL, error) {
@@ -81,7 +84,8 @@ func isTerminal(w io.Writer) bool {
 // hosts use, so it would not match a loopback address.
 func (s *session) trustThisMachine() {
 	if onThisMachine(s.base) {
-		s.http.Transport.(*http.Transport).TLSClientConfig.InsecureSkipVerify = true
+		c := s.http.Transport.(*http.Transport).TLSClientConfig
+		c.InsecureSkipVerify, c.VerifyConnection = true, nil
 	}
 }
 

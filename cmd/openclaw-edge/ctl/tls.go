@@ -1,10 +1,12 @@
 package ctl
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/url"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +48,30 @@ func (f *flags) tls() (*tls.Config, *identity, error) {
 	}
 	c.GetClientCertificate = who.show
 	return c, who, nil
+}
+
+// trustOwnCertificate makes c also accept a node that presents our own certificate, whatever names it has: that node holds our private key.
+// A command in a node's container uses the node's files, and reaches it as localhost. Any other certificate is verified as usual.
+func (who *identity) trustOwnCertificate(c *tls.Config, base string) {
+	u, err := url.Parse(base)
+	if err != nil {
+		return
+	}
+	c.InsecureSkipVerify = true // VerifyConnection takes its place
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		chain := state.PeerCertificates
+		if bytes.Equal(chain[0].Raw, who.pair.Certificate[0]) {
+			return nil
+		}
+		intermediates := x509.NewCertPool()
+		for _, cert := range chain[1:] {
+			intermediates.AddCert(cert)
+		}
+		if _, err := chain[0].Verify(x509.VerifyOptions{DNSName: u.Hostname(), Roots: c.RootCAs, Intermediates: intermediates}); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+		}
+		return nil
+	}
 }
 
 // show answers a node that asks for a certificate. Why not tls.Config.Certificates: of these none
