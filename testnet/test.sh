@@ -168,6 +168,7 @@ if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in t
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
 	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see testnet/internal/released
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
+	optional=$((optional + $(grep -c '_test.go:[0-9]*: optional: ' "$log/whole" || true))) # Kubernetes, the systemd guest and arm64
 	if includes packages; then
 		command -v traefik >/dev/null || ((optional += 7))
 		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))

@@ -1,7 +1,7 @@
 # Sourced by test.sh and lint.sh: the build flags, and the tools besides Go. A tool that cannot be installed is reported, and its tests are skipped.
 PATH=$PATH:/usr/sbin:/sbin
 tool_cache=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge
-PATH+=:$tool_cache/traefik/bin
+PATH=$tool_cache/kubernetes/bin:$PATH:$tool_cache/traefik/bin
 
 require_go() {
 	command -v go >/dev/null && return
@@ -33,6 +33,8 @@ export GOGC=300 # for the compiler, the linker and the linters; tests get the de
 install_tools() {
 	install_debian
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
+	[[ $(uname) != Linux || -x $tool_cache/kubernetes/bin/helm ]] || install_conda kubernetes kubernetes-{server,client}=1.34 kubernetes-helm etcd coredns ||
+		echo 'not installed: Kubernetes; its tests will be skipped' >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/openai/bin/python ]] || install_conda openai openai=2 aiohttp fastapi-core flask gunicorn uvicorn ||
 		echo "not installed: Python's openai; its tests will be skipped" >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/litellm/bin/litellm ]] || install_conda litellm python=3.12 litellm=1.82.6 apscheduler backoff boto3 \

@@ -1,5 +1,5 @@
-// Package chart tests the Helm chart that is shipped. Helm's engine renders it, so that neither helm nor Kubernetes is needed. It
-// is a module of its own, as Helm brings 400 packages with it.
+// Package chart tests the Helm chart that is shipped. Most tests only render it with Helm's engine. Those named TestKubernetes install
+// it on a real control plane. It is a module of its own, as Helm brings 400 packages with it.
 package chart
 
 import (
@@ -91,7 +91,7 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != 1 { // more are warnings
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
-			if name == "all on" && (len(o) != 12 || o["Secret/openclaw-edge"] != nil) {
+			if name == "all on" && (len(o) != 14 || o["Secret/openclaw-edge"] != nil) {
 				t.Errorf("%d objects: %v", len(o), o)
 			}
 		})

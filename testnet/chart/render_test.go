@@ -14,6 +14,7 @@ import (
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/engine"
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/errors"
@@ -88,6 +89,7 @@ func (o objects) add(t *testing.T, file, text string) {
 		"v1 Secret":                     &core.Secret{},
 		"v1 Service":                    &core.Service{},
 		"apps/v1 StatefulSet":           &apps.StatefulSet{},
+		"batch/v1 Job":                  &batch.Job{},
 		"policy/v1 PodDisruptionBudget": &policy.PodDisruptionBudget{},
 		"monitoring.coreos.com/v1 ServiceMonitor": &monitoring.ServiceMonitor{},
 		"monitoring.coreos.com/v1 PrometheusRule": &monitoring.PrometheusRule{},

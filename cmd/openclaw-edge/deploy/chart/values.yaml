@@ -34,6 +34,11 @@ redis:
   enabled: false
   port: 6379
 
+# Checks that stop an upgrade before it changes anything.
+checks:
+  config: true # run `openclaw-edge check` on the new config with the new image, in a Job
+  majority: true # refuse a change of replicas that would lose the majority of config.gossip.voters
+
 resources:
   requests: {cpu: 100m, memory: 256Mi} # enough for 500,000 buckets; request 500 MB per million
 

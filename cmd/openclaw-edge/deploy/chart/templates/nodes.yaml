@@ -1,34 +1,17 @@
-{{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. So are the names of the pods. */}}
-{{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
-{{- $_ := unset $lasting.gossip "voters" }}
+{{- $template := include "openclaw-edge.internal.template" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "openclaw-edge.internal.name" . }}
   labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
+  annotations: {{- include "openclaw-edge.internal.checkMajority" (dict "root" . "template" (sha256sum $template)) | nindent 4 }}
 spec:
   replicas: {{ toJson .Values.replicas }}
   serviceName: {{ include "openclaw-edge.internal.name" . }}-pods
   podManagementPolicy: Parallel # a first pod that started alone would form a separate cluster
   selector:
     matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- include "openclaw-edge.internal.labels" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ toYaml $lasting | sha256sum }}
-    {{- $pod := include "openclaw-edge.internal.pod" . | fromYaml }}
-    {{- range $name, $value := .Values.pod }}
-    {{- $ours := get $pod $name }}
-    {{- if has $name (list "containers" "volumes") }}
-    {{- $value = concat $ours ($value | default list) }}
-    {{- else if eq $name "securityContext" }}
-    {{- range $field, $its := $value }}{{ $_ := set $ours $field $its }}{{ end }}
-    {{- $value = $ours }}
-    {{- end }}
-    {{- $_ := set $pod $name $value }}
-    {{- end }}
-    spec: {{- toYaml $pod | nindent 6 }}
+  template: {{- $template | nindent 4 }}
   {{- with .Values.volumeClaim }}
   volumeClaimTemplates:
     - metadata: {name: data}
@@ -45,6 +28,28 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow # a pod that fails to start must not block a drain
   selector:
     matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 6 }}
+{{- /* template is the StatefulSet's pod template. Any change to it restarts the pods. */}}
+{{- define "openclaw-edge.internal.template" -}}
+{{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. So are the names of the pods. */}}
+{{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
+{{- $_ := unset $lasting.gossip "voters" -}}
+metadata:
+  labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
+  annotations:
+    checksum/config: {{ toYaml $lasting | sha256sum }}
+{{- $pod := include "openclaw-edge.internal.pod" . | fromYaml }}
+{{- range $name, $value := .Values.pod }}
+{{- $ours := get $pod $name }}
+{{- if has $name (list "containers" "volumes") }}
+{{- $value = concat $ours ($value | default list) }}
+{{- else if eq $name "securityContext" }}
+{{- range $field, $its := $value }}{{ $_ := set $ours $field $its }}{{ end }}
+{{- $value = $ours }}
+{{- end }}
+{{- $_ := set $pod $name $value }}
+{{- end }}
+spec: {{- toYaml $pod | nindent 2 }}
+{{- end }}
 {{- /* pod is the pod spec before .Values.pod is applied. */}}
 {{- define "openclaw-edge.internal.pod" -}}
 topologySpreadConstraints: # losing one machine or zone should not lose the majority
@@ -96,14 +101,14 @@ containers:
         value: ":{{ . }}"
       {{- end }}
       {{- with .Values.config.tls }}
-      - name: OPENCLAW_ADDR # for the probes
+      - name: OPENCLAW_ADDR # for the probes and kubectl exec
         value: https://localhost:8080
       - name: OPENCLAW_TLS_CA
-        value: /etc/openclaw-edge/{{ .cert }}
+        value: /etc/openclaw-edge/{{ trimPrefix "/etc/openclaw-edge/" (toString .cert) }}
       - name: OPENCLAW_TLS_CERT
-        value: /etc/openclaw-edge/{{ .cert }}
+        value: /etc/openclaw-edge/{{ trimPrefix "/etc/openclaw-edge/" (toString .cert) }}
       - name: OPENCLAW_TLS_KEY
-        value: /etc/openclaw-edge/{{ .key }}
+        value: /etc/openclaw-edge/{{ trimPrefix "/etc/openclaw-edge/" (toString .key) }}
       {{- end }}
     envFrom:
       - secretRef: {name: {{ .Values.secret | default (include "openclaw-edge.internal.name" .) | quote }}}

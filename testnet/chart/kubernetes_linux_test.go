@@ -1,0 +1,317 @@
+package chart
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+const (
+	allowance = 1_000_000
+	limits    = "limits: [{name: paid, key: {header: X-Org}, capacity: 1000000, window: lifetime, strict: true}"
+)
+
+// release is an installation of the chart, with customers that use it all the time.
+type release struct {
+	*kubernetes
+	chart, image string
+	config       string // YAML fields besides gossip
+	charged      atomic.Int64
+}
+
+func newRelease(t *testing.T, images map[string]string) *release {
+	t.Helper()
+	chart, err := filepath.Abs(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &release{kubernetes: startKubernetes(t, images), chart: chart, image: "new", config: limits + "]"}
+	t.Cleanup(func() {
+		logs, _ := r.try("grep -hv level=INFO openclaw-edge-?.log")
+		if strings.Contains(logs, "restart to apply") || t.Failed() {
+			t.Errorf("the pods have logged:\n%s", logs)
+		}
+	})
+	return r
+}
+
+// helm installs or upgrades the release, and waits for it. voters may be 0, for no setting.
+func (r *release) helm(replicas, voters int, flags ...string) (string, error) {
+	gossip := "{}"
+	if voters > 0 {
+		gossip = fmt.Sprintf("{voters: %d}", voters)
+	}
+	values := fmt.Sprintf("{image: %s, replicas: %d, config: {gossip: %s, %s}}", r.image, replicas, gossip, r.config)
+	return r.try(`echo "$1" >values.yaml; shift; helm upgrade --install --wait openclaw -f values.yaml "$@"`, append([]string{values, r.chart}, flags...)...)
+}
+
+// deploy runs helm, and waits until the pods are a cluster of that size, and have served customers.
+func (r *release) deploy(replicas, voters int) {
+	r.Helper()
+	_, err := r.helm(replicas, voters)
+	r.must(err)
+	r.settle(replicas, voters)
+}
+
+func (r *release) settle(replicas, voters int) {
+	r.Helper()
+	r.eventually(fmt.Sprint("there are ", replicas, " pods"), func() error {
+		_, err := r.try(`test "$(kubectl get pods -l app.kubernetes.io/name=openclaw-edge -o name | wc -l)" = $1`, fmt.Sprint(replicas))
+		return err
+	})
+	for i := range replicas {
+		r.eventually("the pods agree on their members", func() error { return r.hasMembers(i, replicas, voters) })
+	}
+	before := r.charged.Load()
+	r.eventually("customers are served", func() error {
+		if replicas > 0 && r.charged.Load() < before+10 {
+			return context.DeadlineExceeded
+		}
+		return nil
+	})
+	r.Logf("%d replicas, %d voters: %d takes so far", replicas, voters, r.charged.Load())
+}
+
+func (r *release) exec(pod int, words ...string) ([]byte, error) {
+	s, runs := r.kubelet.sandboxes.Load(fmt.Sprint("openclaw-edge-", pod))
+	if !runs {
+		return nil, fmt.Errorf("pod %d does not run", pod)
+	}
+	return s.(*sandbox).command(append([]string{"openclaw-edge"}, words...)...).CombinedOutput()
+}
+
+func (r *release) hasMembers(pod, count, voters int) error {
+	var cluster struct {
+		WantedVoters int `json:"wanted_voters"`
+		Members      []struct {
+			State string
+			Voter bool
+		}
+	}
+	out, err := r.exec(pod, "members", "-o", "json")
+	if err == nil {
+		err = json.Unmarshal(out, &cluster)
+	}
+	agrees := cluster.WantedVoters == voters && len(cluster.Members) == count
+	for _, m := range cluster.Members {
+		agrees = agrees && m.State == "alive" && m.Voter
+	}
+	if err != nil || !agrees {
+		return fmt.Errorf("pod %d: %s (%w)", pod, out, err)
+	}
+	return nil
+}
+
+// pods identifies the first pods' current runs.
+func (r *release) pods(count int) (ids string) {
+	for i := range count {
+		ids += r.sh("kubectl get pod openclaw-edge-$1 -o jsonpath={.metadata.uid}", fmt.Sprint(i))
+	}
+	return ids
+}
+
+// refuses expects an upgrade to fail with a message, and to change nothing.
+func (r *release) refuses(replicas, voters int, message string) {
+	r.Helper()
+	const state = "kubectl get configmap/openclaw-edge statefulset/openclaw-edge -o 'jsonpath={.items[0].data}{.items[1].spec}'"
+	before := r.sh(state)
+	out, err := r.helm(replicas, voters)
+	if err == nil || !strings.Contains(out, message) || r.sh(state) != before {
+		r.Fatalf("the upgrade must fail with %q and change nothing: %v\n%s", message, err, out)
+	}
+}
+
+// serveCustomers sends strict takes to ready pods until the test ends. Each customer repeats a take until it is decided, and compares every
+// balance with its own ledger.
+func (r *release) serveCustomers() {
+	var customers sync.WaitGroup
+	r.Cleanup(customers.Wait)
+	for _, customer := range []string{"acme", "globex", "initech"} {
+		customers.Go(func() {
+			for ledger := 0; r.Context().Err() == nil; time.Sleep(50 * time.Millisecond) {
+				remaining, decided := r.take(fmt.Sprintf("%s?idempotency_key=order-%d", customer, ledger))
+				if !decided {
+					continue
+				}
+				ledger++
+				r.charged.Add(1)
+				if remaining != allowance-ledger {
+					r.Errorf("%s has used %d, but is charged for %d", customer, ledger, allowance-remaining)
+					return
+				}
+			}
+		})
+	}
+}
+
+func (r *release) take(key string) (remaining int, decided bool) {
+	var endpoints []string
+	for _, s := range r.kubelet.sandboxes.Range {
+		if s.(*sandbox).inService.Load() {
+			endpoints = append(endpoints, s.(*sandbox).ip)
+		}
+	}
+	if len(endpoints) == 0 {
+		return 0, false
+	}
+	client := http.Client{Timeout: 5 * time.Second}
+	response, err := client.Post("http://"+endpoints[rand.N(len(endpoints))]+":8080/v1/take/paid/"+key, "", nil)
+	if err != nil {
+		return 0, false
+	}
+	defer response.Body.Close()
+	var body struct{ Remaining int }
+	err = json.NewDecoder(response.Body).Decode(&body)
+	return body.Remaining, err == nil && response.StatusCode == http.StatusOK
+}
+
+func TestKubernetesInstallsAndUpgrades(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
+	r := newRelease(t, map[string]string{"new": binary})
+	r.serveCustomers()
+	r.deploy(3, 3)
+	pods := r.pods(3)
+
+	r.config = "version: 2, " + limits + ", {name: added, key: ip, capacity: 5, refil_rate: 1}]"
+	r.refuses(3, 3, "refil_rate")
+	r.config = strings.Replace(r.config, "refil_", "refill_", 1)
+	r.refuses(1, 1, "First lower config.gossip.voters")
+	r.deploy(3, 3)
+	r.eventually("the new limit applies", func() error {
+		_, err := r.exec(2, "take", "added", "203.0.113.7")
+		return err
+	})
+	if r.pods(3) != pods {
+		t.Error("a new limit has restarted pods")
+	}
+}
+
+func skipUnlessLong(t *testing.T) {
+	t.Helper()
+	if os.Getenv("OPENCLAW_LONG") == "" {
+		t.Skip("it takes minutes; set OPENCLAW_LONG=1")
+	}
+}
+
+func TestKubernetesScalesByTheManual(t *testing.T) {
+	skipUnlessLong(t)
+	if !isolate(t) {
+		return
+	}
+	r := newRelease(t, map[string]string{"new": binary})
+	r.serveCustomers()
+	r.deploy(3, 3)
+	three, one := r.pods(3), r.pods(1)
+	r.deploy(5, 5)
+	r.deploy(5, 3)
+	r.deploy(3, 3)
+	if r.pods(3) != three {
+		t.Error("scaling has restarted other pods")
+	}
+	r.deploy(3, 1)
+	r.deploy(1, 1)
+	r.deploy(5, 5) // on the old volumes
+	if r.pods(1) != one {
+		t.Error("scaling has restarted the first pod")
+	}
+	r.deploy(0, 5)
+	r.refuses(1, 1, "only with 3 replicas")
+	r.deploy(3, 3)
+
+	const evict = `echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "'$1'"}}' |
+		kubectl create --raw /api/v1/namespaces/default/pods/$1/eviction -f -`
+	three = r.pods(3)
+	r.eventually("a pod is evicted", func() error {
+		_, err := r.try(evict, "openclaw-edge-1")
+		return err
+	})
+	if out, _ := r.try(evict, "openclaw-edge-2"); !strings.Contains(out, "disruption budget") {
+		t.Errorf("a second eviction: %s", out)
+	}
+	r.sh(`while [ "$(kubectl get pods -o 'jsonpath={.items[*].metadata.uid}' | tr -d ' ')" = $1 ]; do sleep 1; done`, three)
+	r.settle(3, 3)
+
+	r.sh("kubectl delete statefulset openclaw-edge --cascade=orphan")
+	_, err := r.helm(3, 3, "--set", "volumeClaim.resources.requests.storage=2Gi")
+	r.must(err)
+	r.settle(3, 3)
+
+	r.sh("helm uninstall openclaw --wait")
+	r.settle(0, 3)
+	r.deploy(3, 3)
+}
+
+func TestKubernetesUpgradesFromARelease(t *testing.T) {
+	skipUnlessLong(t)
+	const commit = "5391c9f"
+	if os.Getenv(isolatedFlag) == "" { // the build may need the network
+		if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
+			t.Skip("it needs a clone with its whole history")
+		}
+		t.Setenv("TESTNET_RELEASE", t.TempDir())
+		build := exec.Command("sh", "-ec", `git -C ../.. archive $0 | tar -xC $TESTNET_RELEASE; go build -C $TESTNET_RELEASE -o edge ./cmd/openclaw-edge`, commit)
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	if !isolate(t) {
+		return
+	}
+	old := os.Getenv("TESTNET_RELEASE")
+	r := newRelease(t, map[string]string{"new": binary, "old": old + "/edge"})
+	chart := r.chart
+	r.chart, r.image = old+"/cmd/openclaw-edge/deploy/chart", "old"
+	r.serveCustomers()
+	r.deploy(3, 0)
+	pods := r.pods(3)
+
+	r.chart = chart
+	r.deploy(3, 0)
+	if r.pods(3) != pods {
+		t.Error("an upgrade of the chart alone has restarted pods")
+	}
+	r.refuses(3, 3, "voters") // which the old image does not know
+	r.image = "new"
+	r.deploy(3, 0)
+	r.deploy(3, 3)
+	r.config += ", legacy_headers: true" // restarts the pods
+	r.deploy(3, 3)
+}
+
+// The manual's steps for kubectl apply, with a certificate that names only the Service.
+func TestKubernetesAppliesTemplatesWithTLS(t *testing.T) {
+	skipUnlessLong(t)
+	if !isolate(t) {
+		return
+	}
+	r := newRelease(t, map[string]string{"new": binary})
+	r.sh(`openssl req -new -x509 -key api.key -subj /CN=edge -addext subjectAltName=DNS:openclaw-edge -out edge.crt
+		kubectl create secret tls edge-tls --cert edge.crt --key api.key
+		kubectl create secret generic edge-keys --from-literal GOSSIP_KEY=$($1 keygen) --from-literal OPENCLAW_API_TOKEN=$(openssl rand -hex 32)`, binary)
+	apply := func(config string) error {
+		_, err := r.try(`echo "{image: new, secret: edge-keys, files: edge-tls, config: {tls: {cert: tls.crt, key: tls.key}, $2}}" >values.yaml
+			helm template openclaw $1 -f values.yaml -s templates/check.yaml | kubectl apply -f - -o name | grep ^job >job
+			kubectl wait --for condition=complete --timeout 20s $(cat job)
+			helm template openclaw $1 -f values.yaml | kubectl apply -f -`, r.chart, config)
+		return err
+	}
+	r.must(apply("gossip: {voters: 3}"))
+	r.eventually("members works", func() error { return r.hasMembers(0, 3, 3) })
+	if apply("gossip: {votres: 5}") == nil {
+		t.Error("a typo was applied")
+	}
+	r.must(apply("gossip: {voters: 5}"))
+	r.eventually("the change applies", func() error { return r.hasMembers(0, 3, 5) })
+}

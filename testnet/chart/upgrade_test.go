@@ -1,0 +1,131 @@
+package chart
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v3/pkg/engine"
+	batch "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/labels"
+)
+
+func (o objects) job() *batch.Job {
+	for _, object := range o {
+		if job, ok := object.(*batch.Job); ok {
+			return job
+		}
+	}
+	return nil
+}
+
+func TestTheCheckRunsLikeANodeButAlone(t *testing.T) {
+	o := install(t, read(t, `
+secret: mine
+files: edge-tls
+pod:
+  imagePullSecrets: [{name: registry}]
+  securityContext: {runAsUser: 1000}
+  containers: [{name: proxy, image: proxy}]
+  initContainers: [{name: agent, image: agent, restartPolicy: Always}]
+  affinity:
+    nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: edge, operator: Exists}]}]}}
+    podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone}]}`), nil)
+	check, node := o.job().Spec.Template, o.set().Spec.Template.Spec
+	for name, both := range map[string][2]any{
+		"image":           {check.Spec.Containers[0].Image, node.Containers[0].Image},
+		"secret":          {check.Spec.Containers[0].EnvFrom, node.Containers[0].EnvFrom},
+		"files":           {check.Spec.Volumes[0].Projected.Sources[1], node.Volumes[0].Projected.Sources[1]},
+		"pull secrets":    {check.Spec.ImagePullSecrets, node.ImagePullSecrets},
+		"user":            {check.Spec.SecurityContext, node.SecurityContext},
+		"node affinity":   {check.Spec.Affinity.NodeAffinity, node.Affinity.NodeAffinity},
+		"other container": {len(check.Spec.Containers) + len(check.Spec.InitContainers), 1},
+		"anti-affinity":   {check.Spec.Affinity.PodAntiAffinity == nil, true},
+		"injection":       {check.Labels["sidecar.istio.io/inject"] + check.Annotations["linkerd.io/inject"], "falsedisabled"},
+		"selected":        {labels.SelectorFromSet(o.set().Spec.Selector.MatchLabels).Matches(labels.Set(check.Labels)), false},
+	} {
+		if !reflect.DeepEqual(both[0], both[1]) {
+			t.Errorf("%s: got %v, want %v", name, both[0], both[1])
+		}
+	}
+}
+
+// kubectl apply fails on a Job that has changed, and does not run one again that has not.
+func TestEachCheckHasItsOwnName(t *testing.T) {
+	names := map[string]bool{}
+	for _, values := range []string{"", "", "image: other", "config: {version: 2}", "secret: mine", "fullnameOverride: " + strings.Repeat("n", 52)} {
+		name := install(t, read(t, values), nil).job().Name
+		names[name] = true
+		if len(name) > 63 {
+			t.Errorf("%s is too long for a Job", name)
+		}
+	}
+	if len(names) != 5 {
+		t.Errorf("five different checks have the names %v", names)
+	}
+}
+
+func TestOnlyFalseTurnsTheCheckOff(t *testing.T) {
+	for values, want := range map[string]bool{"": true, "checks: null": true, "checks: {majority: false}": true, "checks: {config: false}": false} {
+		if got := install(t, read(t, values), nil).job() != nil; got != want {
+			t.Errorf("%q: the check runs: %v", values, got)
+		}
+	}
+}
+
+func TestHelmRefusesToLoseTheMajority(t *testing.T) {
+	// Each step is REPLICAS/VOTERS, and a letter: i for another image, j for other regions, f for checks.majority: false.
+	for steps, refusal := range map[string]string{
+		"3/3 5/5 5/3 3/3 3/1 1/1 5/5": "",
+		"5/5 3/3 2/2":                 "",
+		"5/5 0/5 3/3":                 "",
+		"5/5 0/1 0/1 3/3":             "",
+		"1/1 0/1 1/1":                 "",
+		"3/0 1/0 0/0 1/0":             "",
+		"5/5 5/3 3/3i":                "",
+		"3/9j 0/6j 3/9j":              "",
+		"3/6j 3/4j 2/4j 1/4j":         "",
+		"3/3 1/1f":                    "",
+		"3/3 1/1":                     "First lower config.gossip.voters",
+		"3/3 1/0":                     "First lower config.gossip.voters",
+		"4/4 2/2":                     "First lower config.gossip.voters",
+		"5/5 3/5 2/5":                 "First lower config.gossip.voters",
+		"3/6j 0/3j":                   "First lower config.gossip.voters",
+		"5/5 3/3i":                    "First upgrade with 5 replicas",
+		"5/5 0/5 2/2":                 "only with 3 replicas",
+		"5/5 0/1 0/1 1/1":             "only with 3 replicas",
+		"5/3 0/3 3/3":                 "only with 5 replicas",
+	} {
+		var before objects
+		all := strings.Fields(steps)
+		for _, step := range all[:len(all)-1] {
+			before = install(t, read(t, stepValues(step)), before)
+		}
+		c := load(t)
+		last, err := values(c, read(t, stepValues(all[len(all)-1])))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = engine.RenderWithClientProvider(c, last, cluster{before: before})
+		if (err == nil) != (refusal == "") || !strings.Contains(fmt.Sprint(err), refusal) {
+			t.Errorf("%s: got %v, want %q", steps, err, refusal)
+		}
+	}
+}
+
+func stepValues(step string) string {
+	gossip, rest := "join: [], ", ""
+	switch step[3:] {
+	case "i":
+		rest = "image: other"
+	case "j":
+		gossip = "join: [other.example:7946], "
+	case "f":
+		rest = "checks: {majority: false}"
+	}
+	if step[2] != '0' {
+		gossip += "voters: " + step[2:3]
+	}
+	return fmt.Sprintf("{replicas: %c, config: {gossip: {%s}}, %s}", step[0], gossip, rest)
+}
