@@ -12,18 +12,20 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// redisClient describes how to run the example for one language from the Redis documentation page. The program reads lines such as "ann 300", makes that
-// many calls for the user, and prints how many were allowed, or the error that a call raised.
+// redisClient describes how to run the example for one language from the Redis documentation page. The program reads lines such as "ann 300 2", makes 300
+// calls for the user from each of 2 concurrent callers, and prints how many were allowed, or the error that a call raised.
 type redisClient struct {
 	language string   // the language of the code block in the page
 	has      []string // a command that succeeds where the library is installed
@@ -39,20 +41,24 @@ func redisClients() []redisClient {
 	return []redisClient{
 		{"python", []string{python, "-c", "import redis"}, python + " ask.py", `EXAMPLE
 import sys
+from concurrent.futures import ThreadPoolExecutor
+threads = ThreadPoolExecutor(64)
 for line in sys.stdin:
-    user, calls = line.split()
+    user, calls, callers = line.split()
     try:
-        print(sum(allowed(user) for _ in range(int(calls))), flush=True)
+        print(sum(threads.map(lambda _: sum(allowed(user) for _ in range(int(calls))), range(int(callers)))), flush=True)
     except Exception as e:
         print("error:", e, flush=True)
 `},
 		{"js", []string{"node", "-e", "require('ioredis')"}, "node ask.mjs", `EXAMPLE
 import { createInterface } from "node:readline";
 for await (const line of createInterface({ input: process.stdin })) {
-  const [user, calls] = line.split(" ");
+  const [user, calls, callers] = line.split(" ");
   let passed = 0;
   try {
-    for (let i = 0; i < calls; i++) passed += await allowed(user);
+    await Promise.all(Array.from({ length: callers }, async () => {
+      for (let i = 0; i < calls; i++) if (await allowed(user)) passed++;
+    }));
     console.log(passed);
   } catch (e) {
     console.log("error:", e.message);
@@ -61,20 +67,27 @@ for await (const line of createInterface({ input: process.stdin })) {
 `},
 		{"java", []string{"javap", "redis.clients.jedis.RedisClient"}, "java Ask.java", `
 import java.util.*;
+import java.util.concurrent.*;
 import redis.clients.jedis.*;
 import redis.clients.jedis.exceptions.*;
 class Ask {
 EXAMPLE
-  public static void main(String[] args) {
+  public static void main(String[] args) throws InterruptedException {
     Ask ask = new Ask();
+    ExecutorService threads = Executors.newCachedThreadPool();
     for (Scanner in = new Scanner(System.in); in.hasNext();) {
       String user = in.next();
-      int passed = 0;
+      int calls = in.nextInt(), callers = in.nextInt(), total = 0;
+      Callable<Integer> caller = () -> {
+        int passed = 0;
+        for (int i = 0; i < calls; i++) passed += ask.allowed(user) ? 1 : 0;
+        return passed;
+      };
       try {
-        for (int calls = in.nextInt(); calls > 0; calls--) passed += ask.allowed(user) ? 1 : 0;
-        System.out.println(passed);
-      } catch (JedisException e) {
-        System.out.println("error: " + e.getMessage());
+        for (Future<Integer> passed : threads.invokeAll(Collections.nCopies(callers, caller))) total += passed.get();
+        System.out.println(total);
+      } catch (ExecutionException e) {
+        System.out.println("error: " + e.getCause().getMessage());
       }
     }
   }
@@ -82,10 +95,10 @@ EXAMPLE
 `},
 		{"php", []string{"php", "-r", "new Redis;"}, "php ask.php", `<?php
 EXAMPLE
-while (fscanf(STDIN, '%s %d', $user, $calls)) {
+while (fscanf(STDIN, '%s %d %d', $user, $calls, $callers)) {
     try {
         for ($passed = 0; $calls > 0; $calls--) $passed += allowed($user);
-        echo "$passed\n";
+        echo $passed * $callers, "\n"; // PHP's callers are processes that share nothing, so one stands for all
     } catch (RedisException $e) {
         echo "error: {$e->getMessage()}\n";
     }
@@ -94,9 +107,10 @@ while (fscanf(STDIN, '%s %d', $user, $calls)) {
 		{"ruby", []string{"ruby", "-rredis", "-e", "0"}, "ruby ask.rb", `EXAMPLE
 $stdout.sync = true
 while line = gets
-  user, calls = line.split
+  user, calls, callers = line.split
   begin
-    puts calls.to_i.times.count { allowed?(user) }
+    others = Array.new(callers.to_i - 1) { Thread.new { calls.to_i.times.count { allowed?(user) } } }
+    puts calls.to_i.times.count { allowed?(user) } + others.sum(&:value)
   rescue Redis::BaseError => e
     puts "error: #{e.message}"
   end
@@ -108,20 +122,22 @@ end
 // The Go example of docs/integrations/redis.md.
 var edge = redis.NewClient(&redis.Options{
 	Addr: "127.0.0.1:6379", Password: os.Getenv("OPENCLAW_API_TOKEN"),
-	DialTimeout: 250 * time.Millisecond, ReadTimeout: 250 * time.Millisecond, MaxRetries: -1,
+	ContextTimeoutEnabled: true, DialerRetries: 1, MaxRetries: -1, // one attempt each
 })
 
 func allowed(ctx context.Context, user string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // unlike ReadTimeout, it includes the wait for a pooled connection
+	defer cancel()
 	reply, err := edge.Do(ctx, "TAKE", "per-user", user).Int64Slice()
 	var network net.Error
-	if errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, redis.ErrPoolTimeout) {
+	if errors.As(err, &network) || errors.Is(err, io.EOF) {
 		return true, nil
 	}
 	return err == nil && reply[0] == 0, err
 }
 
-// example calls a documentation example repeatedly for a user, and returns how many calls were allowed.
-type example func(user string, calls int) (passed int, err error)
+// example calls a documentation example repeatedly for a user, from each of the concurrent callers, and returns how many calls were allowed.
+type example func(user string, calls, callers int) (passed int, err error)
 
 // startExample starts an example that connects to the Redis port at address. It uses token unless that is empty.
 type startExample func(t *testing.T, address, token string) example
@@ -151,21 +167,35 @@ func forEachExample(t *testing.T, test func(*testing.T, startExample)) {
 
 // startGoExample replaces the example's client, so tests that use it must not run in parallel.
 func startGoExample(t *testing.T, address, token string) example {
-	options := redis.Options{Addr: address, Password: token, DialTimeout: edge.Options().DialTimeout, ReadTimeout: edge.Options().ReadTimeout, MaxRetries: -1}
+	o := edge.Options()
+	options := redis.Options{Addr: address, Password: token, ContextTimeoutEnabled: o.ContextTimeoutEnabled, DialerRetries: o.DialerRetries, MaxRetries: -1}
+	// The default pool grows with the processors, and gives up after seconds. With this one, only the example's own deadline ends a wait.
+	options.PoolSize, options.PoolTimeout = 1, time.Hour
 	edge.Close()
 	edge = redis.NewClient(&options)
 	t.Cleanup(func() { edge.Close() })
-	return func(user string, calls int) (passed int, err error) {
-		for range calls {
-			ok, err := allowed(t.Context(), user)
-			if err != nil {
-				return 0, err
-			}
-			if ok {
-				passed++
-			}
+	return func(user string, calls, callers int) (int, error) {
+		ctx, cancel := context.WithCancel(t.Context()) // a deadline would count as a network error
+		defer cancel()
+		defer time.AfterFunc(patience, cancel).Stop()
+		var passed atomic.Int64
+		var group errgroup.Group
+		for range callers {
+			group.Go(func() error {
+				for range calls {
+					ok, err := allowed(ctx, user)
+					if err != nil {
+						return err
+					}
+					if ok {
+						passed.Add(1)
+					}
+				}
+				return nil
+			})
 		}
-		return passed, nil
+		err := group.Wait()
+		return int(passed.Load()), err
 	}
 }
 
@@ -213,7 +243,7 @@ func TestExamplesForRedisClients(t *testing.T) {
 		call := start(t, address, "")
 		passes := func(user string, calls int) int {
 			t.Helper()
-			passed, err := call(user, calls)
+			passed, err := call(user, calls, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -244,6 +274,33 @@ func TestExamplesForRedisClients(t *testing.T) {
 	})
 }
 
+// While a node hangs, no caller waits for another. If they took turns, their timeouts would add up to 80 s, which is more than patience.
+// The calls that failed open are not sent again, where they would consume tokens.
+func TestExamplesForRedisClientsFailOpenForManyCallers(t *testing.T) {
+	seeds.SkipSlow(t)
+	const calls, callers = 5, 64
+	forEachExample(t, func(t *testing.T, start startExample) {
+		n, address := startRedisPort(t, perUserLimit)
+		n.Pause()
+		call := start(t, address, "")
+		for _, when := range []string{"before the client connected", "with open connections"} {
+			if passed, err := call("ann", calls, callers); passed != calls*callers || err != nil {
+				t.Fatalf("the node hung %s: %d of %d passed: %v", when, passed, calls*callers, err)
+			}
+			n.Kill() // it has read none of those calls
+			n.Restart()
+			n.Eventually(patience, "is asked", func() bool {
+				passed, err := call("bob", calls, callers) // this also fills the client's pool
+				return passed < calls*callers && err == nil
+			})
+			if left := n.Tokens("per-user", "ann"); left != 100 {
+				t.Errorf("the node hung %s: %v tokens are left after its restart, want 100", when, left)
+			}
+			n.Pause()
+		}
+	})
+}
+
 // An example that mistook a wrong token or limit name for an outage would silently let every request pass.
 func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 	seeds.SkipSlow(t)
@@ -253,10 +310,10 @@ func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 		for token, want := range map[string]string{"": "AUTH TOKEN", "a-wrong-token": "invalid API token", apiToken: "unknown limit"} {
 			call := start(t, address, token)
 			n.Eventually(patience, fmt.Sprintf("makes the example raise %q", want), func() bool { // some clients connect in the background
-				_, err := call("ann", 1)
+				_, err := call("ann", 1, 1)
 				return err != nil && strings.Contains(err.Error(), want)
 			})
-			if passed, err := call("ann", 1); err == nil {
+			if passed, err := call("ann", 1, 1); err == nil {
 				t.Errorf("token %q: the second call raised no error, and %d passed", token, passed)
 			}
 		}
@@ -342,9 +399,9 @@ func asker(t *testing.T, cmd *exec.Cmd) example {
 			t.Logf("%s", &log)
 		}
 	})
-	return func(user string, calls int) (passed int, err error) {
+	return func(user string, calls, callers int) (passed int, err error) {
 		t.Helper()
-		fmt.Fprintln(in, user, calls)
+		fmt.Fprintln(in, user, calls, callers)
 		select {
 		case answer := <-answers:
 			if message, raised := strings.CutPrefix(answer, "error: "); raised {
