@@ -38,6 +38,9 @@ func TestTheImageRunsANode(t *testing.T) {
 		t.Errorf("version: %s", got)
 	}
 	c.podman("exec", "edge", "openclaw-edge", "health", "--ready")
+	files := "/proc/" + pid + "/root"
+	wantNotices(t, files+"/usr/bin/openclaw-edge", files+noticesFile)
+	c.run("test", "-s", files+filepath.Dir(noticesFile)+"/ca-certificates.txt")
 
 	c.podman("stop", "--time=20", "edge")
 	if got := c.podman("inspect", "--format={{.State.ExitCode}} {{.Config.User}}", "edge"); got != "0 65532:65532" {

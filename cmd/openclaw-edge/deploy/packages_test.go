@@ -39,7 +39,9 @@ func TestThePackages(t *testing.T) {
 		if program.Machine != machine || len(libraries) > 0 || err != nil {
 			t.Errorf("%s: for %v, with the libraries %q: %v", arch, program.Machine, libraries, err)
 		}
+		wantNotices(t, filepath.Join(dir, "openclaw-edge"), filepath.Join(dir, filepath.Base(noticesFile)))
 	}
+	bash(t, dir, `for rpm in *.rpm; do grep -q "$1" "$rpm"; done`, filepath.Base(noticesFile)) // an rpm's list of files is not compressed
 
 	if os.Getuid() != 0 {
 		t.Skip("it needs root, to install the deb")
@@ -73,6 +75,7 @@ test -z "$(find "$new/above" -name '*openclaw*')"
 
 const installs = `
 dpkg -i new.deb
+runuser -u nobody -- grep -q "Mozilla Public License" ` + noticesFile + `
 test "$(openclaw-edge version)" = "openclaw-edge v1.2.3+0123456789ab"
 runuser -u openclaw-edge -- openclaw-edge check /etc/openclaw-edge/edge.yaml
 if runuser -u nobody -- ls /etc/openclaw-edge; then exit 1; fi

@@ -8,6 +8,9 @@ description: A distributed rate limiter for APIs that run in several regions
 contents:
   - {src: openclaw-edge, dst: /usr/bin/openclaw-edge}
   - {src: openclaw-edge.service, dst: /usr/lib/systemd/system/openclaw-edge.service}
+  # Not in /usr/share/doc, which minimal systems leave out.
+  - {dst: /usr/share/licenses/openclaw-edge, type: dir}
+  - {src: THIRD_PARTY_NOTICES.txt, dst: /usr/share/licenses/openclaw-edge/THIRD_PARTY_NOTICES.txt, file_info: {mode: 0644}}
   # This directory holds secrets, so only root and the service can read it. New files inherit its group.
   - {dst: /etc/openclaw-edge, type: dir, file_info: {mode: 02750}}
   - {src: edge.yaml, dst: /etc/openclaw-edge/edge.yaml, type: config|noreplace, file_info: {mode: 0640}}
