@@ -171,7 +171,7 @@ if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in t
 	optional=$((optional + $(grep -c '_test.go:[0-9]*: optional: ' "$log/whole" || true))) # Kubernetes, the systemd guest and arm64
 	if includes packages; then
 		command -v traefik >/dev/null || ((optional += 7))
-		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
+		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 3))
 	fi
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1
 fi

@@ -75,6 +75,11 @@ install_debian() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
 	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
+	if [[ -n ${OPENCLAW_LONG-} ]]; then # for the systemd guest and for arm64
+		command -v mmdebstrap >/dev/null || packages+=(mmdebstrap e2fsprogs)
+		command -v qemu-system-x86_64 >/dev/null || packages+=(qemu-system-x86)
+		command -v qemu-aarch64-static >/dev/null || packages+=(qemu-user-static)
+	fi
 	has_python_tools || packages+=(python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy)
 	((${#packages[@]})) || return 0
 	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null &&

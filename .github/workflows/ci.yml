@@ -39,8 +39,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20 # the oldest version that the npm package supports; Debian 12 has 18
-      - uses: mamba-org/setup-micromamba@v2 # for Traefik and Python's openai package, which Debian lacks
-        if: inputs.long
+      - uses: mamba-org/setup-micromamba@v2 # for Kubernetes, Traefik and Python's openai package, which Debian lacks
+        if: inputs.long || matrix.stage == 'lint'
         with:
           init-shell: none
       - name: Test

@@ -3,7 +3,9 @@ package chart
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -26,6 +28,7 @@ type release struct {
 	*kubernetes
 	chart, image string
 	config       string // YAML fields besides gossip
+	departed     int    // members that have lost their votes, and wait for gossip.forget_after
 	charged      atomic.Int64
 }
 
@@ -37,12 +40,16 @@ func newRelease(t *testing.T, images map[string]string) *release {
 	}
 	r := &release{kubernetes: startKubernetes(t, images), chart: chart, image: "new", config: limits + "]"}
 	t.Cleanup(func() {
-		logs, _ := r.try("grep -hv level=INFO openclaw-edge-?.log")
-		if strings.Contains(logs, "restart to apply") || t.Failed() {
-			t.Errorf("the pods have logged:\n%s", logs)
+		if t.Failed() {
+			t.Logf("the pods have logged:\n%s", r.warnings())
 		}
 	})
 	return r
+}
+
+func (r *release) warnings() string {
+	logs, _ := r.try("grep -hE 'level=(WARN|ERROR)|^openclaw-edge:' openclaw-edge-?.log") // grep fails if there are none
+	return logs
 }
 
 // helm installs or upgrades the release, and waits for it. voters may be 0, for no setting.
@@ -90,24 +97,28 @@ func (r *release) exec(pod int, words ...string) ([]byte, error) {
 	return s.(*sandbox).command(append([]string{"openclaw-edge"}, words...)...).CombinedOutput()
 }
 
+type member struct {
+	State string
+	Voter bool
+}
+
+var voting, departed = member{"alive", true}, member{"unreachable", false}
+
 func (r *release) hasMembers(pod, count, voters int) error {
 	var cluster struct {
 		WantedVoters int `json:"wanted_voters"`
-		Members      []struct {
-			State string
-			Voter bool
-		}
+		Members      []member
 	}
 	out, err := r.exec(pod, "members", "-o", "json")
-	if err == nil {
-		err = json.Unmarshal(out, &cluster)
+	if err != nil || json.Unmarshal(out, &cluster) != nil {
+		return fmt.Errorf("pod %d: %w", pod, errors.Join(err, errors.New(string(out))))
 	}
-	agrees := cluster.WantedVoters == voters && len(cluster.Members) == count
+	got := map[member]int{departed: 0}
 	for _, m := range cluster.Members {
-		agrees = agrees && m.State == "alive" && m.Voter
+		got[m]++
 	}
-	if err != nil || !agrees {
-		return fmt.Errorf("pod %d: %s (%w)", pod, out, err)
+	if cluster.WantedVoters != voters || !maps.Equal(got, map[member]int{voting: count, departed: r.departed}) {
+		return fmt.Errorf("pod %d: %s", pod, out)
 	}
 	return nil
 }
@@ -226,8 +237,12 @@ func TestKubernetesScalesByTheManual(t *testing.T) {
 	if r.pods(1) != one {
 		t.Error("scaling has restarted the first pod")
 	}
+	if logs := r.warnings(); strings.Contains(logs, "restart to apply") || strings.Contains(logs, "forget") {
+		t.Error("scaling has logged false advice")
+	}
 	r.deploy(0, 5)
 	r.refuses(1, 1, "only with 3 replicas")
+	r.departed = 2 // the others have restarted, so they no longer know that these two stopped cleanly
 	r.deploy(3, 3)
 
 	const evict = `echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "'$1'"}}' |
