@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"net"
 	"net/netip"
 	"os"
 	"os/signal"
@@ -35,6 +36,16 @@ func run(f *flags) error {
 	for _, w := range warnings {
 		log.Warn(w)
 	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	defer stop()
+	signal.Ignore(syscall.SIGHUP) // until the node handles it: a reload must not kill a node that waits for DNS
+	err = f.resolveAdvertise(ctx, &c, log, net.DefaultResolver.LookupNetIP)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
 	limitMemory(log)
 	if c.HTTPSocket != "" {
 		if err := stopPreempting(); err != nil {
@@ -42,8 +53,6 @@ func run(f *flags) error {
 		}
 	}
 	c.Logger, c.Started = log, func(a config.Addresses) { greet(os.Stdout, &c, a) }
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
-	defer stop()
 	fmt.Printf("OpenClaw Edge %s: a distributed rate limiter. This is node %s in region %s.\n", node.Version(), c.Node, c.Region)
 	n, err := node.New(c)
 	if err != nil {
