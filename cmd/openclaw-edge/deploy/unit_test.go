@@ -73,6 +73,27 @@ func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	}
 }
 
+// The first ExecReload command decides whether the node gets SIGHUP. TestTheDebUnderSystemd runs it under systemd.
+func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it builds the program")
+	}
+	_, command, _ := strings.Cut(deployed(t, "openclaw-edge.service"), "\nExecReload=")
+	command, _, _ = strings.Cut(command, "\n")
+	if !strings.Contains(command, " check ") {
+		t.Fatalf("a reload begins with %q", command)
+	}
+	dir := t.TempDir()
+	bash(t, dir, `cp "$OLDPWD/package/edge.yaml" valid; sed s/capacity/capacty/ valid >typo`)
+	for file, want := range map[string]bool{"valid": true, "typo": false, "deleted": true} {
+		paths := strings.NewReplacer("/usr/bin/openclaw-edge", process.Binary(t), "/etc/openclaw-edge/edge.yaml", filepath.Join(dir, file))
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", paths.Replace(command)).CombinedOutput()
+		if passed := err == nil; passed != want {
+			t.Errorf("%s: passed = %v, want %v\n%s", file, passed, want, out)
+		}
+	}
+}
+
 func TestTheUnitIsOneForSystemd(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts systemd-analyze")
