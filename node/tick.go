@@ -70,7 +70,7 @@ func (n *Node) logRefill() {
 	case len(missing) > 0 && !starts:
 		level, what, n.missed = slog.LevelInfo, "some members are unreachable; each limit refills according to its on_partition setting", true
 	case len(missing) == 0 && n.missed:
-		level, what, n.missed = slog.LevelInfo, "all members are reachable again", false
+		level, what, n.missed = slog.LevelInfo, "all voters are reachable again", false
 	}
 	n.log.Log(context.Background(), level, what, "refill", state, "members", state.Members)
 }

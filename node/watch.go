@@ -130,7 +130,9 @@ func (r *reloader) changed() {
 func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err error) {
 	c, warnings, err := r.read()
 	if err == nil {
-		err = r.apply(&c, force)
+		var advice []string
+		advice, err = r.apply(&c, force)
+		warnings = append(warnings, advice...)
 	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
 		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))
 	}
@@ -166,16 +168,12 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.denials.SetLogging(c.LogDenials)
 		r.applied.LogDenials = c.LogDenials
 	}
-	advice := append(r.reloadVoters(&c), r.reloadJoin(&c)...)
-	for _, warning := range advice {
-		r.node.log.Warn(warning)
-	}
 	r.node.reloaded.Set(1)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.fault.Store(nil)
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
-	done.Warnings = withoutLabels(append(warnings, advice...))
+	done.Warnings = withoutLabels(warnings)
 	done.StrictUnavailable = r.node.firstStrictObstacle()
 	if done.StrictUnavailable != "" {
 		r.node.log.Warn(done.StrictUnavailable)
@@ -186,16 +184,21 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	return done, nil
 }
 
-// apply activates the gossip keys and the limits of a file. Caller holds mu.
-func (r *reloader) apply(c *config.Config, force bool) error {
-	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}
+// apply activates the gossip settings and the limits of a file. The gossip settings apply even if its version is outdated, as in a region that
+// has not copied the newest limits yet, but not if it is rejected for a mistake. Caller holds mu.
+func (r *reloader) apply(c *config.Config, force bool) (warnings []string, err error) {
+	file, limits := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}, limiter.AgreementOf(r.node.Limiter)
 	if err := r.checkWithoutMajority(file); err != nil {
-		return err
+		return nil, err
 	}
-	if err := r.rotateKeys(c, file); err != nil {
-		return err
+	if err := limits.CheckMistakes(file); err != nil {
+		return nil, err
 	}
-	return limiter.AgreementOf(r.node.Limiter).Reload(file, force)
+	if err := r.rotateKeys(c); err != nil {
+		return nil, err
+	}
+	warnings = append(r.reloadVoters(c), r.reloadJoin(c)...)
+	return warnings, limits.Reload(file, force)
 }
 
 // checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this node has a majority. The other side of a
@@ -211,14 +214,11 @@ func (r *reloader) checkWithoutMajority(file agreement.File) error {
 	return mistake.Check(file.Mistakes, mistake.Working{Set: r.node.InForce().Set}, set)
 }
 
-// rotateKeys activates the gossip keys of a file, even if its version is outdated, but not if it is rejected for a mistake. Caller holds mu.
-func (r *reloader) rotateKeys(c *config.Config, file agreement.File) error {
+// rotateKeys activates the gossip keys of a file. Caller holds mu.
+func (r *reloader) rotateKeys(c *config.Config) error {
 	keys := r.applied.GossipKeys
 	if len(keys) == 0 || len(c.GossipKeys) == 0 || reflect.DeepEqual(keys, c.GossipKeys) {
 		return nil
-	}
-	if err := limiter.AgreementOf(r.node.Limiter).CheckMistakes(file); err != nil {
-		return err
 	}
 	if err := r.node.gossip.SetKeys(c.GossipKeys); err != nil {
 		return err

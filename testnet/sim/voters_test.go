@@ -220,6 +220,29 @@ func TestSurplusVotersThatHaveStoppedAreRemoved(t *testing.T) {
 	})
 }
 
+func TestADemotedVoterGetsItsVoteBackWhileOthersStayAway(t *testing.T) {
+	playSized(t, 5, startsYAML, func(c *strictCluster) {
+		c.mustRedeem(c.Machines[0], "ann")
+		for _, size := range []int{3, 2} {
+			for _, m := range c.roles() {
+				c.Stop(m)
+			}
+			c.sleep(10 * time.Second)
+			c.setVoters(size)
+			c.startEach(c.Machines[:size])
+			c.sleep(time.Minute)
+		}
+		c.setVoters(3)
+		c.start(c.Machines[2])
+		c.sleep(20 * time.Second)
+		if got, want := votersOf(c.Machines[0]), machineNames(c.Machines[:3]); !slices.Equal(got, want) {
+			t.Errorf("the voters are %v, want %v", got, want)
+		}
+		c.stop(c.Machines[0])
+		c.wantService(c.Machines[1:3]...)
+	})
+}
+
 func TestALowerSettingOnOneNodeRemovesNoVoter(t *testing.T) {
 	playSized(t, 3, startsYAML, func(c *strictCluster) {
 		nodetest.SetVoters(c.Machines[0].Node, 1)

@@ -45,7 +45,7 @@ func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 			harness.Partition(net, false, last, ms[:count-1]...)
 			time.Sleep(10 * time.Second)
 			before := first.Log.String()
-			if strings.Count(before, "all members are reachable again") != 1 {
+			if strings.Count(before, "all voters are reachable again") != 1 {
 				t.Errorf("all %d are back:\n%s", count, before)
 			}
 			harness.StopAll(ms[1:]...)

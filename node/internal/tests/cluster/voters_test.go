@@ -42,6 +42,18 @@ func TestAReloadChangesVotersUnlessAFlagHasSetThem(t *testing.T) {
 	}
 }
 
+// Otherwise the nodes that a scale-down stops would keep their votes.
+func TestAFileWithOutdatedLimitsStillChangesVoters(t *testing.T) {
+	harness.Story(t, 3, ordinaryYAML, func(_ *memnet.Network, nodes []*harness.Operator) {
+		path := filepath.Join(t.TempDir(), "edge.yaml")
+		fixture.WriteFile(t, path, harness.AccountsFile(1, strictYAML+"gossip: {voters: 5}"))
+		_, err := harness.PartsOf(nodes[0].Node).ReloadFrom(path, false)
+		if got := nodes[0].Cluster().WantedVoters; got != 5 || err == nil {
+			t.Errorf("the setting is %d, and the reload returns %v", got, err)
+		}
+	})
+}
+
 func TestOnlyTheFirstStrictLimitWaitsForAMissingVoter(t *testing.T) {
 	for before, wantWaits := range map[string]bool{ordinaryYAML: true, strictYAML: false} {
 		harness.Story(t, 3, before, func(_ *memnet.Network, nodes []*harness.Operator) {
