@@ -129,3 +129,19 @@ func stepValues(step string) string {
 	}
 	return fmt.Sprintf("{replicas: %c, config: {gossip: {%s}}, %s}", step[0], gossip, rest)
 }
+
+func TestHelmWarnsOfNewLimitsWithoutANewVersion(t *testing.T) {
+	const limits = "limits: [{name: mine, key: ip, capacity: 1, refill_rate: 1}]"
+	before := install(t, nil, nil)
+	for config, want := range map[string]bool{limits: true, "version: 2, " + limits: false, "gossip: {voters: 3}": false} {
+		c := load(t)
+		next, err := values(c, read(t, "config: {"+config+"}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := engine.RenderWithClientProvider(c, next, cluster{before: before})
+		if notes := files["openclaw-edge/templates/NOTES.txt"]; err != nil || strings.Contains(notes, "Set it to 2,") != want {
+			t.Errorf("%s: %v\n%s", config, err, notes)
+		}
+	}
+}
