@@ -175,6 +175,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's
+		"--wait": true, "--cascade": true, // helm's, kubectl's
 		"--entrypoints": true, "--providers": true, // traefik's
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--data-urlencode": true} // curl's
