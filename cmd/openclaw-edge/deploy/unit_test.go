@@ -84,12 +84,17 @@ func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 		t.Fatalf("a reload begins with %q", command)
 	}
 	dir := t.TempDir()
-	bash(t, dir, `cp "$OLDPWD/package/edge.yaml" valid; sed s/capacity/capacty/ valid >typo`)
-	for file, want := range map[string]bool{"valid": true, "typo": false, "deleted": true} {
-		paths := strings.NewReplacer("/usr/bin/openclaw-edge", process.Binary(t), "/etc/openclaw-edge/edge.yaml", filepath.Join(dir, file))
+	bash(t, dir, `cp "$OLDPWD/package/edge.yaml" valid; sed s/capacity/capacty/ valid >typo
+		mkdir moved.d; printf '[Service]\nExecStart=\nExecStart=/usr/bin/openclaw-edge --config /srv/edge.yaml\n' >moved.d/override.conf`)
+	for _, c := range []struct {
+		file, unit string
+		want       bool
+	}{{"valid", "plain", true}, {"typo", "plain", false}, {"deleted", "plain", false}, {"typo", "moved", false}, {"deleted", "moved", true}} {
+		paths := strings.NewReplacer("/usr/bin/openclaw-edge", process.Binary(t), "/etc/openclaw-edge/edge.yaml", filepath.Join(dir, c.file),
+			"/etc/systemd/system/%n", filepath.Join(dir, c.unit))
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", paths.Replace(command)).CombinedOutput()
-		if passed := err == nil; passed != want {
-			t.Errorf("%s: passed = %v, want %v\n%s", file, passed, want, out)
+		if passed := err == nil; passed != c.want {
+			t.Errorf("%s file, %s unit: passed = %v, want %v\n%s", c.file, c.unit, passed, c.want, out)
 		}
 	}
 }
