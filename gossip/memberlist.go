@@ -45,7 +45,7 @@ func (r *runner) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		inner = t
+		inner, r.sockets = t, t
 		host, _, _ := net.SplitHostPort(cfg.Bind)
 		listening = net.JoinHostPort(host, strconv.Itoa(int(t.addr().Port())))
 		c.AdvertisePort = cmp.Or(c.AdvertisePort, int(t.addr().Port()))

@@ -44,3 +44,17 @@ func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	}
 	return nil
 }
+
+// isHalfFull reports whether unsent packets use at least half of a socket's send buffer.
+func isHalfFull(c *net.UDPConn) (full bool) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // it fails only for a closed socket, which the send reports
+		queued, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		size, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF)
+		full = err == nil && queued >= size/2
+	})
+	return full
+}

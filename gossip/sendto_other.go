@@ -12,3 +12,6 @@ func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	_, err := c.WriteToUDPAddrPort(b, to)
 	return err
 }
+
+// isHalfFull reports false: only Linux is known to charge a socket for the packets that wait for ARP.
+func isHalfFull(*net.UDPConn) bool { return false }

@@ -142,6 +142,7 @@ type Message struct {
 	To     Entry
 	Seq    uint64
 	Stream bool // if true, send the frame by stream and then call Node.StreamEnded; otherwise send a packet
+	Silent bool // nothing has arrived from To for a lease
 	Items  int  // number of items in the frame
 	Frame  []byte
 }

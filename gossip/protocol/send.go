@@ -51,7 +51,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 // send hands a finished frame to the caller of this node.
 func (n *Node) send(p *peer, d *draft) {
 	p.track(d.sentFrame)
-	n.out.Messages = append(n.out.Messages, Message{To: p.Entry, Seq: d.seq, Stream: d.stream, Items: len(d.ids), Frame: appendChecksum(d.b)})
+	n.out.Messages = append(n.out.Messages, Message{To: p.Entry, Seq: d.seq, Stream: d.stream, Silent: n.silent(p), Items: len(d.ids), Frame: appendChecksum(d.b)})
 }
 
 // sendRound sends p its queued items. It always sends one frame, to carry the acknowledgements, and up to packetsPerTick if there are more items.

@@ -244,6 +244,11 @@ func TestKubernetesScalesByTheManual(t *testing.T) {
 	r.refuses(1, 1, "only with 3 replicas")
 	r.departed = 2 // the others have restarted, so they no longer know that these two stopped cleanly
 	r.deploy(3, 3)
+	r.deploy(0, 3)
+	r.departed = 3
+	r.deploy(2, 2)
+	r.departed = 2
+	r.deploy(3, 3) // the third gets its vote back, while packets for the departed wait for ARP
 
 	const evict = `echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "'$1'"}}' |
 		kubectl create --raw /api/v1/namespaces/default/pods/$1/eviction -f -`
