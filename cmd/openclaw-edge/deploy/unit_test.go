@@ -85,11 +85,13 @@ func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 	}
 	dir := t.TempDir()
 	bash(t, dir, `cp "$OLDPWD/package/edge.yaml" valid; sed s/capacity/capacty/ valid >typo
-		mkdir moved.d; printf '[Service]\nExecStart=\nExecStart=/usr/bin/openclaw-edge --config /srv/edge.yaml\n' >moved.d/override.conf`)
+		dropin() { mkdir $1.d; printf '[Service]\nExecStart=\nExecStart=/usr/bin/openclaw-edge --config %s\n' "$2" >$1.d/override.conf; }
+		dropin moved /srv/edge.yaml; dropin same "$PWD/deleted"`)
 	for _, c := range []struct {
 		file, unit string
 		want       bool
-	}{{"valid", "plain", true}, {"typo", "plain", false}, {"deleted", "plain", false}, {"typo", "moved", false}, {"deleted", "moved", true}} {
+	}{{"valid", "plain", true}, {"typo", "plain", false}, {"deleted", "plain", false},
+		{"deleted", "same", false}, {"typo", "moved", false}, {"deleted", "moved", true}} {
 		paths := strings.NewReplacer("/usr/bin/openclaw-edge", process.Binary(t), "/etc/openclaw-edge/edge.yaml", filepath.Join(dir, c.file),
 			"/etc/systemd/system/%n", filepath.Join(dir, c.unit))
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", paths.Replace(command)).CombinedOutput()

@@ -3,6 +3,7 @@ name: openclaw-edge
 version: ${VERSION}
 arch: ${ARCH}
 maintainer: The owners of github.com/openclaw/edge
+section: net
 homepage: https://github.com/openclaw/edge
 description: A distributed rate limiter for APIs that run in several regions
 contents:

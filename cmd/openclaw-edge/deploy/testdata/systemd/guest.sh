@@ -87,5 +87,11 @@ configure other.yaml capacty
 dpkg -i /test/1/*.deb 2>&1 | grep 'keeps running'
 serves 2
 
+step the service stays enabled until a purge
+dpkg -r openclaw-edge
+test -L /etc/systemd/system/multi-user.target.wants/openclaw-edge.service
+dpkg -P openclaw-edge
+test ! -L /etc/systemd/system/multi-user.target.wants/openclaw-edge.service
+
 step passed
 systemctl poweroff
