@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
@@ -136,10 +134,11 @@ func (r *runner) spawn(f func()) bool {
 // sendCall sends an encoded call message to a member. It may block for seconds if it uses a stream.
 func (r *runner) sendCall(to Member, b []byte, stream bool) (err error) {
 	r.g.counts.add(&protocol.Output{Messages: []protocol.Message{{Frame: b}}})
+	entry := protocol.Entry{Node: to.Node, Writer: to.Writer, Addr: to.Addr}
 	if stream {
-		err = r.sendReliable(protocol.Entry{Node: to.Node, Writer: to.Writer, Addr: to.Addr}, b)
+		err = r.sendReliable(entry, b)
 	} else {
-		err = r.ml.SendToAddress(memberlist.Address{Addr: to.Addr, Name: memberName(to.Node, to.Writer)}, b)
+		err = r.sendPacket(entry, b, time.Since(to.HeardAt) > r.g.cfg.Lease)
 	}
 	if err != nil {
 		r.g.counts.drop(dropSend)

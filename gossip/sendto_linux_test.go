@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/openclaw/edge/gossip/protocol"
 )
 
 // An unfinished datagram stands in for the packets that wait for ARP. TestKubernetesScalesByTheManual has real dead hosts.
@@ -30,8 +28,9 @@ func TestSilentPeersGetOnlyHalfOfTheSendBuffer(t *testing.T) {
 			t.Fatalf("half full = %v, want %v (%v)", got, want, err)
 		}
 	}
-	r := runner{sockets: &sockets{udp: conn}}
-	if r.sendPacket(protocol.Message{Silent: true}) {
-		t.Error("a frame for a silent peer was sent")
+	r := runner{g: new(Gossip), sockets: &sockets{udp: conn}} // it has no memberlist to send with
+	r.g.counts.init()
+	if err := r.sendCall(Member{}, nil, false); err != nil || r.g.Stats().FramesDropped[string(dropSend)] != 1 {
+		t.Errorf("a call to a silent member was not dropped: %v", err)
 	}
 }
