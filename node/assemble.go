@@ -115,6 +115,7 @@ func newNode(cfg config.Config) *Node {
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.setVoters(cfg.Voters)
+	n.level.Store(int64(cfg.CompatibilityLevel))
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.tokens = token.New(n.log)

@@ -168,6 +168,10 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.denials.SetLogging(c.LogDenials)
 		r.applied.LogDenials = c.LogDenials
 	}
+	if c.CompatibilityLevel != r.applied.CompatibilityLevel { // likewise
+		r.node.level.Store(int64(c.CompatibilityLevel))
+		r.applied.CompatibilityLevel = c.CompatibilityLevel
+	}
 	r.node.reloaded.Set(1)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.fault.Store(nil)

@@ -54,6 +54,9 @@ type Config struct {
 	Limits        []crdt.Definition
 	LimitsVersion uint64 // 0 with the built-in limits: any file in the cluster wins over them
 
+	// CompatibilityLevel selects which mistakes the node rejects. It never changes a result. 0 means 1, which accepts all that any release did.
+	CompatibilityLevel int
+
 	// Mistakes has an item for each value of the file that Limits lacks because it is invalid or empty. Copy it together with Limits: a node
 	// keeps its last working limits if a mistake would replace one of their values.
 	Mistakes []mistake.Mistake

@@ -119,6 +119,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
+	c.CompatibilityLevel = int(f.Level.or(0))
 	c.LogDenials = f.LogDenials.or(false)
 	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
@@ -170,7 +171,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Join = nil
+		c.Join, c.CompatibilityLevel = nil, 0
 		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
 	}
 	return reflect.DeepEqual(a, b)

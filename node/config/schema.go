@@ -17,6 +17,8 @@ type fileSchema struct {
 	Node    at[string] `yaml:"node" unset:"the host name" apply:"restart" doc:"Name of this node, in the same format as 'cluster'. It must be unique in the cluster and stable across restarts. '--node' overrides it."`
 	Region  at[string] `yaml:"region" default:"default" apply:"restart" doc:"Region of this node, in the same format as 'cluster'. Nodes in the same region gossip more often. '--region' overrides it."`
 
+	Level at[uint64] `yaml:"compatibility_level" default:"1" range:"1..2" apply:"reload" doc:"With '2', the node rejects [operations and settings that are usually mistakes](compatibility-level.md). It is not replicated, so set it on all nodes."`
+
 	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..512" apply:"restart" doc:"IP addresses and CIDR ranges of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
 	LogDenials     at[bool]     `yaml:"log_denials" default:"false" apply:"reload" doc:"Write [who is denied](../operations/denials.md#write-denials-to-the-log) to the log: one line for each limit, key and reason, at most every 10 s."`
