@@ -191,7 +191,11 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 // apply activates the gossip settings and the limits of a file. The gossip settings apply even if its version is outdated, as in a region that
 // has not copied the newest limits yet, but not if it is rejected for a mistake. Caller holds mu.
 func (r *reloader) apply(c *config.Config, force bool) (warnings []string, err error) {
-	file, limits := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}, limiter.AgreementOf(r.node.Limiter)
+	if err := r.checkVoters(c); err != nil {
+		return nil, err
+	}
+	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: r.mistakesOnReload(c, force)}
+	limits := limiter.AgreementOf(r.node.Limiter)
 	if err := r.checkWithoutMajority(file); err != nil {
 		return nil, err
 	}

@@ -86,7 +86,7 @@ type checkCmd struct {
 
 func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code,
-except those about ignored values with --strict.
+except those about ignored values with --strict. With compatibility_level: 2, such values are always errors.
 Environment variables and files that the config refers to must be present.`
 }
 
@@ -210,7 +210,7 @@ func hint(at *cli.Command, args []string) string {
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
 func check(file, against string, strict bool) error {
 	c, warnings, err := config.Read(file)
-	for _, w := range warnings {
+	for _, w := range append(warnings, c.LevelWarnings()...) {
 		fmt.Fprintln(os.Stderr, w)
 	}
 	if err == nil {

@@ -83,6 +83,8 @@ func adviceCases() (cases []string) {
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET, «verified_by: gateway»}", "jwt: {secret_env: EDGE_WEBHOOK_SECRET, header: X-Token, «cookie: session»}",
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET, header: «X Y»}", "jwt: {secret_env: EDGE_WEBHOOK_SECRET, cookie: «a b»}",
 		`jwt: {issuer: a, jwks_url: «"http://id.example"»}`, `jwt: {jwks_url: "https://id.example", «»}`,
+		"compatibility_level: 2\n" + `jwt: {jwks_url: "https://id.example", issuer: a, «»}`,
+		`jwt: {jwks_url: "https://id.example", issuer: a, audience: b, «any_audience: true»}`,
 		"webhook: {secret_env: EDGE_WEBHOOK_SECRET, «»}", "webhook: {secret_env: EDGE_WEBHOOK_SECRET, url: «billing.example»}",
 		`webhook: {url: "https://a.example", «»}`, `webhook: {url: "https://a.example", secret_env: «whsec_abc»}`,
 	} {

@@ -250,6 +250,7 @@ func (r *reader) proxies(list []at[string], otherwise []netip.Prefix) []netip.Pr
 		if !a.good {
 			continue
 		}
+		r.checkHostBits(a, fmt.Sprintf("trusted_proxies[%d]", i))
 		net, ok := parseNet(a.value)
 		if !ok {
 			r.fail(a.pos, "trusted_proxies[%d]: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", i, a.value)

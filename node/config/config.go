@@ -7,6 +7,7 @@
 //	jsonschema.go    the JSON Schema that is derived from them
 //	yaml.go          how a file is read
 //	lenient.go       settings whose mistakes are warnings
+//	level.go         what compatibility level 2 rejects
 //	datawarnings.go  which changes of the limits affect customer data
 //	file.go          the file as a whole. Each section has a file of its own
 package config
@@ -56,6 +57,7 @@ type Config struct {
 
 	// CompatibilityLevel selects which mistakes the node rejects. It never changes a result. 0 means 1, which accepts all that any release did.
 	CompatibilityLevel int
+	levelWarnings      []string
 
 	// Mistakes has an item for each value of the file that Limits lacks because it is invalid or empty. Copy it together with Limits: a node
 	// keeps its last working limits if a mistake would replace one of their values.
@@ -195,6 +197,9 @@ func (c *Config) Check() error {
 	}
 	if c.Voters < 0 || c.Voters > maxVoters {
 		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)
+	}
+	if c.CompatibilityLevel >= 2 && c.lacksVoters() {
+		return mistake.ErrNoVoters
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
 		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)

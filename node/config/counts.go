@@ -140,6 +140,7 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		return
 	}
 	for _, a := range l.Exempt {
+		r.checkHostBits(a, path+".exempt")
 		net, ok := parseNet(a.value)
 		switch {
 		case !a.good:

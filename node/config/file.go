@@ -109,6 +109,8 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	if len(r.problems) > 0 && reflect.ValueOf(f).IsZero() {
 		return c, nil, r.err() // no YAML at all
 	}
+	c.CompatibilityLevel = int(f.Level.or(0))
+	r.level = c.CompatibilityLevel
 	c.LimitsVersion = f.Version.or(0)
 	if len(f.Gossip.Join) > 0 && !f.Version.set {
 		r.fail(f.Gossip.Join[0].pos, "gossip.join: requires version, which tells nodes whose limits are newest; add `version: 1` at the top level, and increase it with every change")
@@ -119,7 +121,6 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
-	c.CompatibilityLevel = int(f.Level.or(0))
 	c.LogDenials = f.LogDenials.or(false)
 	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
@@ -139,6 +140,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.Webhook = r.webhook(f.Webhook)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
 	c.Mistakes = r.mistakes
+	c.levelWarnings = r.levelWarnings
 	r.exposed(&f)
 	if len(r.problems) == 0 { // the bounds of the whole set, which a node checks when it starts
 		if _, err := crdt.NewSet(0, c.LimitsVersion, c.Limits); err != nil {
@@ -171,7 +173,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Join, c.CompatibilityLevel = nil, 0
+		c.Join, c.CompatibilityLevel, c.levelWarnings = nil, 0, nil
 		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
 	}
 	return reflect.DeepEqual(a, b)

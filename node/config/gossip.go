@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // What a file says of gossip, and who may reach it.
@@ -38,6 +39,9 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 		r.warn(g.Voters.pos, "gossip.voters: two voters have no majority when one fails, and a node that stops gives up its vote; run three")
 	}
 	c.NoVote = !g.Vote.or(true)
+	if c.lacksVoters() && !g.Voters.set { // only the node can reject this, because a flag may supply the number
+		r.levelWarnings = append(r.levelWarnings, r.say(g.Join[0].pos, "warning: %v. At compatibility level 2, a node rejects this file without one of them", mistake.ErrNoVoters))
+	}
 	c.RoundRegion = g.Round.Region.or(c.RoundRegion)
 	c.RoundWAN = g.Round.WAN.or(c.RoundWAN)
 	for _, d := range []at[time.Duration]{g.Lease, g.MaxExtrapolation, g.Round.WAN, g.Round.Region} {

@@ -40,8 +40,20 @@ func (r *reader) jwt(f *fileSchema, limits []crdt.Definition) *JWT {
 		Header: section.Header.or(""), Cookie: section.Cookie.or(""), VerifiedByGateway: section.VerifiedBy.good,
 	}
 	r.checkKeySources(section)
+	r.checkAudience(section)
 	r.checkCarrier(section)
 	return cfg
+}
+
+func (r *reader) checkAudience(section *jwtSchema) {
+	hasAudience, acceptsAny := section.Audience != nil, section.AnyAudience.or(false)
+	switch {
+	case hasAudience && acceptsAny:
+		r.fail(section.AnyAudience.pos, "jwt.any_audience: contradicts audience; remove it")
+	case section.KeysURL.set && !hasAudience && !acceptsAny:
+		r.failAtLevel2(section.position, "jwt.audience: missing, so tokens that the issuer signs for other applications count; "+
+			"add the value of aud in your tokens, such as `audience: api`, or `any_audience: true` if they have none")
+	}
 }
 
 func (r *reader) checkKeySources(section *jwtSchema) {

@@ -10,6 +10,7 @@ import (
 
 // The first release accepted any value for counts, in_flight and the entries of a plan, as it did not implement them. Its configs must
 // still start, so a mistake in these settings is a warning, and the setting then behaves as it did in that release.
+// From compatibility level 2 on, such a mistake is an error.
 // Each mistake names the setting that it affects, so that a node can reject the file if that setting has a working value.
 
 // lenient is a setting whose mistakes are not reported when the file is decoded. The code that interprets it decides what they mean.
@@ -42,6 +43,10 @@ func (l *lenient[T]) decode(r *reader, path string) (value T) {
 
 // ignore records a mistake in a setting, and warns of it. The parameter consequence is a sentence to append to the warning, and may be empty.
 func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
+	if r.level >= 2 {
+		r.fail(p.position, "%s", p.text)
+		return
+	}
 	r.mistakes = append(r.mistakes, mistake.New(r.say(p.position, "%s", p.text), in))
 	if consequence != "" {
 		p.text += ". " + consequence

@@ -22,6 +22,7 @@ func (r *reader) conditionNetworks(n ast.Node, path string) []netip.Prefix {
 	}
 	var networks []netip.Prefix
 	for _, a := range list {
+		r.checkHostBits(a, path)
 		network, ok := parseNet(a.value)
 		if ok {
 			networks = append(networks, network)

@@ -164,6 +164,7 @@ limits: [{name: a, capacity: 9, window: month, key: NAME}]
 gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==], round: {}}
 persist: {kv: {}, redis: {url: "redis://redis.example"}}
 api: {}
+jwt: {secret_env: EDGE_WEBHOOK_SECRET}
 webhook: {url: "https://billing.example", secret_env: EDGE_WEBHOOK_SECRET}
 envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 `
@@ -175,6 +176,7 @@ envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 		c := mustStart(t, strings.ReplaceAll(string(text), "NAME", "name"), "")
 		// Spell out the defaults that "" stands for.
 		c.GossipEncryption, c.Limits[0].Zone = cmp.Or(c.GossipEncryption, gossip.Require), cmp.Or(c.Limits[0].Zone, "UTC")
+		c.CompatibilityLevel = cmp.Or(c.CompatibilityLevel, 1)
 		return c
 	}
 	want := parse(decodeYAML(t, base))

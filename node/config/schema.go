@@ -27,7 +27,7 @@ type fileSchema struct {
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a quota or a sliding window) and 'in_flight' (a concurrency limit), but may omit all three if its capacity is 0 or 'unlimited'."`
 	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'claim', 'ip', 'path', 'method', 'host' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
-	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An entry for an unknown limit is an error. Any other invalid or empty entry is ignored with a [warning](../operations/cluster.md#mistakes-that-are-warnings), but a reload fails if the entry had a working value before."`
+	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. A plan can be [removed](../guides/plans-and-blocks.md#remove-or-rename-a-plan) once it has no customers."`
 
 	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`
 	Persist *persistSchema `yaml:"persist" apply:"restart" doc:"Where and how often snapshots are saved."`
@@ -109,7 +109,7 @@ type planNumbers struct {
 
 type gossipSchema struct {
 	Join             []at[string]      `yaml:"join" apply:"reload" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
-	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"unknown" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes."`
+	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"unknown" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes. A voter with a join list requires it."`
 	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
 	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
 	Encryption       at[string]        `yaml:"encryption" default:"require" enum:"accept,send,require" doc:"Stage of enabling encryption in a running cluster. 'accept' sends plaintext and 'send' sends encrypted messages, while both accept either. 'require' accepts only encrypted messages. Applies only if there is a gossip key."`
@@ -164,14 +164,15 @@ type webhookSchema struct {
 
 type jwtSchema struct {
 	position
-	KeysURL    at[string]            `yaml:"jwks_url" doc:"URL of the issuer's JSON Web Key Set. It needs HTTPS, except on loopback, and requires 'issuer'. '${NAME}' inserts an environment variable."`
-	KeysFile   at[string]            `yaml:"jwks_file" doc:"File with a JSON Web Key Set, relative to the config file."`
-	SecretEnv  at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation."`
-	Issuer     oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss'."`
-	Audience   oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'."`
-	Header     at[string]            `yaml:"header" unset:"'Authorization'" doc:"Request header that has the token."`
-	Cookie     at[string]            `yaml:"cookie" doc:"Cookie that has the token, instead of a header."`
-	VerifiedBy at[string]            `yaml:"verified_by" enum:"gateway" doc:"Skip the signature, because a gateway in front has verified it. Not allowed with keys."`
+	KeysURL     at[string]            `yaml:"jwks_url" doc:"URL of the issuer's JSON Web Key Set. It needs HTTPS, except on loopback, and requires 'issuer'. '${NAME}' inserts an environment variable."`
+	KeysFile    at[string]            `yaml:"jwks_file" doc:"File with a JSON Web Key Set, relative to the config file."`
+	SecretEnv   at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation."`
+	Issuer      oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss'."`
+	Audience    oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'. With 'jwks_url', either this or 'any_audience' is required."`
+	AnyAudience at[bool]              `yaml:"any_audience" default:"false" doc:"Accept tokens with any 'aud' or none, including those that the issuer signs for other applications. Not allowed with 'audience'."`
+	Header      at[string]            `yaml:"header" unset:"'Authorization'" doc:"Request header that has the token."`
+	Cookie      at[string]            `yaml:"cookie" doc:"Cookie that has the token, instead of a header."`
+	VerifiedBy  at[string]            `yaml:"verified_by" enum:"gateway" doc:"Skip the signature, because a gateway in front has verified it. Not allowed with keys."`
 }
 
 type tlsSchema struct {

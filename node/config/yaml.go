@@ -47,6 +47,9 @@ type reader struct {
 	empty    map[string]position // by path: lists and mappings without a value
 	called   map[string]string   // by name: what the section keys says of it, as crdt.Definition.Key has it
 
+	level         int      // the file's compatibility_level
+	levelWarnings []string // see Config.LevelWarnings
+
 	tag reflect.StructTag // of the setting that is being read
 }
 

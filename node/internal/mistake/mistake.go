@@ -31,10 +31,17 @@ func Check(mistakes []Mistake, working Working, file *crdt.Set) error {
 	var all []error
 	for _, m := range mistakes {
 		if m.setting.isReplaced(working, file) {
-			all = append(all, fmt.Errorf("%s. This mistake would replace a working value%s", m.text, detail(m.setting, working)))
+			all = append(all, m.err(working, file))
 		}
 	}
 	return errors.Join(all...)
+}
+
+func (m Mistake) err(working Working, file *crdt.Set) error {
+	if plans, ok := m.setting.(removedPlans); ok {
+		return plans.err(m.text, working, file)
+	}
+	return fmt.Errorf("%s. This mistake would replace a working value%s", m.text, detail(m.setting, working))
 }
 
 func detail(s Setting, working Working) string {

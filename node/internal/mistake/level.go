@@ -1,0 +1,50 @@
+package mistake
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// ErrNoVoters is the error of a voter at compatibility level 2 that has a join list, but does not know the size of its cluster.
+var ErrNoVoters = errors.New("gossip.voters: missing, so this node would give up its vote whenever it stops; " +
+	"set it to the number of voting nodes in all regions, or pass --voters")
+
+// RemovedPlanInUse returns a Mistake for which Check rejects the file at path if it lacks a working plan that has customers, or may have some.
+func RemovedPlanInUse(path string) Mistake { return Mistake{path, removedPlans{}} }
+
+// RemovedPlan returns a Mistake for which Check rejects the file at path if it lacks any working plan. It is for a starting node.
+func RemovedPlan(path string) Mistake { return Mistake{path, removedPlans{atStart: true}} }
+
+// removedPlans is the Setting for the working plans that a file must keep.
+type removedPlans struct{ atStart bool }
+
+func (p removedPlans) isReplaced(working Working, file *crdt.Set) bool {
+	return len(p.names(working, file)) > 0
+}
+
+func (p removedPlans) names(working Working, file *crdt.Set) []string {
+	kept := plansOf(file)
+	removed := slices.DeleteFunc(slices.Sorted(maps.Keys(plansOf(working.Set))), func(plan string) bool { return kept[plan] })
+	if len(removed) == 0 || p.atStart { // counting customers visits all of them
+		return removed
+	}
+	inUse := working.plansInUse()
+	return slices.DeleteFunc(removed, func(plan string) bool { return !slices.Contains(inUse, plan) })
+}
+
+func (p removedPlans) err(path string, working Working, file *crdt.Set) error {
+	names := p.names(working, file)
+	advice := "which customers still have; put it back, move them to another plan with `openclaw-edge plan set`, and then remove it. `openclaw-edge plan list` shows them"
+	switch {
+	case p.atStart:
+		advice = "and a starting node cannot tell whether customers have it; put it back, or run `openclaw-edge reload` once the node is ready"
+	case working.Assigned == nil:
+		advice = "and this node cannot tell whether customers have it, because it is starting or has no majority; put it back, or reload once the node is ready and has a majority"
+	}
+	return fmt.Errorf("%s: removes the plan %s, %s", path, strings.Join(names, " and the plan "), advice)
+}
