@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -13,10 +14,10 @@ import (
 
 // mistakesAtStart returns what puts the file on trial (see package agreement). saved holds the limits of the previous run, and may be nil.
 func (n *Node) mistakesAtStart(saved *crdt.Set) []mistake.Mistake {
-	if !n.rejectsMistakes() || saved == nil || n.cfg.File == "" { // without a file, no reload could end the trial
+	if !n.rejectsMistakes() || saved == nil {
 		return n.cfg.Mistakes
 	}
-	removed := []mistake.Mistake{mistake.RemovedPlan(n.cfg.File)}
+	removed := []mistake.Mistake{mistake.RemovedPlan(cmp.Or(n.cfg.File, "Config.Limits"))}
 	if mistake.Check(removed, mistake.Working{Set: saved}, n.InForce().Set) == nil {
 		return n.cfg.Mistakes
 	}

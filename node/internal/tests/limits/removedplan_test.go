@@ -1,0 +1,64 @@
+package limits
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+)
+
+// These files have compatibility level 2, and lack the plan pro or the plan team of withUnusedPlan.
+var (
+	withUnusedPlan = workingLimits + "  team: {monthly: 70000}\n"
+	withoutTeam    = "compatibility_level: 2\ngossip: {voters: 3}\n" + workingLimits
+	withoutPro     = strings.Replace(withoutTeam, "pro:", "team:", 1)
+)
+
+func useLevel2(o *harness.Operator) { o.Config.CompatibilityLevel, o.Config.Voters = 2, 3 }
+
+func wantReloadError(o *harness.Operator, version int, yaml, want string) {
+	o.T.Helper()
+	_, err := reloadFile(o, harness.AccountsFile(version, yaml), false)
+	if !strings.Contains(fmt.Sprint(err), want) {
+		o.T.Errorf("the reload returned %v, want %q", err, want)
+	}
+}
+
+func TestLevel2RemovesOnlyAPlanWithoutCustomers(t *testing.T) {
+	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
+		first := c.nodes[0]
+		wantReloadError(first, 2, withoutPro, "removes the plan pro, which customers still have")
+		wantReloadError(first, 1, withoutPro, "set version: 2") // an outdated file is only that
+
+		harness.Partition(c.net, true, first.Machine, c.nodes[1].Machine, c.nodes[2].Machine)
+		time.Sleep(10 * time.Second)
+		wantReloadError(first, 2, withoutTeam, "removes the plan team, and this node cannot tell")
+		harness.Partition(c.net, false, first.Machine, c.nodes[1].Machine, c.nodes[2].Machine)
+		time.Sleep(time.Minute)
+		c.expect(1, 50000)
+
+		mustReloadFile(first, 2, withoutTeam)
+		c.expect(2, 50000)
+	})
+}
+
+func TestLevel2KeepsTheSavedPlansUntilAReloadOrAPeerReplacesThem(t *testing.T) {
+	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
+		for _, yaml := range []string{withoutPro, withoutTeam} {
+			c.restartAll(2, yaml, useLevel2)
+			c.expect(1, 50000)
+		}
+		last := c.nodes[2]
+		last.Stop()
+		time.Sleep(5 * time.Second)
+		mustReloadFile(c.nodes[0], 2, withoutTeam)
+		last.Start()
+		c.expect(2, 50000)
+
+		raised := strings.Replace(withoutTeam, "50000", "60000", 1)
+		c.restartAll(3, raised, useLevel2)
+		c.expect(3, 60000)
+	})
+}
