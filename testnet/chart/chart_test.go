@@ -88,7 +88,11 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	for name, text := range all {
 		t.Run(name, func(t *testing.T) {
 			o := install(t, read(t, text), nil)
-			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != 1 { // more are warnings
+			lines := 1 // more are warnings
+			if !strings.Contains(text, "voters") && !strings.Contains(text, "compatibility_level: 2") {
+				lines++ // level 2 would reject the missing gossip.voters
+			}
+			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != lines {
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
 			if name == "all on" && (len(o) != 14 || o["Secret/openclaw-edge"] != nil) {
@@ -235,6 +239,36 @@ func TestChangingTheVotersRestartsNoPod(t *testing.T) {
 	if got := unset.set().Spec.Template.Annotations["checksum/config"]; got != released {
 		t.Errorf("the default values have the checksum %s, so an upgrade of the chart alone restarts the pods", got)
 	}
+}
+
+func TestLevel2TakesTheVotersFromReplicas(t *testing.T) {
+	level1 := install(t, nil, nil)
+	five := install(t, read(t, "{replicas: 5, config: {compatibility_level: 2}}"), nil)
+	for _, c := range []struct {
+		values string
+		before objects
+		want   string
+	}{
+		{"{replicas: 5, config: {compatibility_level: 1}}", nil, ""},
+		{"{replicas: 5, config: {compatibility_level: 2}}", level1, "voters: 5"},
+		{"{replicas: 3, config: {compatibility_level: 2, gossip: {voters: null}}}", five, "voters: 3"},
+		{"{replicas: 5, config: {compatibility_level: 2, gossip: {voters: 3}}}", five, "voters: 3"},
+		{"{replicas: 0, config: {compatibility_level: 2}}", five, "voters: 5"},
+		{"{replicas: 0, config: {compatibility_level: 2}}", nil, ""},
+	} {
+		o := install(t, read(t, c.values), c.before)
+		if got := regexp.MustCompile(`voters:.*`).FindString(o.config().Data["edge.yaml"]); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.values, got, c.want)
+		}
+		if out, err := check(t, o); err != nil {
+			t.Errorf("%s: %v\n%s", c.values, err, out)
+		}
+		if !reflect.DeepEqual(level1.set().Spec.Template, o.set().Spec.Template) {
+			t.Errorf("%s restarts the pods", c.values)
+		}
+	}
+	// Pods that do not vote need no number, although they join others.
+	install(t, read(t, "config: {compatibility_level: 2, gossip: {vote: false, join: [other.example:7946]}}"), nil)
 }
 
 // A node's name and its cluster's have at most 64 letters. Long ones of a namespace are cut, and differ all the same.

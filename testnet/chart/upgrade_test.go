@@ -76,6 +76,7 @@ func TestOnlyFalseTurnsTheCheckOff(t *testing.T) {
 
 func TestHelmRefusesToLoseTheMajority(t *testing.T) {
 	// Each step is REPLICAS/VOTERS, and a letter: i for another image, j for other regions, f for checks.majority: false.
+	// With L for VOTERS, compatibility level 2 supplies them.
 	for steps, refusal := range map[string]string{
 		"3/3 5/5 5/3 3/3 3/1 1/1 5/5": "",
 		"5/5 3/3 2/2":                 "",
@@ -86,6 +87,12 @@ func TestHelmRefusesToLoseTheMajority(t *testing.T) {
 		"5/5 5/3 3/3i":                "",
 		"3/9j 0/6j 3/9j":              "",
 		"3/6j 3/4j 2/4j 1/4j":         "",
+		"3/0 5/L 3/L 3/1 1/L":         "",
+		"5/L 0/L 0/L 3/L":             "",
+		"3/L 1/L":                     "First lower config.gossip.voters",
+		"5/L 3/Li":                    "First upgrade with 5 replicas",
+		"5/L 0/L 2/L":                 "only with 3 replicas",
+		"3/L 3/Lj":                    "Set config.gossip.voters to the number of pods in all regions",
 		"3/3 1/1f":                    "",
 		"3/3 1/1":                     "First lower config.gossip.voters",
 		"3/3 1/0":                     "First lower config.gossip.voters",
@@ -124,10 +131,15 @@ func stepValues(step string) string {
 	case "f":
 		rest = "checks: {majority: false}"
 	}
-	if step[2] != '0' {
+	level := ""
+	switch step[2] {
+	case '0':
+	case 'L':
+		level = "compatibility_level: 2, "
+	default:
 		gossip += "voters: " + step[2:3]
 	}
-	return fmt.Sprintf("{replicas: %c, config: {gossip: {%s}}, %s}", step[0], gossip, rest)
+	return fmt.Sprintf("{replicas: %c, config: {%sgossip: {%s}}, %s}", step[0], level, gossip, rest)
 }
 
 func TestHelmWarnsOfNewLimitsWithoutANewVersion(t *testing.T) {

@@ -4,6 +4,7 @@ fullnameOverride: "" # base name of all objects; default: RELEASE-edge. Changing
 
 # The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:
+  # compatibility_level: 2   # recommended: reject common mistakes, and take gossip.voters from replicas. Images up to 5391c9f reject it
   version: 1 # increase with every change to the limits
   region: default
   # cluster: default.openclaw   # default: NAMESPACE.RELEASE. It must be the same in all regions
@@ -11,10 +12,10 @@ config:
     - {name: per-ip, key: {ip: true}, capacity: 300, refill_rate: 30}
     - {name: per-user, key: {header: X-User-ID}, capacity: 100, refill_rate: 10}
   # trusted_proxies: [10.0.0.0/8]   # behind an Ingress, set this to the pod network, or all clients share one bucket
-  # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; see also secret and files
+  # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/", audience: api}   # for claims; see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
-    # voters: 3   # set this to the number of pods in all regions. Images up to 5391c9f reject it
+    # voters: 3   # the number of pods in all regions; default at compatibility level 2: replicas. Images up to 5391c9f reject it
     keys: ["${GOSSIP_KEY}"]
     forget_after: 1h # remove members that have been unreachable for this long
   api: {token_env: OPENCLAW_API_TOKEN}

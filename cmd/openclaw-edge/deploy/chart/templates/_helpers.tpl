@@ -28,7 +28,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 $(POD_NAME).{{ $region }}
 {{- end }}
 
-{{- /* config is the nodes' config file: .Values.config plus the cluster name and the pods' join addresses. The Service lists only pods that
+{{- /* config is the nodes' config file: .Values.config plus the cluster name, the voters and the pods' join addresses. The Service lists only pods that
 have an IP address. Without their names, one that starts first with a new volume would take itself for the whole cluster. */}}
 {{- define "openclaw-edge.internal.config" -}}
 {{- $config := deepCopy .Values.config -}}
@@ -36,8 +36,26 @@ have an IP address. Without their names, one that starts first with a new volume
 {{- $name := include "openclaw-edge.internal.name" . -}}
 {{- $join := list (printf "%s-pods:7946" $name) -}}
 {{- range until (min 7 .Values.replicas | int) }}{{ $join = append $join (printf "%s-%d.%s-pods:7946" $name . $name) }}{{ end -}}
+{{- $isVoter := ne (toString $gossip.vote | lower) "false" -}}
+{{- if and (ge (int $config.compatibility_level) 2) $isVoter (kindIs "invalid" $gossip.voters) -}}
+{{- $_ := unset $gossip "voters" -}}
+{{- with include "openclaw-edge.internal.voters" . }}{{ $_ := set $gossip "voters" (int .) }}{{ end -}}
+{{- end -}}
 {{- $_ := set $config "gossip" (set $gossip "join" (concat $join ($gossip.join | default list))) -}}
 {{- include "openclaw-edge.internal.decimalRates" (toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .)))) -}}
+{{- end }}
+
+{{- /* voters is the default of gossip.voters at compatibility level 2. With no replicas, it stays as it was, so that the pods keep their votes as they
+stop. `helm template` cannot look that up and leaves it empty, which has the same effect: a pod rejects that file. */}}
+{{- define "openclaw-edge.internal.voters" -}}
+{{- if (.Values.config.gossip).join -}}
+{{- fail "config.gossip.join lists other nodes, so replicas is not the size of the cluster. Set config.gossip.voters to the number of pods in all regions" -}}
+{{- else if int .Values.replicas -}}
+{{- int .Values.replicas -}}
+{{- else -}}
+{{- $before := get ((lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .)).data | default dict) "edge.yaml" | fromYaml -}}
+{{- ($before.gossip).voters | default "" -}}
+{{- end -}}
 {{- end }}
 
 {{- /* decimalRates rewrites the rates in a config file that have an exponent. toYaml writes 0.00001 as 1e-05, which older nodes reject. */}}
