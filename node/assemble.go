@@ -67,6 +67,7 @@ func New(cfg config.Config) (*Node, error) {
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
+	private.SetRejectsMistakes(n.Limiter, n.rejectsMistakes)
 	n.start = private.StartGate(n.Limiter)
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)

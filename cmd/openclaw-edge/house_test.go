@@ -66,7 +66,7 @@ var layers = map[string][]string{
 	"node/internal/view":         {"crdt", "node/internal/key", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":      {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":       {"crdt/..."},
-	"node/internal/account":      {"node/internal/counter", "node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/account":      {"node/internal/counter", "node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/internal/private", "node/limit", "node/limiter", "node/plan", "node/reserve"},
 	"node/internal/strict":       {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/private", "node/internal/raftlog/...", "node/internal/stream", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
 	"node/internal/private":      {"crdt/...", "node/internal/denials", "node/internal/startup", "node/internal/store"},
 	"node/internal/startup":      {},

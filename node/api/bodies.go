@@ -210,6 +210,8 @@ type Limits struct {
 
 	Groups map[string][]string `json:"groups,omitempty"` // and the limits of each
 	Plans  []Plan              `json:"plans,omitempty"`
+
+	CompatibilityLevel int `json:"compatibility_level,omitempty"` // of the node that responds; 0 means 1
 }
 
 // Limit is a limit in force.

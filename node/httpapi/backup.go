@@ -3,9 +3,12 @@ package httpapi
 import (
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/backup"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // backup handles GET /-/backup.
@@ -27,10 +30,34 @@ func (s *API) backup(t *transfer) (int, error) {
 	return http.StatusOK, nil
 }
 
-// restore handles POST /-/restore, whose body is a backup.
-func (s *API) restore(t *transfer) (int, error) {
+// restore handles POST /-/restore?merge=true, whose body is a backup.
+func (s *API) restore(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	merge := r.URL.RawQuery == "merge=true"
+	if merge || r.URL.RawQuery == "merge=false" { // bulk rejects any other query
+		r = r.Clone(r.Context())
+		r.URL.RawQuery = ""
+	}
+	return s.bulk(func(t *transfer) (int, error) { return s.restoreFile(t, merge) })(w, r, rest)
+}
+
+var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Detail: "this cluster already has usage or customers, and merging a backup with them " +
+	"can cancel newer usage or count some twice; nothing was changed; restore into an empty cluster, or add --merge (over HTTP, ?merge=true)"}
+
+// hasData reports whether the node holds a customer, a top-up or a bucket. A bucket without usage counts too, as it may record a reset.
+func (s *API) hasData() bool {
+	hasBuckets := func(l *limiter.Limit) bool {
+		return l.Held.Load() > 0 || l.Previous() != nil && l.Previous().Held.Load() > 0
+	}
+	records := s.Customers.Len()
+	return records.Customers+records.Grants > 0 || slices.ContainsFunc(s.Limiter.InForce().All, hasBuckets)
+}
+
+func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	var file []byte
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
+		if !merge && private.RejectsMistakes(s.Limiter) && s.hasData() {
+			return errNotEmpty
+		}
 		if file, err = backup.Receive(body); err != nil {
 			return api.Refuse("%v; nothing was changed", err)
 		}

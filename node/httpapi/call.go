@@ -90,6 +90,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 		c.req.SourceID = description[0]
 	}
 	header := headerKey(r)
+	c.req.HasHeaderKey = header != ""
 	if c.req.Op == decision.Charge || c.req.Op == decision.Credit {
 		c.req.IdempotencyKey = header
 	}

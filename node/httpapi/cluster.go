@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/view"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/page"
@@ -47,6 +48,9 @@ func (s *API) page(w http.ResponseWriter, _ *http.Request, file string) (int, er
 func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
 	set := s.Limiter.InForce()
 	all := api.Limits{Version: set.Set.Edition.Version(), Limits: make([]api.Limit, len(set.All)), Groups: map[string][]string{}, Plans: plansOf(set)}
+	if private.RejectsMistakes(s.Limiter) {
+		all.CompatibilityLevel = 2
+	}
 	for i, l := range set.All {
 		all.Limits[i] = view.Limit(s.Limiter, l)
 		for _, group := range l.Groups {

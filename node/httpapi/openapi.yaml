@@ -480,6 +480,7 @@ components:
       required: [version, limits]
       properties:
         version: *integer
+        compatibility_level: {type: integer, description: The setting of the node that responds. It is absent at level 1.}
         limits: {type: array, items: {$ref: "#/components/schemas/Limit"}}
         groups: {type: object, additionalProperties: *strings}
         plans:
@@ -731,6 +732,8 @@ paths:
         description: |-
           Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
 
+          At compatibility level 2, the reset of a prepaid balance by its name returns 400, and so does that of a quota with the header Idempotency-Key but without the parameter.
+
           A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
 
           With an idempotency key, the reset of a quota clears only its confirmed usage, and is remembered for eight days.
@@ -879,6 +882,7 @@ paths:
     parameters: *byKey
     post:
       <<: &topUpOp
+        description: At compatibility level 2, a lifetime quota returns 400 if it has an allowance by default, in any plan, or in the customer's override.
         tags: [customers]
         security: *write
         parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}, &confirm {$ref: "#/components/parameters/confirm"}]
@@ -1097,6 +1101,7 @@ paths:
         A node runs one import, backup or restore at a time, and returns 409 for a second one. Each may take 15 minutes, with no stall longer than 30 s.
       tags: [operations]
       security: *operator
+      parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409 at compatibility level 2.", schema: {type: boolean}}]
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         "200":

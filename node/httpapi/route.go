@@ -106,7 +106,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/-/snapshot", access.Operator, s.snapshot},
 		{"GET", "/-/usage", access.Operator, s.exportUsage},
 		{"GET", "/-/backup", access.Operator, s.bulk(s.backup)},
-		{"POST", "/-/restore", access.Operator, s.bulk(s.restore)},
+		{"POST", "/-/restore", access.Operator, s.restore},
 	} {
 		i := slices.IndexFunc(s.routes, func(r *route) bool { return r.pattern == it.pattern })
 		if i < 0 {

@@ -138,11 +138,13 @@ func checkLargeBackup(path string) error {
 
 type restoreCmd struct {
 	File string `arg:"" help:"File written by \"openclaw-edge backup\", or - for standard input."`
+
+	Merge bool `help:"Allow a cluster that already has usage or customers, also from an earlier restore."`
 }
 
 func (*restoreCmd) Help() string {
-	return `The backup may come from another cluster with the same limits; its quota usage is then added. Changes that are newer than the backup are kept, and
-restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.`
+	return `The backup may come from another cluster with the same limits. With --merge, that cluster's quota usage is added, changes that are newer than the backup
+are kept, and restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.`
 }
 
 func (*restoreCmd) Examples() string {
@@ -153,8 +155,12 @@ func (c *restoreCmd) Run(s *session) error {
 	if err := checkLargeBackup(c.File); err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
+	path, err := c.path(s)
+	if err != nil {
+		return err
+	}
 	var got api.Restored
-	if err := s.upload("/-/restore", c.File, &got); err != nil {
+	if err := s.upload(path, c.File, &got); err != nil {
 		return err
 	}
 	where := "stored on this node and replicating to the others"
@@ -163,10 +169,22 @@ func (c *restoreCmd) Run(s *session) error {
 	}
 	s.say("restored the backup of cluster %s from %s, with %s; %s", name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
 	if len(got.UnknownLimits) > 0 {
-		s.warn("the backup contains limits that are not in the config: %s; add them and restore again", strings.Join(got.UnknownLimits, ", "))
+		s.warn("the backup contains limits that are not in the config: %s; add them and restore again with --merge", strings.Join(got.UnknownLimits, ", "))
 	}
 	if got.Dropped > 0 {
-		return fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again", Plural(got.Dropped, "item"))
+		return fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again with --merge", Plural(got.Dropped, "item"))
 	}
 	return nil
+}
+
+// path adds the parameter merge only for a node that needs it. Older nodes reject it, and standard input cannot be sent a second time.
+func (c *restoreCmd) path(s *session) (string, error) {
+	if !c.Merge {
+		return "/-/restore", nil
+	}
+	limits, err := fetchLimits(s)
+	if limits.CompatibilityLevel < 2 {
+		return "/-/restore", err
+	}
+	return "/-/restore?merge=true", nil
 }

@@ -96,12 +96,16 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 	return plan, nil
 }
 
-func fetchLimit(s *session, limit string) (api.Limit, error) {
-	var all api.Limits
+func fetchLimits(s *session) (all api.Limits, err error) {
 	_, body, err := s.call(http.MethodGet, "/v1/limits")
 	if err == nil {
 		err = s.unmarshal(body, &all)
 	}
+	return all, err
+}
+
+func fetchLimit(s *session, limit string) (api.Limit, error) {
+	all, err := fetchLimits(s)
 	if err != nil {
 		return api.Limit{}, err
 	}

@@ -185,6 +185,9 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		return nil, err
 	}
 	sets := new(ledger.Account).Write(&u, 0)
+	if err := s.checkHostBits(network, c.Value); err != nil && sets.IsSet() { // a removal may use any spelling
+		return nil, err
+	}
 	if s.hasBothReadings(c, values) {
 		values = append(values, c.Value)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -57,6 +58,18 @@ func (n network) checkOverride(name string) error {
 		return api.Refuse("overrides.%s: this limit counts several clients in the network %s; set the override for a single address", name, n)
 	}
 	return nil
+}
+
+// checkHostBits rejects, from compatibility level 2, a network whose address has bits beyond its prefix. The parameter value is the text of n.
+func (s *Service) checkHostBits(n network, value string) error {
+	if !n.IsValid() || !private.RejectsMistakes(s.Limiter) {
+		return nil
+	}
+	given, _ := netip.ParsePrefix(value)
+	if given == given.Masked() {
+		return nil
+	}
+	return api.Refuse("%s has bits beyond its prefix length, and would cover all of %s; correct the length, or write %[2]s if you mean that network", given, given.Masked())
 }
 
 // CheckClient returns an error if value is an IPv4 network with several clients. It is for requests that read the usage of one client.

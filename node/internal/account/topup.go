@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/counter"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
@@ -64,6 +65,9 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	if err := s.awaitStart(ctx); err != nil {
 		return Granted{}, err
 	}
+	if err := s.checkNoAllowance(&g); err != nil {
+		return Granted{}, err
+	}
 	var w write
 	var out Granted
 	err := s.withVersions(ctx, func(v versions) (err error) {
@@ -87,6 +91,16 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 		err = &api.Refusal{Status: refusal.Status, Detail: refusal.Detail + advice}
 	}
 	return out, err
+}
+
+// checkNoAllowance applies this node's compatibility level to a new top-up. It is not a part of decide, which the leader also runs for its peers.
+func (s *Service) checkNoAllowance(g *GrantWrite) error {
+	l := cmp.Or(g.Set, s.Limiter.InForce()).Find(g.Limit)
+	_, isRetry := s.Customers.Grant(ledger.GrantName{Limit: g.Limit, Key: g.Key, ID: g.ID})
+	if l == nil || g.Revoke || isRetry {
+		return nil
+	}
+	return private.CheckNoAllowance(s.Limiter, l, g.Key)
 }
 
 // writeHere applies g to this node's memory, without the log, and adds the changed records to w.

@@ -6,7 +6,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // resetByGroup returns the limits that the reset of a group clears, which may be none. A reset concerns one customer, so limits with a global key are
@@ -76,6 +78,9 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 		b := s.Limiter.LookAt(a.Limit, a.Key)
 		prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0
 		if !prepaid || a.Limit.Name == req.Name {
+			if err := s.checkReset(req, a, prepaid); err != nil {
+				return err
+			}
 			cleared = append(cleared, a)
 			state.restored = append(state.restored, spentTopUps(&b))
 			continue
@@ -100,6 +105,30 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	unlock := *req
 	unlock.LockoutOnly = true
 	return s.reset(&unlock, unlocked)
+}
+
+// checkReset returns an error if the compatibility level forbids clearing the usage of an ask.
+func (s *Service) checkReset(req *Request, a limiter.Ask, prepaid bool) error {
+	switch {
+	case a.Limit.Window == crdt.NoWindow || !private.RejectsMistakes(s.Limiter):
+		return nil
+	case prepaid && !s.isRepeatedReset(req, a):
+		return api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
+			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name)
+	case req.HasHeaderKey && req.IdempotencyKey == "":
+		return api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
+			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name)
+	}
+	return nil
+}
+
+// isRepeatedReset reports whether a request retries a reset of one limit. The retry changes nothing, and its caller may still need the cleared amount.
+func (s *Service) isRepeatedReset(req *Request, a limiter.Ask) bool {
+	if req.IdempotencyKey == "" || s.Reservations == nil {
+		return false
+	}
+	asks := []limiter.Ask{a}
+	return reserve.Keyed{R: s.Reservations}.Knows(&limiter.Operation{Kind: limiter.OpReset, Asks: asks, Key: req.hash(asks)})
 }
 
 func spentTopUps(b *limiter.Bucket) crdt.Milli { return min(b.ToppedUp, max(0, b.Used-b.Limit.Base())) }

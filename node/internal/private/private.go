@@ -25,6 +25,12 @@ var (
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
 	// reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
+	// SetRejectsMistakes gives a *limiter.Limiter the function that RejectsMistakes calls. It must be called before the limiter is used.
+	SetRejectsMistakes func(limiter any, rejects func() bool)
+	// RejectsMistakes reports whether the node of a *limiter.Limiter runs at compatibility level 2 or higher.
+	RejectsMistakes func(limiter any) bool
+	// CheckNoAllowance returns an error if the compatibility level of a *limiter.Limiter forbids a new top-up of l for a key.
+	CheckNoAllowance func(limiter any, l *store.Limit, key string) error
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
 )

@@ -1,0 +1,41 @@
+package limiter
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/private"
+)
+
+// The Limiter carries the node's compatibility level, because it is the one part that all front ends share.
+func init() {
+	private.SetRejectsMistakes = func(n any, rejects func() bool) { n.(*Limiter).level2 = rejects }
+	private.RejectsMistakes = func(n any) bool { return n.(*Limiter).rejectsMistakes() }
+	private.CheckNoAllowance = func(n any, l *Limit, key string) error { return n.(*Limiter).checkNoAllowance(l, key) }
+}
+
+func (n *Limiter) rejectsMistakes() bool { return n.level2 != nil && n.level2() }
+
+// checkNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an allowance. Such a quota is renewed by resets, and
+// each would give the top-up away again. All plans count, because the customer may move to any of them.
+func (n *Limiter) checkNoAllowance(l *Limit, key string) error {
+	if l.Window != crdt.Lifetime || !n.rejectsMistakes() {
+		return nil
+	}
+	hasAllowance := func(l *Limit) bool { return l.Base() > 0 && !l.Unlimited }
+	plans := n.Plans()
+	var where string
+	switch i := slices.IndexFunc(plans, func(plan string) bool { return hasAllowance(l.InPlan(plan)) }); {
+	case hasAllowance(l.Default()):
+		where = "by default"
+	case i >= 0:
+		where = "in the plan " + plans[i]
+	case hasAllowance(l.For(key)):
+		where = "in this customer's override"
+	default:
+		return nil
+	}
+	return api.Refuse("%s is a lifetime quota with an allowance %s, so every reset would give this top-up away again; nothing was changed; "+
+		"top up a separate quota with a capacity of 0, and link the two with then", l.Name, where)
+}
