@@ -10,6 +10,13 @@ const bucket = (op, limit, who, more = "") => ({ path: `/v1/${op}/${encodeURICom
 // A PUT changes only the fields that it names, so a block keeps the plan, and a plan keeps the block.
 const account = (who, body) => ({ method: "PUT", path: "/-/plans/" + encodeURIComponent(who.path), body });
 
+// rejected says which actions the node's compatibility level forbids for the usage u of a limit. config is the body of GET /v1/limits.
+export function rejected(config, u) {
+  if (!(config.compatibility_level >= 2) || u.window !== "lifetime") return {};
+  const inPlans = (config.plans ?? []).flatMap((p) => p.limits ?? []).filter((l) => l.limit === u.limit);
+  return { topUp: [u, u.terms, ...inPlans].some((l) => l.capacity > 0 && !l.unlimited), reset: u.capacity === 0 && u.topped_up > 0 };
+}
+
 export const unlock = (who, { limit }) => ({
   title: `Unlock ${who.name}`, verb: "Unlock",
   consequence: `This ends the lockout of ${limit} and keeps the usage. If no tokens are left, requests are still denied; use Reset to clear both.`,
@@ -32,7 +39,7 @@ export function topUp(who, { limit, counts, window, resets_at, debt }) {
     consequence: (window === "lifetime" ? "The top-up never expires." : `The top-up expires with the current window, on ${date(resets_at)}.`)
       + (debt > 0 ? ` Warning: it first pays this quota’s debt of ${number(debt)}, and only the rest can be spent.` : ""),
     fields: [[`Amount to add (${counts ?? "requests"})`, tokens]],
-    request: () => bucket("topup", limit, who, "&tokens=" + tokens.valueAsNumber),
+    request: (id) => ({ ...bucket("topup", limit, who, "&tokens=" + tokens.valueAsNumber), headers: { "Idempotency-Key": id } }),
     receipt: (r) => `Topped up ${limit} for ${who.name} by ${number(r.tokens)}.${r.id ? ` The top-up’s ID is ${r.id}.` : ""}`
       + (r.debt_paid > 0 ? ` Warning: ${number(r.debt_paid)} of it paid a debt, and cannot be spent.` : ""),
   };

@@ -6,18 +6,18 @@ import { h, text } from "./dom.js";
 const $ = (id) => document.getElementById(id);
 const savedActor = "openclaw-actor";
 
-let current; // the Idempotency-Key of the confirmation that the dialog shows
+let current; // the ID of the confirmation that the dialog shows
 
 // A header value is a string of bytes. Without this, fetch rejects most names that are not English.
 const utf8 = (s) => String.fromCharCode(...new TextEncoder().encode(s.replace(/\p{Cc}/gu, "")));
 
-// confirm describes a change, and makes it once the user agrees. All attempts of one confirmation have the same Idempotency-Key.
+// confirm describes a change, and makes it once the user agrees. All attempts of one confirmation have the same ID.
 //
 //   title, consequence  what the dialog says
 //   verb                the label of its button; default: the title
 //   fields              [label, control] pairs
 //   audited             asks for the user's name, for the audit log
-//   request()           returns {path, method, body}
+//   request(id)         returns {path, method, headers, body}
 //   forcible            a 409 can be overridden with ?force=true
 //   done(body)          is called after the change
 export function confirm({ title, consequence, verb = title, fields = [], audited = false, request, forcible = false, done }) {
@@ -39,7 +39,7 @@ export function confirm({ title, consequence, verb = title, fields = [], audited
     e.preventDefault();
     if (busy) return;
     go.disabled = busy = true;
-    const { path, method = "POST", body } = request(), headers = { "Idempotency-Key": id }, name = actor.value.trim();
+    const { path, method = "POST", headers = {}, body } = request(id), name = actor.value.trim();
     if (audited) sessionStorage.setItem(savedActor, name);
     if (audited && name) headers["X-Actor"] = utf8(name);
     const reply = await ask(path + force, { method, headers, body })

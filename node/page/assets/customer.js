@@ -276,7 +276,8 @@ function usage({ limit }, own) {
     text(before, u.previous ? `Previous window: ${few(u.previous.used)}${unit} used by ${date(u.previous.resets_at)}` : "");
     const changeable = own && u.terms.keys && !u.terms.in_flight;
     unlock.offer(changeable && u.locked_for_ms);
-    topUp.offer(changeable && u.window && !u.sliding && !u.unlimited);
-    reset.offer(changeable);
+    const rejected = actions.rejected(config, u);
+    topUp.offer(changeable && u.window && !u.sliding && !u.unlimited && !rejected.topUp);
+    reset.offer(changeable && !rejected.reset);
   } };
 }
