@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -71,11 +73,11 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 		req.SourceID = req.IdempotencyKey
 	}
 	if err := m.complete(&req, r, source, keys, params); err != nil {
-		return "", nil, err
+		return "", nil, withStatus(err)
 	}
 	var res decision.Result
 	if err := m.node.decisions.Do(&req, &res); err != nil {
-		return "", nil, inbound.ForMiddleware(err)
+		return "", nil, withStatus(inbound.ForMiddleware(err))
 	}
 	if err := res.Err(); err != nil {
 		return "", nil, err
@@ -100,6 +102,21 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 		}
 	}
 	return "", refund, nil
+}
+
+// withStatus gives an unknown limit the status that it has in the HTTP API, by which the middleware tells a mistake from an outage. The result
+// still wraps err.
+func withStatus(err error) error {
+	if errors.Is(err, limiter.ErrUnknownLimit) {
+		return unknownLimit{err}
+	}
+	return err
+}
+
+type unknownLimit struct{ error }
+
+func (e unknownLimit) Unwrap() []error {
+	return []error{e.error, &api.Refusal{Status: http.StatusNotFound, Detail: e.Error()}}
 }
 
 // complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key and Cost.

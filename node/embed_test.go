@@ -90,6 +90,7 @@ limits:
   - {name: ever, capacity: 1, window: lifetime}
   - {name: daily, key: org, capacity: 2, window: year}
   - {name: each, key: [org, user], capacity: 5, refill_rate: 1/h}
+  - {name: calls, capacity: 5, in_flight: true}
 groups: {api: [daily, each]}
 `))
 	if err != nil {
@@ -116,6 +117,12 @@ groups: {api: [daily, each]}
 		"a cost":            {middleware.Config{Limit: "uploads", Key: key, Cost: 2}, "bob", "200 429 429"},
 		"no such limit":     {middleware.Config{Limit: "upload", Key: key}, "ann", "503 503 503"},
 		"no limit, open":    {middleware.Config{Limit: "upload", Key: key, OnFailure: middleware.FailOpen}, "ann", "200 200 200"},
+		"a misspelled limit": {middleware.Config{Limit: "upload", Key: key, OnFailure: middleware.FailOpenOnOutage}, "ann",
+			"500 500 500"},
+		"a misspelled group": {middleware.Config{Limit: "apy", Keys: keys, OnFailure: middleware.FailOpenOnOutage}, "ann",
+			"500 500 500"},
+		"a concurrency limit": {middleware.Config{Limit: "calls", Key: key, OnFailure: middleware.FailOpenOnOutage}, "ann",
+			"500 500 500"},
 		"a blocked customer": {middleware.Config{Limit: "api", Keys: keys, OnFailure: middleware.FailOpen}, "blocked",
 			"403 403 403"},
 	} {
@@ -160,7 +167,8 @@ groups: {api: [daily, each]}
 }
 
 func texts(statuses string) string {
-	return strings.NewReplacer("200", "OK", "400", "Bad Request", "403", "Forbidden", "429", "Too Many Requests", "503", "Service Unavailable").Replace(statuses)
+	return strings.NewReplacer("200", "OK", "400", "Bad Request", "403", "Forbidden", "429", "Too Many Requests",
+		"500", "Internal Server Error", "503", "Service Unavailable").Replace(statuses)
 }
 
 func headerText(h http.Header) string {

@@ -35,7 +35,7 @@ func ExampleNode_Middleware() {
 	limited := limiter.Middleware(middleware.Config{
 		Limit:     "uploads",
 		Key:       func(r *http.Request) string { return r.Header.Get("X-User-ID") },
-		OnFailure: middleware.FailOpen,
+		OnFailure: middleware.FailOpenOnOutage,
 	})
 	upload := func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, "stored") }
 	server := httptest.NewServer(limited(http.HandlerFunc(upload)))

@@ -5,7 +5,7 @@
 //	              │            (client.go)        pooled, each at most Timeout
 //	              ├─ allowed:            next handler, RateLimit fields set
 //	              ├─ refused:            429 problem+json, Retry-After; 403 if the customer is blocked
-//	              └─ no decision:        as OnFailure says: next handler, or 503
+//	              └─ no decision:        as OnFailure says: next handler, 503, or 500 for a mistake such as an unknown limit
 //
 // A node that is down costs its callers a few timeouts, not one each. With [Config.Nodes], calls go to the first node that has not
 // failed in the last two seconds (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
@@ -48,8 +48,16 @@ type Fallback int
 // There is no default: a server that serves everybody while its limiter is down, and one that
 // serves nobody, both have to be meant.
 const (
-	FailOpen   Fallback = iota + 1 // admit it, without a limit
-	FailClosed                     // refuse it with 503
+	// FailOpen admits the request without a limit. The middleware does so even if the cause is a mistake such as a misspelled limit.
+	// Prefer [FailOpenOnOutage].
+	FailOpen Fallback = iota + 1
+
+	// FailClosed rejects the request with 503.
+	FailClosed
+
+	// FailOpenOnOutage admits the request without a limit if no node can decide it. If a node rejects the call, as for an unknown limit, a wrong
+	// API token or a concurrency limit, the middleware responds with 500.
+	FailOpenOnOutage
 )
 
 // Config configures a [Client]. Nodes and OnFailure are required.
@@ -60,6 +68,7 @@ type Config struct {
 	//
 	// With Addr, the middleware, Charge, ChargeNamed, the resets and the lower-level methods use a circuit breaker. After five consecutive
 	// failures they fail immediately, and retry the node once per second. Their errors do not match ErrUnavailable or ErrOutcomeUnknown.
+	// Middleware with FailOpenOnOutage treats Addr as a list of one node instead.
 	Addr string
 
 	// OnFailure says whether requests are allowed or denied when no node decides in time.
@@ -150,8 +159,8 @@ func New(cfg Config) (*Client, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case cfg.OnFailure != FailOpen && cfg.OnFailure != FailClosed:
-		return nil, errors.New("client: OnFailure is not set: choose FailOpen or FailClosed")
+	case cfg.OnFailure < FailOpen || cfg.OnFailure > FailOpenOnOutage:
+		return nil, errors.New("client: OnFailure is not set: choose FailOpenOnOutage or FailClosed")
 	case cfg.TLS != nil && (cfg.Transport != nil || slices.ContainsFunc(nodes, func(n *node) bool { return !n.https })):
 		return nil, errors.New("client: TLS requires an https Addr and cannot be combined with Transport, which has its own TLS settings")
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
@@ -166,7 +175,8 @@ func New(cfg Config) (*Client, error) {
 		cfg.Token, _, _ = strings.Cut(os.Getenv("OPENCLAW_API_TOKEN"), ",")
 		cfg.Token = strings.TrimSpace(cfg.Token)
 	}
-	if cfg.Addr == "" && strings.ContainsFunc(cfg.Token, unicode.IsControl) { // every call would look like an outage
+	reportsMistakes := cfg.Addr == "" || cfg.OnFailure == FailOpenOnOutage
+	if reportsMistakes && strings.ContainsFunc(cfg.Token, unicode.IsControl) { // every call would look like an outage
 		return nil, errors.New("client: Token contains a control character, such as a line break")
 	}
 	if cfg.Key != nil && cfg.Keys != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -275,6 +276,45 @@ func TestABlockedCustomerDoesNotPass(t *testing.T) {
 	}
 }
 
+func TestFailOpenOnOutageDoesNotHideMistakes(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int // 0: no response
+		body   string
+		want   int
+	}{
+		"a wrong token":        {401, `{"detail":"invalid token"}`, 500},
+		"an unknown limit":     {404, `{"detail":"no such limit"}`, 500},
+		"a gateway's refusal":  {401, "<html>", 500},
+		"an invalid key":       {422, `{"detail":"the key is empty"}`, 400},
+		"a node that starts":   {503, `{"detail":"still loading"}`, 200},
+		"a gateway's failure":  {502, "<html>", 200},
+		"a refused connection": {0, "", 200},
+	} {
+		for _, cfg := range []client.Config{{Addr: "http://node"}, {Nodes: []string{"http://node"}}} {
+			cfg.Key, cfg.OnFailure = userOf, client.FailOpenOnOutage
+			cfg.Transport = fakeNode(func(*http.Request) (*http.Response, error) {
+				if c.status == 0 {
+					return nil, errors.New("connection refused")
+				}
+				return answer(c.status, c.body), nil
+			})
+			ask, served := guard(t, cfg)
+			for range 10 { // enough to open a circuit breaker
+				if w := ask(user("alice")); w.Code != c.want {
+					t.Errorf("%s, Addr %q: %d, want %d", name, cfg.Addr, w.Code, c.want)
+					break
+				}
+			}
+			if *served != 10*btoi(c.want == 200) {
+				t.Errorf("%s, Addr %q: %d served", name, cfg.Addr, *served)
+			}
+		}
+	}
+	if _, err := client.New(client.Config{Addr: "http://node", OnFailure: client.FailOpenOnOutage, Token: "secret\n"}); err == nil {
+		t.Error("a token that cannot be sent is accepted")
+	}
+}
+
 // Takes, reservations and settlements show the token that was given, else the first of the variable.
 func TestTheTokenIsShown(t *testing.T) {
 	t.Setenv("OPENCLAW_API_TOKEN", "first, next")
@@ -346,9 +386,9 @@ func TestANodeAsksWhoWeAre(t *testing.T) {
 
 func TestNewSaysWhatIsMissing(t *testing.T) {
 	for want, cfg := range map[string]client.Config{
-		"such as http://HOST:PORT":   {Addr: "127.0.0.1:8080", OnFailure: client.FailOpen},
-		"choose FailOpen or":         {Addr: "http://127.0.0.1:8080"},
-		"TLS requires an https Addr": {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}},
+		"such as http://HOST:PORT":                                         {Addr: "127.0.0.1:8080", OnFailure: client.FailOpen},
+		"choose FailOpenOnOutage or":                                       {Addr: "http://127.0.0.1:8080"},
+		"TLS requires an https Addr":                                       {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}},
 		"TLS requires an https Addr and cannot be combined with Transport": {Addr: "https://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}, Transport: http.DefaultTransport},
 		"Timeout and MaxConns must be ":                                    {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, Timeout: -1},
 	} {

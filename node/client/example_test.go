@@ -22,7 +22,7 @@ func ExampleClient_Middleware() {
 		Nodes:     []string{addr}, // nearest first, such as http://127.0.0.1:8080
 		Limit:     "uploads",
 		Key:       func(r *http.Request) string { return r.Header.Get("X-User-ID") },
-		OnFailure: client.FailOpen,
+		OnFailure: client.FailOpenOnOutage,
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -155,7 +155,7 @@ func ExampleClient_Decide() {
 	addr, stop := startNode()
 	defer stop()
 
-	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailOpen})
+	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailOpenOnOutage})
 	if err != nil {
 		log.Panic(err)
 	}

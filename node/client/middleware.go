@@ -100,6 +100,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	}
 	params, preflight := g.Params(r), g.SkipPreflight && forwarded.IsPreflight(r)
 	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
+	take.failover = g.OnFailure == middleware.FailOpenOnOutage // the breaker would report a gateway's 401 as an outage
 	res, err := g.takeDescribed(r, &take)
 	if cost == 0 && isBadRequest(err, "cost must be an integer from 1") { // an older node
 		if !hasAmount(params) {

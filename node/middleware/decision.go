@@ -134,7 +134,9 @@ func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
 		return Decision{Problem: unidentified}
 	case status == http.StatusRequestHeaderFieldsTooLarge:
 		return Decision{Problem: api.Problem{Status: status, Detail: "the request's URL or headers are too large"}}
-	case g.OnFailure == FailOpen:
+	case g.OnFailure == FailOpenOnOutage && status/100 == 4:
+		return g.invalid(err)
+	case g.OnFailure != FailClosed:
 		g.complain(err, "admitted without a limit")
 		return Decision{Allowed: true, Err: err}
 	}

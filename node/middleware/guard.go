@@ -37,7 +37,8 @@ func (g *Guard) With(cfg Config) *Guard {
 // allowed.
 //
 // A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal with status 422 (a key is missing or invalid) or 431
-// (the request is too large) rejects the request regardless of OnFailure.
+// (the request is too large) rejects the request regardless of OnFailure. With FailOpenOnOutage, any other 4xx Refusal is a mistake, and all other
+// errors are outages.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
 // RefundableTake is like Take, and also returns a function that refunds the tokens. refund may be nil if Config.Count is nil, or if nothing was

@@ -6,7 +6,7 @@
 //	             ├─ refused:      429 problem+json; Retry-After unless the cost exceeds the capacity
 //	             ├─ blocked:      403
 //	             ├─ no valid key: 400
-//	             └─ no decision:  as OnFailure says: next handler, or 503
+//	             └─ no decision:  as OnFailure says: next handler, 503, or 500 for a mistake such as an unknown limit
 package middleware
 
 import (
@@ -26,8 +26,15 @@ type Fallback int
 
 // The zero Fallback is invalid, so that applications must choose explicitly.
 const (
-	FailOpen   Fallback = iota + 1 // admit the request, without a limit
-	FailClosed                     // reject the request with 503
+	// FailOpen admits the request without a limit, even if the cause is a mistake such as a misspelled limit. Prefer [FailOpenOnOutage].
+	FailOpen Fallback = iota + 1
+
+	// FailClosed rejects the request with 503.
+	FailClosed
+
+	// FailOpenOnOutage admits the request without a limit if no node can decide it. If a node rejects the call, as for an unknown limit, a wrong
+	// API token or a concurrency limit, the request gets 500.
+	FailOpenOnOutage
 )
 
 // Config says which requests are limited, and by what. Limit and OnFailure are required.
@@ -125,8 +132,8 @@ func (c *Config) Check() error {
 	switch {
 	case c.Limit == "":
 		return errors.New("Config.Limit is not set: specify a limit or group")
-	case c.OnFailure != FailOpen && c.OnFailure != FailClosed:
-		return errors.New("Config.OnFailure is not set: choose FailOpen or FailClosed")
+	case c.OnFailure < FailOpen || c.OnFailure > FailOpenOnOutage:
+		return errors.New("Config.OnFailure is not set: choose FailOpenOnOutage or FailClosed")
 	case c.Key != nil && c.Keys != nil:
 		return errors.New("Config.Key and Config.Keys are mutually exclusive")
 	case c.ConfiguredKeys && (c.Key != nil || c.Keys != nil):

@@ -51,7 +51,7 @@ func newGRPC(limiter *client.Client) *grpc.Server {
 		if d.Allowed {
 			return next(ctx, req)
 		}
-		return nil, status.Error(cmp.Or(map[int]codes.Code{400: codes.InvalidArgument, 403: codes.PermissionDenied, 503: codes.Unavailable}[d.Problem.Status], codes.ResourceExhausted), d.Problem.Detail)
+		return nil, status.Error(cmp.Or(map[int]codes.Code{400: codes.InvalidArgument, 403: codes.PermissionDenied, 500: codes.Internal, 503: codes.Unavailable}[d.Problem.Status], codes.ResourceExhausted), d.Problem.Detail)
 	}))
 	return server
 }

@@ -96,7 +96,7 @@ func TestHTTPRecipes(t *testing.T) {
 			expect("OPTIONS", "/orders", http.Header{"Origin": {"https://a.example"}, "Access-Control-Request-Method": {"GET"}}, 200)
 			n.Kill()
 			expect("GET", "/orders", key, 503, "Retry-After")
-			app = build(connect(t, n, client.FailOpen), handler)
+			app = build(connect(t, n, client.FailOpenOnOutage), handler)
 			expect("GET", "/orders", key, 200)
 		})
 	}
@@ -166,11 +166,11 @@ func TestLoginRecipe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := process.Start(t, process.Options{Config: limits})
 			app := func(onFailure client.Fallback) http.Handler {
-				return build(connect(t, n, client.FailOpen), newLogin(connect(t, n, onFailure), func(_, password string) bool { return password == "right" }))
+				return build(connect(t, n, client.FailOpenOnOutage), newLogin(connect(t, n, onFailure), func(_, password string) bool { return password == "right" }))
 			}
 			checkLogin(t, app(client.FailClosed))
 			n.Kill()
-			for onFailure, want := range map[client.Fallback]int{client.FailClosed: 503, client.FailOpen: 200} {
+			for onFailure, want := range map[client.Fallback]int{client.FailClosed: 503, client.FailOpenOnOutage: 200} {
 				if status := logIn(app(onFailure), "email=bo&password=right"); status != want {
 					t.Errorf("in an outage: %d, want %d", status, want)
 				}

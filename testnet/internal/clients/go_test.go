@@ -88,7 +88,7 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 	defer cancel()
 	switch l.Op {
 	case "new":
-		onFailure := map[string]client.Fallback{"open": client.FailOpen, "closed": client.FailClosed}[l.OnFailure]
+		onFailure := map[string]client.Fallback{"open": client.FailOpenOnOutage, "closed": client.FailClosed}[l.OnFailure]
 		d.client, err = client.New(client.Config{Nodes: l.Nodes, Token: l.Token, Timeout: l.Timeout.duration(), OnFailure: onFailure})
 	case "take":
 		return d.client.Decide(ctx, l.Request)

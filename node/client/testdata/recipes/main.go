@@ -10,7 +10,7 @@ import (
 )
 
 func main() {
-	limiter, err := client.New(client.Config{Nodes: []string{"http://127.0.0.1:8080"}, OnFailure: client.FailOpen})
+	limiter, err := client.New(client.Config{Nodes: []string{"http://127.0.0.1:8080"}, OnFailure: client.FailOpenOnOutage})
 	if err != nil {
 		log.Fatal(err)
 	}

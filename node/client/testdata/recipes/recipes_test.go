@@ -65,7 +65,7 @@ func newHandler(limiter *client.Client) http.Handler {
 
 func TestADeniedRequestGets429(t *testing.T) {
 	fake := new(client.Fake)
-	limiter, err := client.New(client.Config{Nodes: []string{"http://fake"}, OnFailure: client.FailOpen, Transport: fake})
+	limiter, err := client.New(client.Config{Nodes: []string{"http://fake"}, OnFailure: client.FailOpenOnOutage, Transport: fake})
 	if err != nil {
 		t.Fatal(err)
 	}
