@@ -197,6 +197,9 @@ func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	}
 }
 
+// OmitTake removes a take from the cells of a bucket in a backup, before that is restored. It does not change the token bucket.
+func (b *Bucket) OmitTake(t PastTake) { b.cells.Omit(t.inCells(time.Duration(maxInstant))) }
+
 // SlidingWaits returns how long it takes until a sliding window has room for an amount, and until it is empty, if nothing else is taken
 // meanwhile. r is the present reading. An amount above the capacity stands for several takes in a row, each of which is made as early as possible.
 func (b *Bucket) SlidingWaits(d *Definition, r Instant, amount Milli) (fits, empty time.Duration) {

@@ -4,9 +4,11 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // restoreMargin is the minimum remaining lifetime, in seconds, of a restored record with a pending charge or refund, so that a node has time to apply
@@ -29,6 +31,8 @@ type Backup struct {
 
 	resets map[Part]bool       // the records of quota resets
 	joined map[bucketName]bool // for each bucket with such a record, whether Joined was called
+
+	charges map[bucketName]int64 // for each sliding window, the tokens that ended records have yet to charge
 }
 
 // debt is what one record has yet to refund to its bucket, in tokens. See crdt.Owed for the fields ended, open and known.
@@ -62,7 +66,7 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 			return nil, err
 		}
 	}
-	b := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined}
+	b := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined, charges: map[bucketName]int64{}}
 	now := r.Wall().Unix()
 	b.each(func(in *reservations.Reservation) {
 		if rec := byID[in.ID]; rec != nil {
@@ -114,7 +118,7 @@ func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
 }
 
 // Owed returns what the backup's records have yet to refund to one of its buckets. It must be called before that bucket is restored, and also
-// prepares the records for Merge: see orderAfter.
+// prepares the records for Merge (see orderAfter), and the bucket if it is a sliding window (see correctCells).
 func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	debts := b.owing[bucketName{limit, key}]
 	if len(debts) == 0 {
@@ -130,6 +134,9 @@ func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 			if b.orderAfter(resetAt, d.rec) {
 				d.known = max(0, d.open) // cancels d.open, so the cleared estimate is neither added again nor subtracted from newer usage
 			}
+			if bucket.HasCells() {
+				b.correctCells(l, bucket, &d)
+			}
 			sum.ended += d.ended
 			sum.open += d.open
 			sum.known += d.known
@@ -137,11 +144,30 @@ func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 			sum.known += d.pending
 		}
 	}
-	milli := func(tokens int64) crdt.Milli {
-		return crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
+	ended := min(bucket.Used(), toMilli(sum.ended))
+	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, toMilli(sum.open)), Known: toMilli(sum.known)}
+}
+
+func toMilli(tokens int64) crdt.Milli {
+	return crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
+}
+
+// correctCells applies a debt to a sliding window of the backup, unless the record will do that after Merge. The sums in crdt.Owed correct only
+// the window's token bucket, because each estimate has to leave the cell of its own take. l may be nil.
+func (b *Backup) correctCells(l *limiter.Limit, bucket *crdt.Bucket, d *debt) {
+	if l != nil {
+		name := bucketName{d.rec.Limit, d.rec.bucketKey()}
+		_, live := b.r.Takes.CopyBucket(l, name.key)
+		if d.ended < 0 && !live.HasHistoryOf(bucket) { // otherwise this cluster, or an earlier restore, has made the charge
+			b.charges[name] -= d.ended
+		}
+		if d.open > 0 && live.ResetAt() >= d.rec.TakenAt() { // the reset blocks the refund, and orderAfter would lose the take's cell
+			d.ended, d.open = d.open, 0
+		}
 	}
-	ended := min(bucket.Used(), milli(sum.ended))
-	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, milli(sum.open)), Known: milli(sum.known)}
+	if d.ended > 0 {
+		bucket.OmitTake(crdt.PastTake{At: time.UnixMilli(d.rec.TakenAt()), Amount: toMilli(d.ended)})
+	}
 }
 
 // resetInOtherHistory returns when this cluster last reset the quota to which a bucket of the backup will be added, in Unix milliseconds. It returns 0
@@ -189,8 +215,11 @@ func (b *Backup) isSeparateReset(in *reservations.Reservation) bool {
 	return b.r.peek(in.ID) == nil && slices.ContainsFunc(b.r.attempts(in.ID), func(ours *reservation) bool { return !b.resets[ours.ID] })
 }
 
-// Merge merges the records that have not ended. Their buckets must have been restored.
+// Merge merges the records that have not ended, and charges sliding windows for those that have. Their buckets must have been restored.
 func (b *Backup) Merge() {
+	for name, tokens := range b.charges {
+		b.r.Takes.AdjustAt(b.r.Takes.Find(name.limit), name.key, tokens)
+	}
 	for _, rec := range b.live {
 		if rec.Net() != rec.Target(math.MaxInt64) || !b.isSeparateReset(&rec.Reservation) {
 			b.r.join(&rec.Reservation, b.r.Wall().Unix(), true, func(uint32) {})

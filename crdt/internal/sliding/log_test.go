@@ -2,8 +2,10 @@ package sliding
 
 import (
 	"encoding/hex"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -230,4 +232,52 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%d are used of %+v", used, l)
 		}
 	})
+}
+
+func TestOmitRemovesOneTakeFromABackupOnly(t *testing.T) {
+	const s = time.Second
+	live := new(Log)
+	live.Add(minute, 10*s, a, 5)
+	live.Add(minute, 20*s, a, 3)
+	live.Add(minute, 20*s, b, 4)
+	for take, want := range map[Take]int64{{10 * s, 5}: 7, {10 * s, 9}: 7, {20 * s, 6}: 6, {9500 * time.Millisecond, 5}: 12} {
+		backup := live.Clone()
+		backup.Omit(take)
+		decoded, err := Decode(backup.Append(nil))
+		if err != nil || backup.Total() != want || decoded.Total() != want {
+			t.Errorf("without %v: %d tokens, %d after decoding (%v), want %d", take, backup.Total(), decoded.Total(), err, want)
+		}
+		if !same(joined(live, backup), live) {
+			t.Errorf("without %v: the backup changes a log that has the take", take)
+		}
+	}
+}
+
+// BenchmarkMemory reports the heap for a log with all its cells, in each of which several nodes have takes. Run it with -benchtime 1x.
+func BenchmarkMemory(b *testing.B) {
+	heap := func() float64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	for _, nodes := range []uint64{1, 3, 5} {
+		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
+			for b.Loop() {
+				logs := make([]Log, 10_000)
+				before := heap()
+				for i := range logs {
+					for now := time.Duration(0); now < 2*time.Minute; now += time.Minute / 32 {
+						logs[i].Expire(minute, now)
+						for node := range nodes {
+							logs[i].Add(minute, now, Writer{node + 1, 1}, 1)
+						}
+					}
+				}
+				b.ReportMetric((heap()-before)/float64(len(logs)), "B/key")
+				runtime.KeepAlive(logs)
+			}
+			b.ReportMetric(0, "ns/op")
+		})
+	}
 }

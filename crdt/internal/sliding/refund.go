@@ -47,6 +47,30 @@ func (l *Log) Recharge(w Window, now time.Duration, by Writer, t Take) {
 	}
 }
 
+// Omit removes a take from a backup's log, as if it had never been made. A refund would count twice in a cluster that has already made it, whereas
+// Join ignores lower values. The take's time must be exact, because the window is not known.
+func (l *Log) Omit(t Take) {
+	if l.IsEmpty() {
+		return
+	}
+	c := &l.cells[0]
+	for i := range l.cells {
+		if l.cells[i].distance(t.At) < c.distance(t.At) {
+			c = &l.cells[i]
+		}
+	}
+	if c.distance(t.At) > maxMargin { // the take's cell has expired
+		return
+	}
+	for i := range c.shares {
+		n := min(t.Tokens, c.count(), c.shares[i].taken)
+		l.raise(c, &c.shares[i], -n, 0)
+		t.Tokens -= n
+	}
+	c.shares = slices.DeleteFunc(c.shares, func(s share) bool { return s.taken == 0 && s.refunded == 0 })
+	l.cells = slices.DeleteFunc(l.cells, func(c cell) bool { return len(c.shares) == 0 })
+}
+
 func (l *Log) refund(c *cell, by Writer, n int64) int64 {
 	n = min(n, c.count())
 	if n > 0 {

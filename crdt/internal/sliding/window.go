@@ -5,8 +5,10 @@ import "time"
 // Window is the length of a sliding window. It is at least a second.
 type Window time.Duration
 
+const maxMargin = 20 * time.Millisecond
+
 // margin returns how much longer than the window a cell counts. It covers the small corrections by which nodes keep their clocks in agreement.
-func (w Window) margin() time.Duration { return min(time.Duration(w)/200, 20*time.Millisecond) }
+func (w Window) margin() time.Duration { return min(time.Duration(w)/200, maxMargin) }
 
 // lifetime returns how long a cell counts after its last take.
 func (w Window) lifetime() time.Duration { return time.Duration(w) + w.margin() }
