@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/key"
@@ -90,6 +91,10 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	case !old.InFlight:
 		compare("on_partition", func(d *crdt.Definition) string { return d.Policy.String() }, "usage is reset")
 	}
+	if length := lengthOf(next); 0 < length && length < old.Sliding {
+		compare("window", func(d *crdt.Definition) string { return crdt.IntervalOf(lengthOf(d)).String() },
+			"takes that are older than the new window stop counting, and a revert does not bring them back")
+	}
 	compare("counts", func(d *crdt.Definition) string { return cmp.Or(d.Amount, "requests") }, "usage, top-ups and overrides are not converted to the new unit")
 	return changes
 }
@@ -130,6 +135,9 @@ func displayedKind(d *crdt.Definition) string {
 	}
 	return kindOf(d)
 }
+
+// lengthOf returns the length of a sliding window or of a fixed window that is a duration, and otherwise 0.
+func lengthOf(d *crdt.Definition) time.Duration { return cmp.Or(d.Sliding, d.Interval().Length()) }
 
 func windowOf(d *crdt.Definition) string {
 	text := d.Interval().String()

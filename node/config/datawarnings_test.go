@@ -16,6 +16,7 @@ limits:
   - {name: quota, key: org, capacity: 100, window: month, counts: tokens}
   - {name: burst, key: [team, user], capacity: 10, refill_rate: 1}
   - {name: address, key: ip, capacity: 20, refill_rate: 2}
+  - {name: login, key: global, capacity: 3, window: 15m, sliding: true}
 plans: {pro: {quota: 500}}
 `
 	for _, c := range []struct{ from, to, want string }{
@@ -41,6 +42,12 @@ plans: {pro: {quota: 500}}
 		{"refill_rate: 1", "refill_rate: 1, sized_by: caller", "limit burst: type changes .* to caller-sized limit.*"},
 		{", counts: tokens", "", "limit quota: counts changes from tokens to requests.*"},
 		{"refill_rate: 1", "refill_rate: 1, on_partition: share", "limit burst: on_partition changes from quorum to share.*"},
+		{"15m", "5s", "limit login: window changes from 15m to 5s: .*"},
+		{"15m", "minute", "limit login: window changes from 15m to minute: .*"},
+		{"15m", "5s, on_partition: open", "limit login: on_partition changes .*\nlimit login: window changes .*"},
+		{"15m, sliding: true", "5s", "limit login: window changes from 15m to 5s: .*"},
+		{"15m", "hour", ""},
+		{"window: 15m, sliding: true", "refill_rate: 1", ""},
 		{"pro", "plus", "plan pro is removed or renamed.*plan remove`"},
 	} {
 		old, next := mustStart(t, before, ""), mustStart(t, strings.ReplaceAll(before, c.from, c.to), "")
