@@ -3,6 +3,7 @@ package sliding
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -151,6 +152,34 @@ func TestAMinorityStopsItsWindows(t *testing.T) {
 		harness.Partition(s.net, false, alone.Machine, s.nodes[0].Machine, s.nodes[1].Machine)
 		s.used(120*second, 6)
 	})
+}
+
+// The guide's table of what a partition costs.
+func TestEachSideOfAPartitionAllowsAtMostTheCapacity(t *testing.T) {
+	for setting, want := range map[string]string{
+		"on_partition: quorum": "[[30 30] [30 0] [30 0]]",
+		"on_partition: share":  "[[30 30] [20 10] [20 10]]",
+		"on_partition: open":   "[[30 30] [30 30] [30 30]]",
+		"strict: true":         "[[30 0] [30 0] [30 0]]",
+	} {
+		config := "limits: [{name: api, key: user, capacity: 30, window: minute, sliding: true, " + setting + "}]"
+		harness.Story(t, 3, config, func(net *memnet.Network, nodes []*harness.Operator) {
+			harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
+			time.Sleep(10 * second)
+			var allowed [3][2]int // by round, in the majority and the minority
+			for round := range allowed {
+				for side, o := range nodes[1:] {
+					for strings.HasPrefix(o.Send("POST /v1/take/api/k"), "200 ") {
+						allowed[round][side]++
+					}
+				}
+				time.Sleep(61 * second)
+			}
+			if got := fmt.Sprint(allowed); got != want {
+				t.Errorf("%s: allowed %s, want %s", setting, got, want)
+			}
+		})
+	}
 }
 
 func TestPlansAndOverridesSetTheCapacityAndKeepTheUsage(t *testing.T) {
