@@ -8,7 +8,7 @@ import (
 func (n *Node) newDenials() *denials.Service {
 	s := denials.New(denials.Config{
 		Node: n.cfg.Node, Table: private.Denials(n.Limiter), Limits: n.Limiter.InForce, Members: n.members, Call: n.gossip.Call, Log: n.log,
-		Reaches: func(node string) bool { return n.refill.State.Load().Reaches(node) },
+		Now: n.Limiter.Now, Reaches: func(node string) bool { return n.refill.State.Load().Reaches(node) },
 	})
 	s.SetLogging(n.cfg.LogDenials)
 	return s

@@ -162,8 +162,9 @@ var variable = []struct {
 	{regexp.MustCompile(`"expires_at":"[\d-]{10}T[\d:]{8}Z"`), `"expires_at":"THEN"`},
 	{regexp.MustCompile(`(resets_at":"|resets at )[\dT:Z-]+`), "${1}THEN"},
 	{regexp.MustCompile(`\d+s ago +`), "Ns ago "},
-	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"}, // of uniq -c
-	{regexp.MustCompile(`(?m) +$`), ""},               // of a table's empty last column
+	{regexp.MustCompile(`\d\d:\d\d:\d\d( +\d\d:\d\d:\d\d| UTC \(\w+ ago\))`), "THEN"}, // of denials
+	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"},                                 // of uniq -c
+	{regexp.MustCompile(`(?m) +$`), ""},                                               // of a table's empty last column
 }
 
 const patience = 30 * time.Second

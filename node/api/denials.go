@@ -11,6 +11,10 @@ type Denials struct {
 	Denials []Denial `json:"denials"` // most denied first
 	Dropped uint64   `json:"dropped"` // denials whose rows were replaced for lack of room
 	Missing []string `json:"missing"` // members whose denials are not included
+
+	// Since is the time from which the members that responded have a record of every denial. It is at most an hour ago, and nil if one of them runs a
+	// release that does not report it.
+	Since *time.Time `json:"since,omitempty"`
 }
 
 // Denial summarizes the recent denials for one limit, key and reason.

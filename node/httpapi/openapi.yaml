@@ -561,6 +561,7 @@ components:
         denials: {type: array, items: {$ref: "#/components/schemas/Denial"}}
         dropped: {type: integer, description: Denials whose rows were replaced for lack of room.}
         missing: {type: array, items: *string, description: Members whose denials are not included.}
+        since: {type: string, format: date-time, description: "From this time on, at most an hour ago, the members that responded have a record of every denial. Absent if one of them runs an older release."}
     Denial:
       type: object
       required: [limit, key, reason, shadow, locked, count, cost, first_at, last_at]

@@ -133,7 +133,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 3}}, Limits: file.Limits})
 	d := desk{b, t, w.Machines()}
 	enter(b, "http://"+d.nodes[0].HTTP+"/")
-	d.Until("nobody is denied yet", chromium.Says("#denials-none", "No denials in the last hour."))
+	d.Until("nobody is denied yet", chromium.Says("#denials-none", "No request has been denied since"))
 	d.addBystanders()
 	d.denyTenParties()
 
@@ -141,7 +141,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	parties := []string{markupKey, "initech|eve", "parallel", "patient", "unpaid", keyHash, "zenith", "bulk", "oversize", "fraud"}
 	d.Until("the page has ten rows", `document.querySelectorAll("#denials tbody tr").length === 10`)
 	table := d.command("denials")
-	if rows := strings.Count(table, "\n") - 1; rows != len(parties) {
+	if rows := strings.Count(table, "\n") - 3; rows != len(parties) {
 		t.Errorf("the command lists %d rows:\n%s", rows, table)
 	}
 	for _, party := range parties {
@@ -152,6 +152,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	}
 	d.Until("the log leads", `document.querySelector("main > :not([hidden])").id === "denials-card"`)
 	d.Until("it has the counts of other nodes, and a sample", chromium.Says("#denials", "194")+" && "+chromium.Says("#denials", "GET api.example/orders"))
+	d.Until("rows have their first and last time", `/\d\d:\d\d:\d\d.*\d\d:\d\d:\d\d/s.test(document.querySelector("#denials tbody tr").innerText)`)
 	d.Until("limits that deny come first", `document.querySelector(".limit").dataset.limit !== "archive"`)
 	d.Until("a wait counts as a denial", chromium.Says(`[data-limit="provider"] .tiles`, "1 since start"))
 	d.Until("a chain is one balance", chromium.Says(`[data-limit="trial"] .tiles`, "1 empty"))
@@ -195,8 +196,9 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	if err := errors.Join(w.Cut(here, there), w.Cut(there, here)); err != nil {
 		t.Fatal(err)
 	}
-	d.Until("it says whose denials are missing", chromium.Says("#denials-gaps", "eu-3"))
+	d.Until("it says whose denials are missing", chromium.Says("#denials-gaps", "eu-3")+" && "+chromium.Says("#denials-note", "incomplete"))
 	d.run(`void import("/page/denials.js").then((m) => { self.gaps = m.gaps({ missing: [], dropped: 1200 }) })`)
 	d.Until("and how many were dropped", `self.gaps?.startsWith("1,200 denials") === true`)
+	d.Until("and that an older release vouches for no period", `self.gaps.includes("older release")`)
 	d.Quiet()
 }

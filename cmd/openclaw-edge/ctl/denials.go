@@ -17,7 +17,7 @@ type denialsCmd struct {
 }
 
 func (*denialsCmd) Help() string {
-	return `Lists the keys that any node has denied, the most denied first, with the cost of the last denial and a recent request. A row ends after an hour without a denial, or when its node restarts.
+	return `Lists the keys that any node has denied, the most denied first, with the cost of the last denial and a recent request. A row ends after an hour without a denial, or when its node restarts. The last line says since when the records are complete.
 
 A reason marked (shadow) means that the requests were allowed, because the limit is in shadow mode. The reason no_key counts requests without a usable key.
 Hashed keys, such as API keys, are shown as their hash.`
@@ -41,29 +41,47 @@ func (c *denialsCmd) Run(s *session) error {
 		return nil
 	}
 	if len(all.Denials) == 0 {
-		s.say("%s", c.nothingFound(len(all.Missing) > 0))
-		return nil
+		s.say("%s", c.nothingFound())
+	} else {
+		var rows [][]string
+		for _, d := range all.Denials {
+			rows = append(rows, denialRow(&d))
+		}
+		table(s.out, "COUNT|LIMIT|KEY|REASON|COST|FIRST (UTC)|LAST (UTC)|REQUEST", rows)
+		s.say("")
 	}
-	var rows [][]string
-	for _, d := range all.Denials {
-		rows = append(rows, denialRow(&d))
-	}
-	table(s.out, "COUNT|LIMIT|KEY|REASON|COST|LAST|REQUEST", rows)
 	if all.Dropped > 0 {
-		s.say("\n%d more denials of rarely denied keys were dropped for lack of room.", all.Dropped)
+		s.say("%d denials of rarely denied keys were dropped for lack of room.", all.Dropped)
 	}
+	s.say("%s", coverage(&all))
 	return nil
 }
 
-func (c *denialsCmd) nothingFound(isIncomplete bool) string {
-	text := "No denials in the last hour"
-	if isIncomplete {
-		text += " on the members that responded"
-	}
+func (c *denialsCmd) nothingFound() string {
 	if len(c.Key) == 0 {
-		return text + "."
+		return "No denial is on record."
 	}
-	return text + " for " + name(api.Redact(c.Key[0])) + `. Check the spelling: --key takes one value, or one NAME=VALUE with a name from "openclaw-edge limits".`
+	return "No denial of " + name(api.Redact(c.Key[0])) + ` is on record. --key takes one value, or one NAME=VALUE with a name from "openclaw-edge limits".`
+}
+
+// coverage says for which period and members the rows include every denial.
+func coverage(all *api.Denials) string {
+	if all.Since == nil {
+		return "The records may be incomplete: a node runs an older release, which does not say when its records begin."
+	}
+	period := timeOfDay(*all.Since) + " UTC (" + max(0, time.Since(*all.Since)).Round(time.Second).String() + " ago)"
+	if len(all.Missing) > 0 {
+		return "The records are incomplete: they cover only the members that responded, since " + period + "."
+	}
+	return "The records are complete since " + period + "."
+}
+
+// timeOfDay formats a time in UTC. It adds the date if the time could be mistaken for a more recent one.
+func timeOfDay(t time.Time) string {
+	if time.Since(t) > 12*time.Hour {
+		return t.UTC().Format(time.DateTime)
+	}
+	return t.UTC().Format(time.TimeOnly)
 }
 
 func denialRow(d *api.Denial) []string {
@@ -77,8 +95,8 @@ func denialRow(d *api.Denial) []string {
 	if d.Shadow {
 		reason += " (shadow)"
 	}
-	last := max(0, time.Since(d.LastAt)).Round(time.Second).String() + " ago"
-	return []string{strconv.FormatUint(d.Count, 10), name(d.Limit), key, reason, strconv.FormatInt(d.Cost, 10), last, requestText(d.Request)}
+	count, cost := strconv.FormatUint(d.Count, 10), strconv.FormatInt(d.Cost, 10)
+	return []string{count, name(d.Limit), key, reason, cost, timeOfDay(d.FirstAt), timeOfDay(d.LastAt), requestText(d.Request)}
 }
 
 // requestText returns a sample such as "GET api.example/orders from 203.0.113.7".

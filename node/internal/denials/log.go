@@ -21,7 +21,7 @@ type logged struct {
 // SetLogging turns the log lines on or off.
 func (s *Service) SetLogging(on bool) { s.logs.Store(on) }
 
-// Run writes the log lines and removes expired rows, once a second, until ctx ends. Logging happens here and not on the request path, because writing
+// Run writes the log lines, removes expired rows and follows the members, once a second, until ctx ends. Logging happens here and not on the request path, because writing
 // a log can block.
 func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
@@ -33,6 +33,7 @@ func (s *Service) Run(ctx context.Context) {
 			stopping = true
 		case <-tick.C:
 		}
+		s.followMembers()
 		before := dropped
 		dropped = s.cfg.Table.dropped.Load()
 		due := s.sweep(time.Now(), stopping)

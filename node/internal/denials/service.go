@@ -30,6 +30,7 @@ const (
 type Config struct {
 	Node    string
 	Table   *Table
+	Now     func() time.Time // the clock of Table.SetTime
 	Limits  func() *limit.InForce
 	Members func() []gossip.Member
 	Reaches func(node string) bool
@@ -41,10 +42,14 @@ type Config struct {
 type Service struct {
 	cfg  Config
 	logs atomic.Bool // see SetLogging
+
+	mu      sync.Mutex // guards the fields below
+	members []gossip.Member
+	began   time.Time // when this node started, or a member last left with its rows
 }
 
 // New returns a service for a node's table.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(cfg Config) *Service { return &Service{cfg: cfg, began: time.Now()} }
 
 // Cluster adds up the rows of all members that respond.
 func (s *Service) Cluster(ctx context.Context, q Query) api.Denials {
@@ -65,11 +70,45 @@ func (s *Service) Cluster(ctx context.Context, q Query) api.Denials {
 		}
 		all.Denials = append(all.Denials, one.Denials...)
 		all.Dropped += one.Dropped
+		all.Since = later(all.Since, one.Since)
 	}
 	all.Denials = addUp(all.Denials)
 	slices.SortFunc(all.Denials, mostDeniedFirst)
 	all.Denials = all.Denials[:min(len(all.Denials), q.Rows)]
 	return all
+}
+
+// later returns the later of two times, or nil if either is unknown.
+func later(a, b *time.Time) *time.Time {
+	switch {
+	case a == nil || b == nil:
+		return nil
+	case b.After(*a):
+		return new(b.UTC())
+	}
+	return a
+}
+
+// followMembers notices members that have left. It returns for how long this node has run without that happening.
+func (s *Service) followMembers() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	current := s.cfg.Members()
+	for _, was := range s.members {
+		if !slices.ContainsFunc(current, func(m gossip.Member) bool { return m.Node == was.Node }) {
+			s.began = time.Now()
+		}
+	}
+	s.members = current
+	return time.Since(s.began)
+}
+
+// recordsSince returns the time from which this node knows of no lost denial, rounded up to a second. It counts back from now, because the time of
+// day may have been corrected since the start.
+func (s *Service) recordsSince() time.Time {
+	now := s.cfg.Now().UnixMilli()
+	from := max(now-min(s.followMembers(), idleFor).Milliseconds(), min(now, s.cfg.Table.lostMS.Load()+1))
+	return time.Unix((from+999)/1000, 0).UTC()
 }
 
 // ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without Method.
@@ -112,7 +151,7 @@ func (s *Service) local(q Query) api.Denials {
 		}
 	}
 	slices.SortFunc(rows, func(a, b found) int { return mostDeniedFirst(a.Denial, b.Denial) })
-	out := api.Denials{Denials: []api.Denial{}, Dropped: s.cfg.Table.dropped.Load(), Missing: []string{}}
+	out := api.Denials{Denials: []api.Denial{}, Dropped: s.cfg.Table.dropped.Load(), Missing: []string{}, Since: new(s.recordsSince())}
 	for _, r := range rows[:min(len(rows), MaxRows)] {
 		r.Request = r.sample.read()
 		out.Denials = append(out.Denials, r.Denial)

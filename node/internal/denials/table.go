@@ -12,6 +12,8 @@ package denials
 import (
 	"hash/maphash"
 	"iter"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,8 +24,8 @@ import (
 )
 
 const (
-	maxRows = 10_000
-	ways    = 4 // rows in a set
+	maxRows    = 10_000
+	candidates = 32 // the most rows that one eviction compares
 )
 
 // Denial is one request that a limit has denied, or would have denied if it were enforced.
@@ -36,15 +38,16 @@ type Denial struct {
 	Cost   int64
 }
 
-// Table counts the denials of one node, in a set-associative table of fixed size. It is safe for concurrent use.
+// Table counts the denials of one node, in a hash table of at most maxRows rows. It is safe for concurrent use.
 type Table struct {
 	seed    maphash.Seed
 	nowMS   atomic.Int64 // see SetTime
 	dropped atomic.Uint64
-	size    atomic.Int64
-	sets    [maxRows / ways][ways]atomic.Pointer[row]
+	lostMS  atomic.Int64 // the time of the latest dropped denial
+	chains  [1 << 14]atomic.Pointer[row]
 
-	mu     sync.Mutex // guards totals, and changes of sets
+	mu     sync.Mutex // guards the fields below, and changes of chains
+	all    []*row
 	totals map[series]*atomic.Uint64
 }
 
@@ -61,6 +64,9 @@ type row struct {
 	hash    uint64
 	firstMS int64
 	total   *atomic.Uint64 // the counter of the row's series
+
+	next  atomic.Pointer[row] // in its chain; a removed row keeps it, for readers that have reached the row
+	index int                 // in Table.all
 
 	count  atomic.Uint64
 	lastMS atomic.Int64
@@ -101,15 +107,13 @@ func (t *Table) Record(d *Denial, request Request) {
 	}
 }
 
-func (t *Table) setOf(hash uint64) *[ways]atomic.Pointer[row] {
-	return &t.sets[hash%uint64(len(t.sets))]
+func (t *Table) chainOf(hash uint64) *atomic.Pointer[row] {
+	return &t.chains[hash%uint64(len(t.chains))]
 }
 
 func (t *Table) find(d *Denial, hash uint64) *row {
-	set := t.setOf(hash)
-	for i := range set {
-		r := set[i].Load()
-		if r == nil || r.hash != hash {
+	for r := t.chainOf(hash).Load(); r != nil; r = r.next.Load() {
+		if r.hash != hash {
 			continue
 		}
 		if r.rowID == (rowID{d.Limit.Name, d.Key, d.Reason, d.Shadow}) && r.of.Key == d.Limit.Key {
@@ -119,7 +123,7 @@ func (t *Table) find(d *Denial, hash uint64) *row {
 	return nil
 }
 
-// add creates the row for a denial. If its set is full, it evicts the row with the lowest count, so a flood of new keys mostly evicts other new keys.
+// add creates the row for a denial. If the table is full, it evicts another.
 func (t *Table) add(d *Denial, hash uint64) *row {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,55 +133,56 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	id := rowID{d.Limit.Name, strings.Clone(d.Key), d.Reason, d.Shadow}
 	r := &row{rowID: id, of: d.Limit, hash: hash, firstMS: t.nowMS.Load(), total: t.totalOf(series{id.limit, id.reason, id.shadow})}
 	r.lastMS.Store(r.firstMS)
-	set := t.setOf(hash)
-	weakest := &set[0]
-	for i := range set {
-		if isWeaker(set[i].Load(), weakest.Load()) {
-			weakest = &set[i]
-		}
+	if len(t.all) == maxRows {
+		evicted := t.weakRow()
+		t.dropped.Add(evicted.count.Load())
+		t.lostMS.Store(max(t.lostMS.Load(), evicted.lastMS.Load()))
+		t.unlink(evicted)
 	}
-	if replaced := weakest.Swap(r); replaced != nil {
-		t.dropped.Add(replaced.count.Load())
-	} else {
-		t.size.Add(1)
-	}
+	r.index = len(t.all)
+	t.all = append(t.all, r)
+	chain := t.chainOf(hash)
+	r.next.Store(chain.Load())
+	chain.Store(r)
 	return r
 }
 
-// isWeaker reports whether a should be evicted before b. Empty slots come first, then lower counts, then older last denials.
-func isWeaker(a, b *row) bool {
-	switch {
-	case a == nil || b == nil:
-		return b != nil
-	case a.count.Load() != b.count.Load():
-		return a.count.Load() < b.count.Load()
+// weakRow returns the row with the lowest count in a random sample, so that a flood of new keys mostly evicts other new keys. Caller holds mu.
+func (t *Table) weakRow() (weakest *row) {
+	for range candidates {
+		r := t.all[rand.IntN(len(t.all))]
+		if weakest == nil || r.count.Load() < weakest.count.Load() {
+			weakest = r
+		}
+		if weakest.count.Load() <= 1 {
+			break
+		}
 	}
-	return a.lastMS.Load() < b.lastMS.Load()
+	return weakest
 }
 
-// rows returns an iterator over all rows.
+// rows returns an iterator over the rows that the table has now.
 func (t *Table) rows() iter.Seq[*row] {
-	return func(yield func(*row) bool) {
-		if t.size.Load() == 0 {
-			return
-		}
-		for s := range t.sets {
-			for i := range ways {
-				if r := t.sets[s][i].Load(); r != nil && !yield(r) {
-					return
-				}
-			}
-		}
-	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Values(slices.Clone(t.all))
 }
 
 func (t *Table) remove(r *row) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	set := t.setOf(r.hash)
-	for i := range set {
-		if set[i].CompareAndSwap(r, nil) {
-			t.size.Add(-1)
+	t.unlink(r)
+}
+
+// unlink removes a row, unless it was already evicted. Caller holds mu.
+func (t *Table) unlink(r *row) {
+	for link := t.chainOf(r.hash); link.Load() != nil; link = &link.Load().next {
+		if link.CompareAndSwap(r, r.next.Load()) {
+			last := len(t.all) - 1
+			t.all[r.index] = t.all[last]
+			t.all[r.index].index = r.index
+			t.all = slices.Delete(t.all, last, last+1)
+			return
 		}
 	}
 }

@@ -3,7 +3,7 @@
 import * as actions from "./actions.js";
 import { ask, session } from "./api.js";
 import { confirm } from "./confirm.js";
-import { denialTable, gaps, readDenials, rowID } from "./denials.js";
+import { coverage, denialTable, gaps, readDenials, rowID } from "./denials.js";
 import { attribute, h, number, text } from "./dom.js";
 import { conditions, date, duration, exactRate, few, rate } from "./format.js";
 import { headline, shortfalls, unseen } from "./verdict.js";
@@ -141,7 +141,7 @@ function show(body, previous, shadows) {
 
 function showLog() {
   const unknown = session.role === "operator" ? "not read yet" : "shown only with the operator token";
-  text($("history-note"), !log ? unknown : log.denials.length > 0 ? "on all nodes" : "none in the last hour");
+  text($("history-note"), !log ? unknown : (log.denials.length > 0 ? "" : "none on record; ") + coverage(log));
   denialTable($("history"), log?.denials ?? [], config.limits);
   text($("history-gaps"), log ? gaps(log) : "");
 }

@@ -2,6 +2,7 @@
 
 import { ask } from "./api.js";
 import { attribute, h, number, text } from "./dom.js";
+import { timeOfDay } from "./format.js";
 import { each, keyLink } from "./views.js";
 import { ago, names, visible } from "./wrong.js";
 
@@ -27,17 +28,28 @@ export const rowID = (row) => JSON.stringify([row.limit, row.key, row.reason, ro
 // urgency orders rows: current denials, earlier ones, and then those of shadow limits.
 export const urgency = (row) => (row.shadow ? 1 : row.recent ? 3 : 2);
 
+// isComplete says whether the log has every denial since log.since.
+export const isComplete = (log) => Boolean(log?.since) && log.missing.length === 0 && !log.truncated;
+
+// coverage says for which period the log can vouch.
+export const coverage = (log) => (isComplete(log) ? `on all nodes, complete since ${timeOfDay(log.since)}` : "incomplete");
+
+// noDenials is the sentence for a log without rows.
+export const noDenials = (log) => (isComplete(log) ? `No request has been denied since ${timeOfDay(log.since)}, when the records begin.`
+  : "No denial is on record, but the records are incomplete.");
+
 // gaps says what the log lacks, or returns "".
 export const gaps = (log) => [
   log.missing.length > 0 && `The denials of ${names(log.missing)} are missing: no response, or an older release.`,
   log.dropped > 0 && `${number(log.dropped)} denials of rarely denied keys were dropped for lack of room.`,
+  !log.since && "A node runs an older release, which does not say when its records begin.",
   log.truncated && `Only the ${maxRows} most denied rows are listed.`,
 ].filter(Boolean).join(" ");
 
 // denialTable shows the most urgent rows. limits is the list of GET /v1/limits.
 export function denialTable(root, rows, limits, most = Infinity) {
   if (!root.firstChild) {
-    const titles = ["Key", "Limit", "Reason", "Denials", "Last cost", "Last", "Recent request"];
+    const titles = ["Key", "Limit", "Reason", "Denials", "Last cost", "First", "Last", "Recent request"];
     root.append(h("thead", {}, h("tr", {}, ...titles.map((title) => h("th", {}, title)))), h("tbody"));
   }
   root.hidden = rows.length === 0;
@@ -57,14 +69,16 @@ const requestText = ({ method, host, path, ip }) => visible([method, host + path
 function denial({ key, limit, reason, shadow }, terms) {
   const isShared = terms.name && !terms.keys?.length;
   const who = reason === "no_key" ? h("i", {}, "requests without a key") : isShared ? h("i", {}, "all customers") : keyLink(key, terms);
-  const tag = h("span"), count = h("td", { "data-label": "denials" }), cost = h("td", { "data-label": "cost" }), last = h("td"), request = h("td");
-  const root = h("tr", {}, h("td", {}, who), h("td", {}, limit), h("td", {}, tag, shadow ? h("small", {}, " shadow, allowed") : ""), count, cost, last, request);
+  const tag = h("span"), count = h("td", { "data-label": "denials" }), cost = h("td", { "data-label": "cost" }), request = h("td");
+  const first = h("td", { "data-label": "first" }), last = h("td", { "data-label": "last" });
+  const root = h("tr", {}, h("td", {}, who), h("td", {}, limit), h("td", {}, tag, shadow ? h("small", {}, " shadow, allowed") : ""), count, cost, first, last, request);
   return { root, show(row) {
     attribute(tag, "class", "status " + (shadow ? "turn" : row.recent ? "bad" : "note"));
     text(tag, reasonText(row, terms));
     text(count, number(row.count));
     text(cost, number(row.cost));
-    text(last, ago(row.age) + " ago");
+    text(first, timeOfDay(row.first_at, Date.now() + skew - Date.parse(row.first_at)));
+    text(last, `${timeOfDay(row.last_at)} (${ago(row.age)} ago)`);
     text(request, row.request ? requestText(row.request) : "");
   } };
 }

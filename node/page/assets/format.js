@@ -27,6 +27,9 @@ export function duration(ms) {
 
 export const date = (time) => new Date(time).toLocaleString("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
 
+// timeOfDay adds the date if the time, which is age ms ago, could be mistaken for a more recent one.
+export const timeOfDay = (time, age = 0) => (age > 12 * 3600e3 ? date(time) : new Date(time).toLocaleTimeString("en-GB", { timeZoneName: "short" }));
+
 // conditions says to which requests a limit applies, or "" if it applies to all.
 export const conditions = ({ when, unless }) =>
   [when?.length && `Applies only to: ${when.join(", or ")}.`, unless?.length && `Does not apply to: ${unless.join(", or ")}.`].filter(Boolean).join(" ");

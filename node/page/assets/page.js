@@ -3,7 +3,7 @@
 import { ask, roleOf, session, setToken } from "./api.js";
 import { confirm } from "./confirm.js";
 import * as customer from "./customer.js";
-import { denialTable, gaps, readDenials, setClock, urgency } from "./denials.js";
+import { coverage, denialTable, gaps, noDenials, readDenials, setClock, urgency } from "./denials.js";
 import { attribute, h, number, text } from "./dom.js";
 import { wrong } from "./wrong.js";
 import { each, keys, limits, members, span, stores } from "./views.js";
@@ -126,7 +126,8 @@ function show() {
 
 function showDenials() {
   const log = s.denials, rows = log?.denials ?? [];
-  const none = log ? `No denials in the last hour${log.missing.length > 0 ? " on the nodes that respond" : ""}.` : log === null ? "The denial log could not be read." : "Loading…";
+  const none = log ? noDenials(log) : log === null ? "The denial log could not be read." : "Loading…";
+  text($("denials-note"), rows.length > 0 ? coverage(log) : "");
   text($("denials-none"), rows.length > 0 ? "" : none);
   denialTable($("denials"), rows, s.terms, allDenials ? Infinity : shownDenials);
   $("denials-more").hidden = rows.length <= shownDenials;

@@ -1,5 +1,6 @@
 // The first lines of the customer page: what GET /v1/usage predicts, and what the denial log has recorded.
 
+import { isComplete, noDenials } from "./denials.js";
 import { number } from "./dom.js";
 import { ago, names, visible } from "./wrong.js";
 
@@ -32,11 +33,10 @@ export function headline({ why, limits }, log, short, strangers) {
     const stranger = `${names(strangers)} ${strangers.length > 1 ? "have" : "has"} never been seen by the limits below, or any usage has expired. Check the spelling.`;
     return ["note", [stranger, ...reasons].join(" ")];
   }
-  const isComplete = log?.missing.length === 0;
-  if (why && isComplete && !latest) reasons.push("No request has been denied in the last hour.");
+  if (why && log && !latest) reasons.push(noDenials(log));
   if (reasons.length > 0) return ["bad", reasons.join(" ")];
   if (latest?.recent) return ["note", `A request was denied ${ago(latest.age)} ago, by ${latest.limit}.${limits.length > 0 ? " The limits below allow the next one." : ""}`];
   if (limits.length === 0) return ["note", "No limit can be checked with these keys alone."];
-  if (!isComplete) return ["", "The limits below allow a request that costs 1. A more expensive one may be denied."];
+  if (!isComplete(log)) return ["", "The limits below allow a request that costs 1. A more expensive one may be denied."];
   return ["good", "The limits below allow this customer’s next request."];
 }

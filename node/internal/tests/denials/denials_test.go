@@ -254,6 +254,30 @@ func TestAFloodOfKeysDisplacesNoSteadyCustomer(t *testing.T) {
 	})
 }
 
+func TestTheRecordsBeginAfterTheLastLoss(t *testing.T) {
+	play(t, 2, func(t *testing.T, _ *memnet.Network, nodes []*harness.Operator) {
+		for _, tc := range []struct {
+			name string
+			lose func()
+		}{
+			{"a restart", func() { nodes[1].Restart() }},
+			{"a flood", func() {
+				for i := range 10_001 {
+					_, _ = nodes[1].Take("closed", fmt.Sprint("flood", i), 1)
+				}
+			}},
+		} {
+			before := time.Now().Add(-time.Second)
+			tc.lose()
+			time.Sleep(20 * time.Second)
+			all := read(nodes[0], "key=ann")
+			if all.Since == nil || all.Since.Before(before) || time.Since(*all.Since) < 10*time.Second || len(all.Missing) > 0 {
+				t.Errorf("after %s at %v, the records begin at %v, and %v are missing", tc.name, before, all.Since, all.Missing)
+			}
+		}
+	})
+}
+
 func TestARepeatedDenialAllocatesNothing(t *testing.T) {
 	play(t, 1, func(t *testing.T, _ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]

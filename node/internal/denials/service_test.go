@@ -1,0 +1,93 @@
+package denials
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+)
+
+func deny(table *Table, prefix string, keys int) {
+	l := new(limit.Limit)
+	for i := range keys {
+		table.Record(&Denial{Limit: l, Key: fmt.Sprint(prefix, i)}, Request{})
+	}
+}
+
+func TestATableDropsNothingUntilItIsFull(t *testing.T) {
+	table := NewTable(time.Now())
+	for round := range 2 { // the second round uses the room that the first has freed
+		deny(table, fmt.Sprint(round, "-"), 10_000)
+		deny(table, fmt.Sprint(round, "-"), 10_000)
+		kept := 0
+		for r := range table.rows() {
+			if r.count.Load() == 2 {
+				kept++
+			}
+			table.remove(r)
+		}
+		if kept != 10_000 || table.dropped.Load() > 0 {
+			t.Fatalf("%d of 10,000 rows have both denials, and %d denials were dropped", kept, table.dropped.Load())
+		}
+	}
+}
+
+// released is the response of release 5391c9f to Method.
+type released struct {
+	Denials []api.Denial
+	Dropped uint64
+	Missing []string
+}
+
+func serviceWith(peers ...gossip.Member) *Service {
+	return New(Config{
+		Table: NewTable(time.Now()), Now: time.Now,
+		Limits:  func() *limit.InForce { return nil },
+		Members: func() []gossip.Member { return peers },
+		Reaches: func(string) bool { return true },
+		Call: func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
+			return msgpack.Marshal(released{Denials: []api.Denial{{Key: "ann"}}})
+		},
+	})
+}
+
+func TestTheRecordsReachBackAnHourAtMost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serviceWith()
+		time.Sleep(3 * time.Hour)
+		if got := s.Cluster(t.Context(), Query{}).Since; got == nil || time.Since(*got) != time.Hour {
+			t.Errorf("at %v, the records begin at %v", time.Now(), got)
+		}
+	})
+}
+
+func TestTheRecordsBeginWhenAMemberHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serviceWith(gossip.Member{Node: "gone"})
+		time.Sleep(time.Hour)
+		s.Cluster(t.Context(), Query{})
+		s.cfg.Members = func() []gossip.Member { return nil }
+		if got := s.Cluster(t.Context(), Query{}).Since; got == nil || !got.Equal(time.Now()) {
+			t.Errorf("at %v, the records begin at %v", time.Now(), got)
+		}
+	})
+}
+
+func TestAnOlderReleaseSharesRowsButVouchesForNoPeriod(t *testing.T) {
+	s := serviceWith(gossip.Member{Node: "old", Version: 9})
+	if all := s.Cluster(t.Context(), Query{Rows: 1}); len(all.Denials) != 1 || all.Since != nil {
+		t.Errorf("got %+v, want the older member's row, and no time", all)
+	}
+	request, _ := msgpack.Marshal(Query{})
+	response, _ := s.Answer(request)
+	if err := msgpack.Unmarshal(response, new(released)); err != nil {
+		t.Error("an older member cannot read the response:", err)
+	}
+}
