@@ -112,6 +112,10 @@ type Used struct {
 	Blocked      bool    `json:"blocked,omitempty"`
 	Next         *Next   `json:"next,omitempty"` // nil for the previous window, and in an export
 
+	// Applies is "never" if the limit's conditions or exemptions exclude the customer, "sometimes" if that depends on the request, and otherwise "".
+	// Only GET /v1/usage sets it. Next describes a request to which the limit's conditions apply.
+	Applies string `json:"applies,omitempty"`
+
 	LockoutStep   int   `json:"lockout_step,omitempty"`    // the position of the last lockout in the limit's list of lockouts, counted from 1
 	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // the length of the next lockout; set only with LockoutStep
 

@@ -395,6 +395,7 @@ components:
         next_lockout_ms: *nextLockout
         blocked: *boolean
         next: *next
+        applies: {type: string, description: "never if the limit's conditions or exemptions exclude the customer, and sometimes if that depends on the request. Absent if it always applies, and in an export."}
         then: *then
     Size:
       type: object

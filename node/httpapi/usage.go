@@ -90,6 +90,7 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 	slices.SortFunc(body.Customers, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
 	var keys []view.Key
 	limits, _ := s.Limiter.Limits()
+	client := view.ClientOf(limits, p)
 	for _, l := range limits {
 		missing := func(key string) bool { return p.Value(key) == "" }
 		lacksWindow := previous && l.Previous() == nil
@@ -104,6 +105,7 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 			list = &body.Limits
 		}
 		k := s.stateOf(l, key, previous)
+		k.Narrow(client)
 		if decision.HasAddressBlock(&decision.Request{Name: l.Name, Keys: p}, l) {
 			k.Block()
 		}

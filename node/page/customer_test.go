@@ -270,3 +270,33 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("the name is text", chromium.Says("#customer-name", hostile)+` && document.images.length === 0`)
 	d.Quiet("401", "502")
 }
+
+func TestThePageBlamesOnlyLimitsThatApply(t *testing.T) {
+	b := chromium.Open(t)
+	file, _, err := config.Parse("edge.yaml", []byte(`
+limits:
+  - {name: per-ip, key: ip, capacity: 100, window: lifetime}
+  - {name: deny, key: ip, capacity: 0, when: {ip: 203.0.113.0/24}}
+  - {name: admin, key: ip, capacity: 0, when: {path: /admin}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 1}}, Limits: file.Limits})
+	d := desk{b, t, w.Machines()}
+	d.takeUntil(http.StatusOK, 0, "per-ip", "ip=198.51.100.7")
+	d.takeUntil(http.StatusTooManyRequests, 0, "deny", "ip=203.0.113.7")
+	enter(b, "http://"+d.nodes[0].HTTP+"/")
+
+	d.lookUp("ip", "198.51.100.7")
+	d.Until("the customer is fine", chromium.Says("#why.good", "ip=198.51.100.7 can make requests")+" && !"+visible(".denies"))
+	d.Until("it labels the other limits", chromium.Says(`[data-usage="deny"]`, "does not apply")+" && "+chromium.Says(`[data-usage="admin"]`, "denies some requests"))
+	d.Until("the answer comes first", `[...document.querySelectorAll("main > *")].every((e) => !e.checkVisibility() || e.offsetTop >= document.querySelector("#why").offsetTop)`)
+	d.inspect("not-applying")
+	d.lookUp("ip", "203.0.113.7")
+	d.denied("will deny requests from ip=203.0.113.7. The limit deny applies to this address")
+	d.inspect("denied-network")
+	d.takeUntil(http.StatusTooManyRequests, 0, "admin", "ip=198.51.100.7")
+	d.lookUp("ip", "198.51.100.7")
+	d.denied("some requests .* the conditions of admin")
+	d.Quiet()
+}

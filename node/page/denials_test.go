@@ -188,7 +188,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	d.lookUp("key", "plain")
 	d.Until("so does a key without a name", chromium.Says("#history", "exceeds capacity"))
 	d.lookUp("org", "zenit")
-	d.Until("it points out a typo", chromium.Says("#why", "org=zenit has never been seen"))
+	d.Until("it points out a typo", chromium.Says("#why", "org=zenit has no usage on record"))
 	d.inspect("unseen")
 
 	d.click("#close")

@@ -130,6 +130,7 @@ func standing(u *api.Used) (text string) {
 	if u.Next != nil && u.Next.Reason == api.ReasonUndecided {
 		text += ", denied because this node reaches no leader"
 	}
+	text += map[string]string{"never": ", does not apply to this customer", "sometimes": ", applies only to some requests"}[u.Applies]
 	if u.Then != "" {
 		text += ", then " + name(u.Then)
 	}

@@ -77,6 +77,36 @@ func (c *clause) matchAddress(req *Request) outcome {
 	return outcomeOf(c.networks.ContainsAddress(key.Unwrap(address)), !mayBeProxy)
 }
 
+// AppliesFrom reports whether a rule applies to some and to all requests from a network, of which nothing else is known. The network is invalid if
+// it is unknown too. It is not a method, because that would make it part of the public API.
+func AppliesFrom(r *Rule, network netip.Prefix) (some, all bool) {
+	if r == nil {
+		return true, true
+	}
+	when, unless := yes, matchNetwork(r.unless, network)
+	if r.when != nil {
+		when = matchNetwork(r.when, network)
+	}
+	return when != no && unless != yes, when == yes && unless == no
+}
+
+// matchNetwork returns the best outcome of any condition for a request of which only the client's network is known.
+func matchNetwork(conditions []condition, network netip.Prefix) (best outcome) {
+	for _, clauses := range conditions {
+		worst := yes
+		for _, c := range clauses {
+			if c.field != addressField || !network.IsValid() {
+				worst = min(worst, uncertain)
+				continue
+			}
+			covers := func(p netip.Prefix) bool { return p.Bits() <= network.Bits() && p.Overlaps(network) }
+			worst = min(worst, outcomeOf(slices.ContainsFunc(c.networks.Networks, network.Overlaps), slices.ContainsFunc(c.networks.Networks, covers)))
+		}
+		best = max(best, worst)
+	}
+	return best
+}
+
 // networksInWords describes a list of networks for an explanation. It names the first four, and counts the rest.
 func networksInWords(networks []netip.Prefix) string {
 	const most = 4

@@ -3,6 +3,7 @@
 //
 //	view.go    the state of one key in one limit
 //	why.go     the reasons for a customer's denials, in words
+//	applies.go whether a limit applies to a customer
 //	chain.go   quotas that are spent in order, as one balance
 //	limits.go  the settings of limits, and the rankings of their keys
 //
@@ -25,7 +26,8 @@ type Key struct {
 	Reserved float64        // the part of Bucket.Used that consists of unsettled reservations
 	Next     limiter.Ask    // what a request for one token would get; always about the current window
 
-	now time.Time // the time of the read; set only if an override will expire
+	applies string    // see Narrow
+	now     time.Time // the time of the read; set only if an override will expire
 }
 
 // Of returns the state of a key, given its bucket in the current window, which the caller has just read.
@@ -90,6 +92,7 @@ func (k *Key) Row() api.Used {
 // Used returns the state as an entry of GET /v1/usage.
 func (k *Key) Used() api.Used {
 	u := k.Row()
+	u.Applies = k.applies
 	if k.Bucket.Limit.IsPresent() {
 		u.Next = &api.Next{Allowed: k.Next.Allowed, Reason: decision.ReasonOf(&k.Next), RetryAfterMS: api.Millis(k.Next.RetryAfter)}
 	}

@@ -14,11 +14,12 @@ import (
 )
 
 // Why explains why requests of these customers are denied, or returns "" if all limits allow the next one. It has a sentence for each block,
-// and for each limit that is used up or denies. The first is the reason that a request to all limits would get. A chain counts as one limit.
+// and for each limit that concerns them and denies. The first is the reason that a request to all limits would get. A chain counts as one limit.
 func Why(customers []api.Customer, keys []Key) string {
 	sentences := blocks(customers)
 	namesBlock := len(sentences) > 0
-	for _, c := range denying(chainsOf(keys)) {
+	chains := slices.DeleteFunc(chainsOf(keys), func(c chain) bool { return !c.concerns() && !c[0].Next.Blocked })
+	for _, c := range denying(chains) {
 		if !c[0].Next.Blocked {
 			sentences = append(sentences, c.why())
 			continue
@@ -26,7 +27,7 @@ func Why(customers []api.Customer, keys []Key) string {
 		if !namesBlock {
 			sentences, namesBlock = append(sentences, c.why()), true
 		}
-		if b := c.balance(); b.Left == 0 && !b.Unlimited { // lifting the block would not be enough
+		if b := c.balance(); b.Left == 0 && !b.Unlimited && c.concerns() { // lifting the block would not be enough
 			sentences = append(sentences, "Nothing is left of "+c.name())
 		}
 	}
@@ -97,6 +98,8 @@ func (k *Key) why() string {
 		return fmt.Sprintf("The customer is locked out of %s for another %s%s, and has also used %s; %s", name, span(a.LockedFor), k.step(), used, k.relief())
 	case left >= crdt.Token:
 		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although only %s are used", name, used)
+	case l.Effective() == 0 && l.Conditional() && k.applies == always:
+		return fmt.Sprintf("The limit %s applies to this address and allows no requests, because its capacity is 0", name)
 	case l.InFlight:
 		return fmt.Sprintf("The concurrency limit %s is full, with %s requests running", name, used)
 	case l.Effective() == 0:
@@ -116,7 +119,7 @@ func (k *Key) scope() (text string) {
 	if len(k.Numbers.Keys) == 0 {
 		text += " (shared by all customers)"
 	}
-	if k.Numbers.Conditional() {
+	if k.applies == sometimes {
 		text += " (for requests that match its conditions)"
 	}
 	return text

@@ -120,11 +120,12 @@ function show(body, previous, shadows) {
   const rows = (list) => list.map((u) => ({ ...u, customers, topUps: latest_top_ups[u.limit] ?? [], terms: terms.get(u.limit) ?? {},
     previous: previous.find((p) => p.limit === u.limit), short: short.some((s) => s.limit === u.limit) }));
   const strangers = unseen(customers, rows([...limits, ...shadows]), denials, (limit, c) => hasKey(limit, split(c.customer)[0]));
-  const [tone, words] = headline(body, log, short, strangers);
+  const [tone, answer, ...reasons] = headline(body, log, short, strangers);
   const shadowTag = (u) => (denials.some((d) => d.shadow && d.limit === u.limit && d.recent) ? "would deny" : "shadow");
   text($("customer-name"), customers.map((c) => visible(c.customer)).join(", "));
-  text($("why"), words);
-  attribute($("why"), "class", "line " + tone);
+  text($("answer"), answer);
+  text($("reasons"), reasons.filter(Boolean).join(" "));
+  attribute($("why"), "class", "line wide " + tone);
   showLog();
   text($("read-as"), readAsSecret);
   $("read-as").hidden = !customers.some((c) => c.read_as);
@@ -149,10 +150,17 @@ function showLog() {
 // passes says whether a limit allows the customer's next request, at the cost of the last denied one.
 const passes = (u) => u.next.allowed && !u.short;
 
+// aside returns a neutral label for a limit that does not apply to the customer, or whose denial may not.
+function aside(u) {
+  if (u.blocked) return undefined;
+  if (u.applies === "never") return "does not apply";
+  return u.applies === "sometimes" && !u.next.allowed && !u.used && !u.capacity && !u.topped_up ? "denies some requests" : undefined;
+}
+
 // cards shows a balance for each chain among the rows, and then the other limits.
 function cards(root, rows, chains, own) {
   const balances = chains.map((c) => ({ ...c, parts: c.quotas.map((name) => rows.find((u) => u.limit === name)) })).filter((c) => c.parts.every(Boolean));
-  const others = rows.filter((u) => !balances.some((c) => c.parts.includes(u)));
+  const others = rows.filter((u) => !balances.some((c) => c.parts.includes(u))).map((u) => ({ turn: aside(u), ...u }));
   each(root, [...balances, ...others], (it) => it.limit ?? it.quotas.join(), (it) => (it.parts ? balance(it, own) : usage(it, own)));
 }
 
@@ -161,12 +169,12 @@ function balance({ quotas }, own) {
   const tag = h("span"), total = h("b"), wait = h("span"), list = h("div", { class: "parts" });
   const root = h("section", { "data-chain": quotas[0] }, h("h3", {}, quotas.join(" → "), tag), h("p", { class: "figures" }, total, wait), list);
   return { root, show({ parts, left, unlimited }) {
-    const [first] = parts, allowed = passes(first), funded = parts.filter((u) => u.unlimited || u.remaining > 0);
+    const [first] = parts, neutral = aside(first), allowed = neutral || passes(first), funded = parts.filter((u) => u.unlimited || u.remaining > 0);
     attribute(root, "class", "usage chain" + (allowed ? "" : " denies"));
-    attribute(tag, "class", "status " + (allowed ? "good" : "bad"));
-    text(tag, verdict(first));
+    attribute(tag, "class", "status " + (neutral ? "turn" : allowed ? "good" : "bad"));
+    text(tag, neutral ?? verdict(first));
     text(total, unlimited ? "Unlimited" : `${number(left)}${first.counts ? " " + first.counts : ""} left in total`);
-    text(wait, first.next.allowed ? "" : outlook(first));
+    text(wait, neutral || first.next.allowed ? "" : outlook(first));
     const turn = (u) => (u === funded[0] ? "spent next" : funded.includes(u) ? "spent later" : "empty");
     each(list, parts.map((u) => ({ ...u, turn: turn(u) })), (u) => u.limit, (u) => usage(u, own));
   } };
@@ -243,7 +251,7 @@ function details(u) {
   ].filter(Boolean).join("\n");
 }
 
-// usage shows one limit as a bar. A limit that all customers share has no actions. A part of a chain or a shadow limit has a turn in place of a verdict.
+// usage shows one limit as a bar. A limit that all customers share has no actions. A part of a chain, a shadow limit and a limit that does not apply have a turn in place of a verdict.
 function usage({ limit }, own) {
   let u;
   const who = () => ({

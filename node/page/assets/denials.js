@@ -32,7 +32,7 @@ export const urgency = (row) => (row.shadow ? 1 : row.recent ? 3 : 2);
 export const isComplete = (log) => Boolean(log?.since) && log.missing.length === 0 && !log.truncated;
 
 // coverage says for which period the log can vouch.
-export const coverage = (log) => (isComplete(log) ? `on all nodes, complete since ${timeOfDay(log.since)}` : "incomplete");
+export const coverage = (log) => (isComplete(log) ? `complete since ${timeOfDay(log.since)}, on all nodes` : "incomplete");
 
 // noDenials is the sentence for a log without rows.
 export const noDenials = (log) => (isComplete(log) ? `No request has been denied since ${timeOfDay(log.since)}, when the records begin.`

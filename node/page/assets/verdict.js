@@ -6,7 +6,7 @@ import { ago, names, visible } from "./wrong.js";
 
 // shortfalls returns the limits that have tokens left, but fewer than the last denied request cost.
 export function shortfalls({ limits, chains = [] }, denials) {
-  return limits.filter((u) => u.next.allowed).flatMap((u) => {
+  return limits.filter((u) => u.next.allowed && u.applies !== "never").flatMap((u) => {
     const { left, unlimited } = chains.find((c) => c.quotas[0] === u.limit) ?? { left: u.remaining, unlimited: u.unlimited };
     const row = denials.find((d) => !d.shadow && d.limit === u.limit && d.key === u.key && d.cost > left && d.reason !== "blocked");
     return row && !unlimited ? [{ limit: u.limit, left, cost: row.cost, never: row.reason === "exceeds_capacity" }] : [];
@@ -18,25 +18,35 @@ export function unseen(customers, rows, denials, hasKey) {
   const isUsed = (u) => u.used > 0 || u.topped_up > 0 || u.locked_for_ms > 0 || u.previous?.used > 0;
   return customers.filter((c) => {
     const hasAccount = [c.plan, c.blocked, c.blocked_by, c.overrides, c.changed].some(Boolean);
-    const own = rows.filter((u) => hasKey(u.limit, c));
+    const own = rows.filter((u) => hasKey(u.limit, c) && u.applies !== "never");
     return !hasAccount && own.length > 0 && !own.some(isUsed) && !denials.some((d) => hasKey(d.limit, c));
   }).map((c) => visible(c.customer));
 }
 
-// headline returns a tone and a text. It is green only if the whole denial log was read, and has nothing recent. log is null if it is unknown.
-export function headline({ why, limits }, log, short, strangers) {
+// headline returns a tone, a short answer, and the sentences that explain it. It is green only if the whole denial log was read, and has nothing
+// recent. log is null if it is unknown.
+export function headline({ customers, why, limits, shared = [] }, log, short, strangers) {
+  const who = customers.map((c) => visible(c.customer)).join(", ");
   const latest = log?.denials.filter((d) => !d.shadow).sort((a, b) => a.age - b.age)[0];
-  const reasons = short.map((s) => `The last denied request cost ${number(s.cost)}, but ${s.limit} ` +
+  const last = latest ? `The last request was denied ${ago(latest.age)} ago, by ${latest.limit}.` : "";
+  const costs = short.map((s) => `The last denied request cost ${number(s.cost)}, but ${s.limit} ` +
     (s.never ? "can never hold that much, so waiting does not help." : `has only ${number(s.left)} left.`));
-  if (why) reasons.unshift(visible(why));
-  if (strangers.length > 0) {
-    const stranger = `${names(strangers)} ${strangers.length > 1 ? "have" : "has"} never been seen by the limits below, or any usage has expired. Check the spelling.`;
-    return ["note", [stranger, ...reasons].join(" ")];
+  const spelling = strangers.length > 0 ? "Either the name is misspelled, or the customer is new or has been idle for a while." : "";
+  const unknown = `${names(strangers)} ${strangers.length > 1 ? "have" : "has"} no usage on record.`;
+  const denying = [...limits, ...shared].filter((u, _, all) => !u.next.allowed && !all.some((other) => other.then === u.limit));
+  const partial = denying.filter((u) => u.applies === "sometimes").map((u) => u.limit);
+  if (why) {
+    const isBlocked = denying.some((u) => u.blocked) || customers.some((c) => c.blocked || c.blocked_by);
+    const answer = isBlocked ? `Requests from ${who} are blocked.` : `A limit will deny ${denying.some((u) => !u.applies) ? "" : "some "}requests from ${who}.`;
+    return [spelling ? "note" : "bad", answer, visible(why), ...costs, log && !latest ? noDenials(log) : "", spelling && unknown, spelling];
   }
-  if (why && log && !latest) reasons.push(noDenials(log));
-  if (reasons.length > 0) return ["bad", reasons.join(" ")];
-  if (latest?.recent) return ["note", `A request was denied ${ago(latest.age)} ago, by ${latest.limit}.${limits.length > 0 ? " The limits below allow the next one." : ""}`];
-  if (limits.length === 0) return ["note", "No limit can be checked with these keys alone."];
-  if (!isComplete(log)) return ["", "The limits below allow a request that costs 1. A more expensive one may be denied."];
-  return ["good", "The limits below allow this customer’s next request."];
+  const caveat = partial.length > 0 ? `Only requests that match the conditions of ${names(partial)} are denied.` : "";
+  if (costs.length > 0) return ["bad", `A limit will deny large requests from ${who}.`, ...costs];
+  if (partial.includes(latest?.limit)) return ["bad", `A limit will deny some requests from ${who}.`, caveat, last];
+  if (spelling) return ["note", unknown, spelling, caveat];
+  if (latest?.recent) return ["note", `${who} was denied a moment ago.`, last, caveat || (limits.length > 0 ? "The limits below allow the next one." : "")];
+  if (limits.length === 0) return ["note", `More keys are needed to check ${who}.`, "No limit uses only the keys that you entered."];
+  const answer = `${who} can make requests.`;
+  if (!isComplete(log)) return ["", answer, "The limits below allow a request that costs 1. A more expensive one may be denied.", caveat];
+  return ["good", answer, caveat || "The limits below allow the next one.", last || noDenials(log)];
 }

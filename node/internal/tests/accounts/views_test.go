@@ -1,6 +1,8 @@
 package accounts
 
 import (
+	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +64,48 @@ func TestUsageSaysWhyRequestsAreDenied(t *testing.T) {
 
 		a.OK("POST /v1/take/all/x?cost=1000")
 		a.Want("GET /v1/usage?user=bob", `The quota all \(shared by all customers\) is used up`)
+	})
+}
+
+const conditionalLimits = `
+limits:
+  - {name: deny, key: ip, capacity: 0, when: {ip: [203.0.113.0/24, "2001:db8::/80"]}}
+  - {name: outside, key: org, capacity: 0, unless: {ip: 10.0.0.0/8}}
+  - {name: admin, key: ip, capacity: 0, when: {path: /admin, ip: 192.0.2.0/24}}
+  - {name: bots, key: global, capacity: 0, when: {header: X-Bot}}
+  - {name: daily, key: ip, capacity: 1, window: day, exempt: [10.0.0.0/8]}
+  - {name: watched, key: ip, capacity: 0, shadow: true}`
+
+func TestUsageBlamesOnlyLimitsThatApply(t *testing.T) {
+	harness.Story(t, 1, conditionalLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.OK("POST /v1/take/daily/10.0.0.9", "PUT /-/plans/ip=10.0.0.9?blocked=abuse")
+		for _, tc := range []struct{ query, applies, why string }{
+			{"ip=198.51.100.7", "admin:never bots:sometimes daily: deny:never", ""},
+			{"ip=192.0.2.7", "admin:sometimes bots:sometimes daily: deny:never", ""},
+			{"ip=2001:db8::/64", "admin:never bots:sometimes daily: deny:sometimes", ""},
+			{"ip=::ffff:203.0.113.7", "admin:never bots:sometimes daily: deny:", "The limit deny applies to this address and allows no requests, because its capacity is 0."},
+			{"org=acme", "bots:sometimes outside:sometimes", ""},
+			{"org=acme&ip=10.0.0.1", "admin:never bots:sometimes daily:never deny:never outside:never", ""},
+			{"org=acme&ip=198.51.100.7", "admin:never bots:sometimes daily: deny:never outside:", "The limit outside applies to this address and allows no requests, because its capacity is 0."},
+			{"ip=10.0.0.9", "admin:never bots:sometimes daily:never deny:never", "ip=10.0.0.9 is blocked (abuse)."},
+		} {
+			var got struct {
+				Limits, Shared []struct{ Limit, Applies string }
+				Why            string
+			}
+			if err := json.Unmarshal([]byte(a.Do("GET /v1/usage?"+tc.query, "")), &got); err != nil {
+				t.Fatal(err)
+			}
+			var rows []string
+			for _, u := range slices.Concat(got.Limits, got.Shared) {
+				rows = append(rows, u.Limit+":"+u.Applies)
+			}
+			slices.Sort(rows)
+			if applies := strings.Join(rows, " "); applies != tc.applies || got.Why != tc.why {
+				t.Errorf("%s has %s and the reason %q, want %s and %q", tc.query, applies, got.Why, tc.applies, tc.why)
+			}
+		}
 	})
 }
 

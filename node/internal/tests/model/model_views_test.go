@@ -44,10 +44,14 @@ func (w *world) compareViews(buckets []*model.Bucket) {
 			}); w.inJSON(same) != w.inJSON(got) {
 				w.failf("/v1/usage has %s\n/v1/buckets has %s", w.inJSON(u), w.inJSON(got))
 			}
-			denied := slices.ContainsFunc(slices.Concat(usage.Limits, usage.Shared), func(u api.Used) bool {
-				return !u.Next.Allowed && !follows(w.model.Config, u.Limit)
-			})
-			if denied != (usage.Why != "") {
+			var mustDeny, mayDeny bool
+			for _, u := range slices.Concat(usage.Limits, usage.Shared) {
+				if !u.Next.Allowed && !follows(w.model.Config, u.Limit) {
+					mustDeny = mustDeny || u.Blocked || u.Applies == ""
+					mayDeny = mayDeny || u.Applies == "sometimes"
+				}
+			}
+			if explained := usage.Why != ""; explained != mustDeny && (mustDeny || !mayDeny) {
 				w.failf("/v1/usage gives the reason %q for %s", usage.Why, w.inJSON(usage))
 			}
 		}
