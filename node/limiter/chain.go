@@ -24,6 +24,9 @@ type Chain struct {
 	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
 
+	// IsEstimate says that the cost is a reservation's estimate, and not usage. The result does not keep it.
+	IsEstimate bool
+
 	// ReachesStrict means that the request needs tokens from a strict quota, and permits this node to take them. A take that reaches a strict quota
 	// while the flag is false only sets the flag and takes nothing, so that the caller can forward the request to the leader.
 	ReachesStrict bool
@@ -46,6 +49,7 @@ type balances struct {
 	n      int
 	limits [crdt.MaxChain]*Limit // each quota, with the plan or override of the key's customer applied
 	levels [crdt.MaxChain]crdt.Milli
+	held   [crdt.MaxChain]crdt.Milli // the open estimates that the levels lack; see readEstimates
 }
 
 func (n *Limiter) balancesOf(a *Ask) (c balances) {
@@ -114,7 +118,7 @@ func (c *balances) deduct(key string, others []Ask) {
 			continue
 		}
 		for k := range c.n {
-			if c.limits[k].Series == other.Limit.Series && other.Cost <= c.levels[k].Whole() {
+			if c.limits[k].Series == other.Limit.Series && other.Cost <= (c.levels[k]+other.overdraft).Whole() {
 				c.levels[k] -= crdt.Milli(other.Cost) * crdt.Token
 			}
 		}
@@ -132,7 +136,7 @@ func (n *Limiter) exceedsChain(a *Ask) bool {
 			return false
 		}
 	}
-	n.conclude(a, &c)
+	ReadChain(n, a)
 	return true
 }
 
@@ -150,6 +154,13 @@ const maxSplits = 100
 // drawChains implements DrawHere for a request that includes spending chains. If a concurrent take changes a level between splitting the cost and
 // taking the shares, it splits the cost again.
 func (n *Limiter) drawChains(asks []Ask) bool {
+	for i := range asks {
+		if n.needsLock(&asks[i]) {
+			n.estimates.Lock()
+			defer n.estimates.Unlock()
+			return n.locked.drawChains(asks)
+		}
+	}
 	parts := make([]Ask, 0, crdt.MaxChain)
 	chains := make([]drawnChain, 0, 1)
 	for try := 1; ; try++ {
@@ -202,20 +213,21 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 			c.balances = n.spendableBalances(a, parts)
 		}
 		c.deduct(a.Key, parts)
-		shares, strict := c.split(max(1, a.Cost))
+		n.readEstimates(&c.balances, a)
+		shares, fits, strict := c.decide(max(1, a.Cost), a.Chain.IsEstimate)
 		switch {
 		case takesNothing:
 			parts = append(parts, *a)
 		case strict && !a.Chain.ReachesStrict && !deniedOutright(asks):
 			a.Chain.ReachesStrict = true
 			return nil, nil
-		case !c.covers(&shares): // ask the first quota for the whole cost, so that it denies and counts the request
+		case !fits: // ask the first quota for the whole cost, so that it denies and counts the request
 			parts = append(parts, *a)
 		default:
 			for k, share := range shares[:c.n] {
 				c.shares[k] = share
 				if share > 0 {
-					parts = append(parts, Ask{Key: a.Key, Decision: Decision{Limit: c.limits[k], Cost: min(share, a.Cost)}})
+					parts = append(parts, Ask{Key: a.Key, Decision: Decision{Limit: c.limits[k], Cost: min(share, a.Cost)}, overdraft: c.held[k]})
 				}
 			}
 		}
@@ -267,18 +279,29 @@ func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 
 // ReadChain sets the level, the sums and the waits of an ask from its chain. It is for use within this module.
 func ReadChain(n *Limiter, a *Ask) {
-	c := n.balancesOf(a)
+	c := n.readBalances(a)
 	n.conclude(a, &c)
+}
+
+// readBalances is balancesOf with the open estimates.
+func (n *Limiter) readBalances(a *Ask) balances {
+	if n.needsLock(a) {
+		n.estimates.Lock()
+		defer n.estimates.Unlock()
+		n = n.locked
+	}
+	c := n.balancesOf(a)
+	n.readEstimates(&c, a)
+	return c
 }
 
 // conclude sets the level, the sums, the warnings and the waits of an ask from the balances of its chain.
 func (n *Limiter) conclude(a *Ask, c *balances) {
 	a.Limit = c.limits[0]
-	a.Level = 0
+	a.Level, _ = c.remaining()
 	a.Chain = Chain{Spent: a.Chain.Spent, Overflow: a.Chain.Overflow, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
 	var resetsFirst *Limit
 	for i, l := range c.limits[:c.n] {
-		a.Level += max(0, c.levels[i])
 		a.Chain.Capacity += l.Effective()
 		a.Chain.ToppedUp += l.ToppedUp()
 		a.Chain.Unlimited = a.Chain.Unlimited || l.Unlimited
@@ -330,10 +353,18 @@ func ChargeChain(n *Limiter, a *Ask) {
 	if a.Blocked && a.Limit.Exempts(a.Key) { // Ask.Exempt is never set for a blocked customer, so check the key
 		return
 	}
+	if n.needsLock(a) {
+		n.estimates.Lock()
+		defer n.estimates.Unlock()
+		n = n.locked
+	}
 	n.charging.Lock()
 	defer n.charging.Unlock()
 	c := n.spendableBalances(a, nil)
-	shares, strict := c.split(a.Cost)
+	n.readEstimates(&c, a)
+	_, strict := c.split(a.Cost)
+	payers := c.confirmed()
+	shares, _ := payers.split(a.Cost)
 	for i, l := range c.limits[:c.n] {
 		_, a.Chain.Overflow[i] = n.adjustAt(l, a.Key, shares[i])
 	}
@@ -343,11 +374,11 @@ func ChargeChain(n *Limiter, a *Ask) {
 
 // predictChain is Predict for an ask with a chain.
 func (n *Limiter) predictChain(a *Ask) {
-	c := n.balancesOf(a)
-	shares, strict := c.split(1)
+	c := n.readBalances(a)
+	_, fits, strict := c.decide(1, false)
 	_, available := n.Coordinates()
 	a.Undecided = strict && !available
-	a.Allowed = !a.Undecided && c.covers(&shares)
+	a.Allowed = !a.Undecided && fits
 	n.conclude(a, &c)
 	if !a.Allowed {
 		a.RetryAfter = a.ResetAfter

@@ -41,7 +41,7 @@ func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 			then.levels[i] += next.Effective() - next.Withheld - (l.Effective() - l.Withheld)
 		}
 		if l.End().After(at) {
-			cost -= then.left(i)
+			cost -= then.left(i) - then.overdrawn(i).Whole()
 		} else {
 			cost -= then.limits[i].Base().Whole()
 		}
@@ -62,6 +62,9 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 	frees := func(i int, more int64) (time.Time, bool) {
 		l := c.limits[i]
 		tokens := counted[i] + more
+		if c.held[i] > 0 { // each of its tokens holds room in the chain, even if this quota is overdrawn
+			return n.freedBy(l, key, tokens)
+		}
 		if c.left(i)+tokens > l.Effective().Whole() { // no refund raises a bucket above its capacity
 			return time.Time{}, false
 		}

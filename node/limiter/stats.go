@@ -89,11 +89,16 @@ func (n *Limiter) survey(force *limit.InForce, bucket func(*store.Handle, limit.
 			owners[l.Locks.Series] = l
 		}
 	}
+	passedOn := n.passedOn(force.All)
 	n.store.Each(false, func(b *store.Handle) {
 		switch l := owners[b.Limit.Series]; {
 		case l == nil:
 		case l.Series == b.Limit.Series:
-			bucket(b, b.Limit.BalanceOf(b.Bucket, l.Reading()))
+			now := b.Limit.BalanceOf(b.Bucket, l.Reading())
+			if now.Debt > 0 {
+				now.Debt = max(0, now.Debt-passedOn[l.Series][b.Key()])
+			}
+			bucket(b, now)
 		case lockoutLeft(b) > 0 && (l.Sized() || !l.For(b.Key()).Unlimited):
 			locked(l, b.Key(), lockoutLeft(b))
 		}

@@ -16,7 +16,8 @@ type Ask struct {
 	TakenAt int64
 	Decision
 	Chain     Chain
-	hasBucket bool // DrawHere has opened one
+	hasBucket bool       // DrawHere has opened one
+	overdraft crdt.Milli // see store.Draw
 }
 
 // Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
@@ -85,7 +86,7 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 		if a.Limit.Locks != nil && a.usesBucket() {
 			a.LockedFor, _ = n.lockout(a.Limit, a.Key)
 		}
-		draws = append(draws, store.Draw{Limit: a.Limit, Key: a.Key, Wanted: a.usesBucket(), Outcome: store.Denied})
+		draws = append(draws, store.Draw{Limit: a.Limit, Key: a.Key, Wanted: a.usesBucket(), Overdraft: a.overdraft, Outcome: store.Denied})
 	}
 	n.store.OpenAll(draws)
 	ok = true

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/private"
@@ -30,8 +31,11 @@ func (s state) NewDraft() private.Draft {
 	cfg := s.r.Config
 	cfg.Writer = store.DraftWriter(cfg.Writer)
 	cfg.Journal = nil
+	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
+		return d.table.FreedBy(l, key, tokens)
+	}
+	cfg.Takes = private.LimiterOn(cfg.Takes, private.Store(cfg.Takes).WithDraft(&d.buckets), freedBy).(*limiter.Limiter)
 	d.table = New(cfg)
-	d.table.Takes = private.LimiterOn(cfg.Takes, private.Store(cfg.Takes).WithDraft(&d.buckets), d.table.FreedBy).(*limiter.Limiter)
 	d.table.draft = d
 	d.table.counts = s.r.counts
 	d.table.bounds = s.r.bounds

@@ -179,6 +179,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	for i := range asks {
 		a := &asks[i]
 		sources = append(sources, r.sourceOf(a.Limit, a.Key, now)) // before the take, so that a concurrent reset counts as later than the estimate
+		a.Chain.IsEstimate = a.IsChain() && hasPart(group, a.Limit)
 		if a.Limit.InFlight && !a.Blocked {
 			a.Cost = max(1, a.Cost)
 			a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token

@@ -203,7 +203,7 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 			a.Chain.Former = r.formerShares(rec)
 			if a.IsChain() {
 				a.Chain.Spent = r.spentBy(rec)
-				limiter.ReadChain(r.Takes, a)
+				limiter.ReadChain(r.locked, a)
 			}
 		}
 	}
@@ -296,7 +296,7 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 // have dropped a part of the cost, and older members do not understand the mark.
 func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	if a.IsChain() {
-		limiter.ChargeChain(r.Takes, a)
+		limiter.ChargeChain(r.locked, a)
 		r.noteOverflow(a)
 		return a.Cost
 	}
@@ -360,7 +360,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 	for i := range op.Asks {
 		r.read(&op.Asks[i])
 		if op.Asks[i].IsChain() {
-			limiter.ReadChain(r.Takes, &op.Asks[i])
+			limiter.ReadChain(r.locked, &op.Asks[i])
 		}
 	}
 	return parts

@@ -11,11 +11,19 @@ import (
 )
 
 // A request that spends later quotas of a chain is recorded as a head, for the first quota, and a link for each later one: see reservations.Split.
-// Clients, groups and idempotency keys refer only to the head, and the links are updated from it. A request that the first quota covers has a plain
-// record. In this file, callers hold mu.
+// Clients, groups and idempotency keys refer only to the head, and the links are updated from it. A take or charge that the first quota covers has a
+// plain record. In this file, callers hold mu.
 
 // linkID turns the ID of a head into that of a quota's link, and back.
 func linkID(id Part, limit string) Part { return xorLimit(id, "then "+limit) }
+
+// shareID returns the ID of the record that has a quota's share of a head.
+func shareID(head *reservation, limit string) Part {
+	if limit == head.Limit {
+		return head.ID
+	}
+	return linkID(head.ID, limit)
+}
 
 func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Link }
 
@@ -79,9 +87,11 @@ func (r *Reservations) hasStrictShare(rec *reservation) bool {
 	})
 }
 
-// splitOf returns how an ask was divided, as an estimate or as usage. It returns nil if the first quota has paid for all of it.
+// splitOf returns how an ask was divided, as an estimate or as usage. It returns nil if the first quota has paid for all of it, unless the
+// settlement has to be divided anyway.
 func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, made int64) *reservations.Split {
-	if a.Chain.Spent == [crdt.MaxChain]int64{a.Chain.Spent[0]} || r.isApart(a) {
+	isPlain := a.Chain.Spent == [crdt.MaxChain]int64{a.Chain.Spent[0]}
+	if r.isApart(a) || isPlain && (request != reservations.Reserve || !r.splitsByConfirmed(a.Limit)) {
 		return nil
 	}
 	split := new(reservations.Split)
@@ -96,7 +106,7 @@ func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, mad
 			split.Shares = append(split.Shares, reservations.Share{Limit: l.Name, Used: spent})
 		}
 	}
-	if split.Shares == nil { // a config edit has just removed the chain
+	if split.Shares == nil { // the estimate is 0, or a config edit has just removed the chain
 		return nil
 	}
 	return split

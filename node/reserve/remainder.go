@@ -110,7 +110,8 @@ func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 	head.limit, head.fresh = p.reservedOn, true
 	r.places[head.place].charged = !e.Apart
 	links := slices.DeleteFunc(all[1:], func(rest remainder) bool { return rest.tokens == 0 }) // a share is 0 if an overflow bucket was full
-	if len(links) == 0 {
+	awaitsDivision := e.Cost > 0 && !e.Apart && r.splitsByConfirmed(r.Takes.Find(e.Limit))
+	if len(links) == 0 && !awaitsDivision {
 		return
 	}
 	split := new(reservations.Split)

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -32,6 +33,8 @@ type Reservations struct {
 	shares shares
 	bounds bounds
 	draft  *draft // nil unless this is the table of a working copy
+
+	locked *limiter.Limiter // replaces Takes for spending chains while mu is held
 
 	mu       sync.Mutex              // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
 	byHash   map[uint64]*reservation // those that are not frozen, by prefixOf, linked by attempt
@@ -169,12 +172,16 @@ type Config struct {
 
 // New makes an empty table.
 func New(cfg Config) *Reservations {
-	return &Reservations{
+	r := &Reservations{
 		Config: cfg, bounds: defaultBounds,
 		byHash: map[uint64]*reservation{}, counts: new(counters),
 		families: make(map[family]*reservation), shares: shares{of: map[string]*limitShares{}},
 		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
+	if cfg.Takes != nil {
+		r.locked = private.UseEstimates(cfg.Takes, estimates{r}).(*limiter.Limiter)
+	}
+	return r
 }
 
 // caughtUp tells whether this node knows what the cluster knew when it started. Before that, the bucket of a reservation may be missing.

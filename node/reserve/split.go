@@ -12,8 +12,8 @@ import (
 // A settlement of a spending chain replicates only its total usage. One node then divides that among the quotas of the chain, and moves all the
 // tokens in one step. In this file, callers hold mu.
 
-// awaitsSplit reports whether the usage of a record has yet to be divided among the quotas of its spending chain. If the first quota has paid the
-// whole estimate, that is needed only when the usage exceeds what it has paid.
+// awaitsSplit reports whether the usage of a record has yet to be divided among the quotas of its spending chain. For a record without shares,
+// that is needed only when the usage exceeds what it has paid.
 func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	if rec.Split != nil {
 		return rec.AwaitsSplit()
@@ -68,6 +68,9 @@ type portion struct {
 	limit *limiter.Limit // nil if the quota is no longer in the chain
 	held  int64          // tokens of the estimate that the current bucket holds
 	past  int64          // tokens of the estimate in a bucket whose window has ended, or that was reset
+
+	ended      *limiter.Limit // see endedWindow
+	usedBefore int64          // the part of Used that counts in the ended window
 }
 
 // maySplit reports whether this node may try to divide a settlement among the quotas of its spending chain. head is the first quota's record.
@@ -94,12 +97,13 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	}
 	portions, complete := r.portionsOf(head)
 	used, _ := head.Used()
-	reachesStrict := r.divide(portions, head.Key, used)
+	reachesStrict := r.divide(head, portions, used)
 	needsLeader := reachesStrict && r.draft == nil
 	needsLinks := !complete && now <= head.ID.Deadline()
 	if needsLeader || needsLinks {
 		return false
 	}
+	isFirst := head.Split == nil || head.Split.Version == 0
 	if head.Split != nil || portions[0].Used != used {
 		split := &reservations.Split{Version: r.splitVersion(head.made())}
 		if head.Split != nil {
@@ -117,6 +121,9 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 		if rec := r.find(id); rec != nil {
 			r.pay(rec, now, true)
 		}
+	}
+	if isFirst {
+		r.moveToEndedWindows(head, portions)
 	}
 	return true
 }
@@ -164,34 +171,85 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 }
 
 // divide sets the field Used of each portion, as if the estimate were released and the actual usage were then charged to the chain. It reports
-// whether that charge reaches a strict quota. What a quota has reserved stays available, even if the quota has gone into debt since. If a window has
-// ended, the reserved shares are filled first.
-func (r *Reservations) divide(portions []portion, key string, used int64) (strict bool) {
-	if slices.ContainsFunc(portions, func(p portion) bool { return p.past > 0 }) {
+// whether that charge reaches a strict quota.
+func (r *Reservations) divide(head *reservation, portions []portion, used int64) (strict bool) {
+	byConfirmed := r.splitsByConfirmed(portions[0].limit)
+	if byConfirmed {
 		for i := range portions {
-			p := &portions[i]
-			p.Used = min(used, p.held+p.past)
-			p.held = 0
-			used -= p.Used
+			portions[i].ended = r.endedWindow(head, &portions[i])
 		}
+	}
+	hasEnded := slices.ContainsFunc(portions, func(p portion) bool { return p.ended != nil })
+	if hasEnded || slices.ContainsFunc(portions, func(p portion) bool { return p.past > 0 }) {
+		strict = r.divideEstimate(head, portions, used, hasEnded)
+	}
+	for _, p := range portions {
+		used -= p.Used
 	}
 	last := &portions[0]
 	for i := 0; i < len(portions) && portions[i].limit != nil && used > 0; i++ {
 		last = &portions[i]
-		b := r.Takes.LookAt(last.limit, key)
-		if level, overflows := private.Store(r.Takes).OverflowLevel(b.Limit, key); overflows {
-			b.Level = level
-		}
-		more := used
-		if !b.Limit.Unlimited {
-			reserved := min(last.held, last.Reserved)
-			available := (crdt.Milli(last.held)*crdt.Token + b.Level + b.Limit.Withheld).Whole()
-			more = min(used, max(reserved, available))
-		}
+		more := min(used, max(0, r.room(head, last)-last.usedNow()))
 		last.Used += more
 		used -= more
 		strict = strict || last.limit.Strict
 	}
 	last.Used += used
 	return strict
+}
+
+// divideEstimate divides the usage up to the estimate, if some of that is no longer in a current bucket. After the end of a window, the confirmed
+// usage of that window decides. After a reset or an edit, the shares of the estimate are filled in order.
+func (r *Reservations) divideEstimate(head *reservation, portions []portion, used int64, hasEnded bool) (strict bool) {
+	if hasEnded {
+		used = min(used, head.estimate().Cost)
+	}
+	for i := 0; i < len(portions) && used > 0; i++ {
+		p := &portions[i]
+		switch {
+		case p.ended != nil:
+			p.Used = min(used, r.roomIn(p.ended, head, p))
+			p.usedBefore = p.Used
+		case p.limit == nil:
+			p.Used = min(used, p.past)
+		case hasEnded:
+			p.Used = min(used, p.past+r.room(head, p))
+		case p.held > 0:
+			p.Used = min(used, p.held, r.room(head, p))
+		default:
+			p.Used = min(used, p.past)
+		}
+		used -= p.Used
+		strict = strict || hasEnded && p.limit != nil && p.limit.Strict
+	}
+	return strict
+}
+
+// usedNow returns the part of Used that counts in the quota's current bucket.
+func (p *portion) usedNow() int64 {
+	if p.ended != nil {
+		return p.Used - p.usedBefore
+	}
+	return max(0, p.Used-p.past)
+}
+
+// room returns how much of a settlement fits into a quota's current bucket. Unless the chain is split by confirmed usage, that is at least what the
+// quota has reserved, even if it has gone into debt since.
+func (r *Reservations) room(head *reservation, p *portion) int64 {
+	b := r.Takes.LookAt(p.limit, head.Key)
+	if b.Limit.Unlimited {
+		return crdt.MaxUsed
+	}
+	level, overflows := private.Store(r.Takes).OverflowLevel(b.Limit, head.Key)
+	if !overflows {
+		level = b.Level
+	}
+	if overflows || !r.splitsByConfirmed(r.Takes.Find(head.Limit)) {
+		return max((crdt.Milli(p.held)*crdt.Token + level + b.Limit.Withheld).Whole(), min(p.held, p.Reserved))
+	}
+	room := crdt.Milli(p.held)*crdt.Token + b.Limit.Base() + b.ToppedUp - b.Used
+	if used, _ := head.Used(); room.Whole() < used { // otherwise the other estimates do not matter, and summing them takes time
+		room += r.estimated(p.limit, head.Key, shareID(head, p.Limit))
+	}
+	return room.Whole()
 }

@@ -47,7 +47,7 @@ func (r *Reservations) draw(asks []limiter.Ask) bool {
 			costs[i], asks[i].Cost = asks[i].Cost, 0
 		}
 	}
-	allowed := r.Takes.DrawHere(asks)
+	allowed := r.locked.DrawHere(asks)
 	for i, cost := range costs {
 		asks[i].Cost += cost
 		r.noteOverflow(&asks[i])

@@ -178,7 +178,8 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 		return grantDecision{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
-	out := Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: min(before.Debt.Tokens(), float64(t.Tokens))}
+	debt := private.WithoutEstimates(s.Limiter, l, t.Key, before.Debt)
+	out := Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: min(debt.Tokens(), float64(t.Tokens))}
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }
 

@@ -40,6 +40,7 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/internal/startup"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -351,6 +352,12 @@ func (s *Service) Refresh(res *Result) {
 // Bucket reads one bucket, including usage that the leader of strict limits has yet to charge. A concurrency limit has no bucket, so its running
 // calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
+	b := s.bucket(l, key)
+	b.Debt = private.WithoutEstimates(s.Limiter, l, key, b.Debt)
+	return b
+}
+
+func (s *Service) bucket(l *limiter.Limit, key string) limiter.Bucket {
 	if !l.InFlight && s.Reservations != nil && s.Limiter.HasStrict() {
 		return s.unpaid().LookWithUnpaid(l, key)
 	}

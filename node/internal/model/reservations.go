@@ -97,7 +97,8 @@ func (m *Model) partOf(v Verdict) Part {
 func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
-	for j, n := range m.usageByPart(res, used) {
+	usage, before := m.usageByPart(res, used)
+	for j, n := range usage {
 		p := res.Parts[j]
 		if p.Bucket.Overflow { // usage above the estimate counts as a charge does
 			m.adjustPart(p.own(), max(0, n-p.Estimate))
@@ -108,11 +109,14 @@ func (m *Model) Settle(i int, used map[string]int64) {
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // usage up to the estimate counts in the part's own window, and the excess in the current one
 			within := min(n, p.Estimate)
+			if before[j] >= 0 {
+				within = before[j]
+			}
+			m.adjustPart(p, n-within)
 			if !res.Expired {
 				within -= p.Estimate
 			}
 			m.adjustPrevious(p, within)
-			m.adjustPart(p, max(0, n-p.Estimate))
 		case res.Expired:
 			p.late = true
 			m.adjustPart(p, n)

@@ -4,8 +4,10 @@
 package private
 
 import (
+	"sync"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/startup"
@@ -31,9 +33,26 @@ var (
 	RejectsMistakes func(limiter any) bool
 	// CheckNoAllowance returns an error if the compatibility level of a *limiter.Limiter forbids a new top-up of l for a key.
 	CheckNoAllowance func(limiter any, l *store.Limit, key string) error
+	// UseEstimates gives a *limiter.Limiter the estimates in its spending chains, before its first use. It returns a view of the limiter for callers
+	// that have locked them.
+	UseEstimates func(limiter any, e Estimates) (locked any)
+	// WithoutEstimates returns how much of a bucket's excess over its capacity is a debt.
+	WithoutEstimates func(limiter any, l *store.Limit, key string, excess crdt.Milli) crdt.Milli
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
 )
+
+// Estimates tells a limiter what open reservations hold in the quotas of spending chains. While it is locked, no reservation changes a bucket.
+type Estimates interface {
+	sync.Locker
+	// MayHold reports whether a key has estimates in the chain that starts at first, and that chain is split by confirmed usage. It needs no lock.
+	MayHold(first *store.Limit, key string) bool
+	// Held returns the estimates in one quota. The caller holds the lock.
+	Held(l *store.Limit, key string) crdt.Milli
+	// Reserved returns the estimates of the open reservations on a bucket, and Keys the keys that may have some. Neither needs the lock.
+	Reserved(l *store.Limit, key string) crdt.Milli
+	Keys(l *store.Limit) []string
+}
 
 // OpRenew is the limiter.OpKind of a renewal. The operation holds the reservation's ID and TTL, and the Cost of each ask is the usage of one limit.
 const OpRenew = 7

@@ -107,6 +107,8 @@ type Draw struct {
 	Shared  bool    // set by OpenAll if Key is that of an overflow bucket
 	Outcome Outcome // what CloseAll counts
 
+	Overdraft crdt.Milli // how far below zero the take may bring the bucket
+
 	changed dirty
 	hash    uint64
 	row     row
@@ -199,7 +201,12 @@ func (d *Draw) Level() crdt.Milli { return d.row.LevelAt(&d.Limit.Definition, d.
 // Take takes from an open draw at reading r, sets its Outcome, and returns what is left.
 func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli) {
 	d.before = d.row.BeforeTake()
-	left, d.Outcome, d.changed = s.take(d.row, d.Limit, r, want)
+	l := d.Limit
+	if d.Overdraft > 0 {
+		l = new(*l)
+		l.Early += d.Overdraft
+	}
+	left, d.Outcome, d.changed = s.take(d.row, l, r, want)
 	return left
 }
 

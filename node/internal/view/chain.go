@@ -47,6 +47,9 @@ func (c chain) balance() (b api.Chain) {
 		b.Left += max(0, k.Bucket.Level.Whole())
 		b.Unlimited = b.Unlimited || k.Numbers.Unlimited
 	}
+	if next := &c[0].Next; next.Chain.Summed { // it also lacks the estimates that no longer fit into their quotas
+		b.Left = min(b.Left, next.Level.Whole())
+	}
 	return b
 }
 
@@ -60,10 +63,11 @@ func (c chain) why() string {
 	}
 	name := c.name()
 	left := func(k *Key) float64 { return (k.Numbers.Effective() - k.Bucket.Used).Tokens() }
+	isOverdrawn := slices.ContainsFunc(c, func(k *Key) bool { return left(k) < 0 && k.Reserved > 0 })
 	switch {
 	case first.Next.Undecided:
 		return fmt.Sprintf("The balance of %s needs a strict quota, and this node reaches no leader", name)
-	case slices.ContainsFunc(c, func(k *Key) bool { return left(k) >= 1 }):
+	case !isOverdrawn && slices.ContainsFunc(c, func(k *Key) bool { return left(k) >= 1 }):
 		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although a balance is left", name)
 	case slices.ContainsFunc(c, func(k *Key) bool { return left(k)+k.Reserved >= 1 }):
 		return fmt.Sprintf("Open reservations hold the rest of %s; requests are allowed when enough of them are settled or expire", name)

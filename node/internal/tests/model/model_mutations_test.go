@@ -113,9 +113,11 @@ var mutations = []mutation{
 	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
 	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
-	{"count no debt in a chain", "limiter/chain.go", "a.Level += max(0, c.levels[i])", "a.Level += c.levels[i]"},
+	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
 	{"release the estimate of a chain", "reserve/split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
 	{"fill the reserved shares of a chain first", "reserve/split.go", "return p.past > 0", "return false"},
+	{"split the takes of a chain by confirmed usage", "limiter/chainestimates.go", "c.levels[i] + c.held[i]", "c.levels[i]"},
+	{"split the settlements of a chain by confirmed usage", "reserve/split.go", "room.Whole() < used {", "used < 0 {"},
 	{"wait for an override in a chain", "limiter/chainwait.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
 	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
 }

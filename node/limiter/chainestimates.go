@@ -1,0 +1,102 @@
+package limiter
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/private"
+)
+
+// An open estimate holds room in a whole spending chain, but does not decide which quota pays for other usage. So usage is split by what confirmed
+// usage has left of each quota, and can overdraw a quota by the estimates in it.
+
+func init() {
+	private.UseEstimates = func(limiter any, e private.Estimates) any {
+		n := limiter.(*Limiter)
+		n.estimates = e
+		n.locked = &Limiter{shared: n.shared, store: n.store, freedBy: n.freedBy, estimates: e}
+		return n.locked
+	}
+	private.WithoutEstimates = func(limiter any, l *Limit, key string, excess crdt.Milli) crdt.Milli {
+		n := limiter.(*Limiter)
+		if excess == 0 || !n.mayPassOn(l) {
+			return excess
+		}
+		return max(0, excess-n.estimates.Reserved(l, key))
+	}
+}
+
+// mayPassOn reports whether a later quota pays for the estimates that no longer fit into l, so that they are no debt.
+func (n *Limiter) mayPassOn(l *Limit) bool { return l.Then != "" && n.estimates != nil }
+
+// passedOn returns those estimates by series and key, for a walk over the buckets, which cannot look them up under a shard's lock.
+func (n *Limiter) passedOn(limits []*Limit) map[uint32]map[string]crdt.Milli {
+	all := map[uint32]map[string]crdt.Milli{}
+	for _, l := range limits {
+		if !n.mayPassOn(l) {
+			continue
+		}
+		all[l.Series] = map[string]crdt.Milli{}
+		for _, key := range n.estimates.Keys(l) {
+			all[l.Series][key] = n.estimates.Reserved(l, key)
+		}
+	}
+	return all
+}
+
+// needsLock reports whether the caller must lock n.estimates and continue with n.locked, so that an ask's buckets and estimates match.
+func (n *Limiter) needsLock(a *Ask) bool {
+	return n.locked != nil && a.IsChain() && n.estimates.MayHold(a.Limit, a.Key)
+}
+
+// readEstimates fills in c.held. It skips quotas that cover the cost anyway, because the work grows with the number of open reservations.
+func (n *Limiter) readEstimates(c *balances, a *Ask) {
+	isLocked := n.estimates != nil && n.locked == nil
+	if !isLocked || !n.estimates.MayHold(a.Limit, a.Key) {
+		return
+	}
+	for i, l := range c.limits[:c.n] {
+		if c.levels[i].Whole() < max(1, a.Cost) || l.Expires() {
+			c.held[i] = n.estimates.Held(l, a.Key)
+		}
+	}
+}
+
+// confirmed returns the balances as they would be without open estimates.
+func (c *balances) confirmed() balances {
+	without := balances{n: c.n, limits: c.limits}
+	for i := range c.n {
+		without.levels[i] = c.levels[i] + c.held[i]
+	}
+	return without
+}
+
+// overdrawn returns how much of the estimates in quota i no longer fits there. That much needs room in the other quotas.
+func (c *balances) overdrawn(i int) crdt.Milli { return min(c.held[i], max(0, -c.levels[i])) }
+
+// remaining returns what confirmed usage has left of all quotas, minus all estimates, and how much of that is overdrawn.
+func (c *balances) remaining() (left, overdrawn crdt.Milli) {
+	for i := range c.n {
+		left += max(0, c.levels[i])
+		overdrawn += c.overdrawn(i)
+	}
+	return max(0, left-overdrawn), overdrawn
+}
+
+// decide splits a cost, and reports whether the chain allows it, and whether only the leader of strict limits can tell. An estimate is placed
+// where tokens are left, and usage where confirmed usage has left some.
+func (c *balances) decide(cost int64, isEstimate bool) (shares [crdt.MaxChain]int64, fits, strict bool) {
+	shares, strict = c.split(cost)
+	left, overdrawn := c.remaining()
+	isUnlimited := slices.ContainsFunc(c.limits[:c.n], func(l *Limit) bool { return l.Unlimited })
+	if c.held != [crdt.MaxChain]crdt.Milli{} && left.Whole() < cost && !isUnlimited {
+		_, strict = c.split(cost + overdrawn.Whole())
+		return shares, false, strict
+	}
+	if isEstimate {
+		return shares, c.covers(&shares), strict
+	}
+	payers := c.confirmed()
+	shares, _ = payers.split(cost)
+	return shares, payers.covers(&shares), strict
+}
