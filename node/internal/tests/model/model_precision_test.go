@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -99,17 +100,28 @@ func (s *summary) check(t *testing.T, leastReached map[model.Feature]int) {
 }
 
 func TestTolerancesCiteTheManual(t *testing.T) {
-	for name, id := range model.Citations {
-		page, entry := "guarantees-and-limitations.md", "- **"+id+". "
-		if strings.HasPrefix(id, "D") {
-			page, entry = "known-defects.md", "| "+id+" |"
-		}
-		text, err := os.ReadFile(filepath.Join(nodeDir, "../cmd/openclaw-edge/docs/reference", page))
+	read := func(path string) string {
+		text, err := os.ReadFile(filepath.Join(nodeDir, "..", path))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := strings.Count(string(text), "\n"+entry); n != 1 {
-			t.Errorf("%s has %d entries with the ID %s; if that is fixed, remove the tolerance %s", page, n, id, name)
+		return string(text)
+	}
+	limitations := read("cmd/openclaw-edge/docs/reference/guarantees-and-limitations.md")
+	defects := read("cmd/openclaw-edge/docs/reference/known-defects.md")
+	// The rare defects are in the sections that the page links to.
+	for _, link := range regexp.MustCompile(`\(\.\./\.\./\.\./\.\./([\w/]+/DESIGN\.md)#limits\)`).FindAllStringSubmatch(defects, -1) {
+		_, section, _ := strings.Cut(read(link[1]), "\n## Limits\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		defects += section
+	}
+	for name, id := range model.Citations {
+		where, text, entry := "guarantees-and-limitations.md", limitations, "- **"+id+". "
+		if strings.HasPrefix(id, "D") {
+			where, text, entry = "known-defects.md and the sections that it links to", defects, "| "+id+" |"
+		}
+		if n := strings.Count(text, "\n"+entry); n != 1 {
+			t.Errorf("%d entries with the ID %s in %s; if that is fixed, remove the tolerance %s", n, id, where, name)
 		}
 	}
 }
