@@ -1,0 +1,35 @@
+package reserve
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+func TestSplitsByConfirmedUsageWaitForAllMembers(t *testing.T) {
+	for version, wantCredits := range map[int]crdt.Milli{confirmedSplitsSince - 1: 50, confirmedSplitsSince: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			n := quietNode(t, 1, "1/h", 10, func(c *limiter.Config) {
+				c.Limits = []crdt.Definition{
+					{Name: "bench", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10, Then: "credits"},
+					{Name: "credits", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10},
+				}
+			})
+			n.Begin()
+			n.clock.Tick(time.Now(), &gossip.View{Self: "edge-1", Roster: 1, Members: []gossip.Member{{Node: "edge-1"}}}) // gives it a majority
+			n.Limiter.Tick(true)
+			n.Reservations.View = func() *gossip.View {
+				return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: version}}}
+			}
+			mustReserve(t, n, "ann", 80, time.Minute)
+			mustSettle(t, n, mustReserve(t, n, "ann", 80, time.Minute).ID, 70)
+			if got := n.LookAt(n.Find("credits"), "ann").Used; got != wantCredits*crdt.Token {
+				t.Errorf("with a member of version %d, credits have paid %d millitokens, want %d tokens", version, got, wantCredits)
+			}
+		})
+	}
+}
