@@ -14,11 +14,12 @@ import (
 
 // mistakesAtStart returns what puts the file on trial (see package agreement). saved holds the limits of the previous run, and may be nil.
 func (n *Node) mistakesAtStart(saved *crdt.Set) []mistake.Mistake {
-	if !n.rejectsMistakes() || saved == nil {
-		return n.cfg.Mistakes
-	}
 	removed := []mistake.Mistake{mistake.RemovedPlan(cmp.Or(n.cfg.File, "Config.Limits"))}
-	if mistake.Check(removed, mistake.Working{Set: saved}, n.InForce().Set) == nil {
+	mayRemovePlan := len(n.cfg.Join) > 0 || n.cfg.Voters > 1 // without saved limits, only the peers can tell
+	if saved != nil {
+		mayRemovePlan = mistake.Check(removed, mistake.Working{Set: saved}, n.InForce().Set) != nil
+	}
+	if !n.rejectsMistakes() || !mayRemovePlan {
 		return n.cfg.Mistakes
 	}
 	return slices.Concat(n.cfg.Mistakes, removed)

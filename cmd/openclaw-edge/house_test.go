@@ -63,7 +63,7 @@ var layers = map[string][]string{
 	"node/internal/decision":     {"node/internal/audit", "node/internal/denials", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/private", "node/internal/ratetext", "node/internal/startup"},
 	"node/internal/store":        {"node/internal/counter", "crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
 	"node/internal/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/ledger", "node/internal/strict/...", "node/plan"},
-	"node/internal/view":         {"crdt", "node/internal/key", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
+	"node/internal/view":         {"crdt", "node/internal/key", "node/internal/match", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":      {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":       {"crdt/..."},
 	"node/internal/account":      {"node/internal/counter", "node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/internal/private", "node/limit", "node/limiter", "node/plan", "node/reserve"},

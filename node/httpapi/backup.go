@@ -3,12 +3,10 @@ package httpapi
 import (
 	"io"
 	"net/http"
-	"slices"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/backup"
 	"github.com/openclaw/edge/node/internal/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // backup handles GET /-/backup.
@@ -43,13 +41,10 @@ func (s *API) restore(w http.ResponseWriter, r *http.Request, rest string) (int,
 var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Detail: "this cluster already has usage or customers, and merging a backup with them " +
 	"can cancel newer usage or count some twice; nothing was changed; restore into an empty cluster, or add --merge (over HTTP, ?merge=true)"}
 
-// hasData reports whether the node holds a customer, a top-up or a bucket. A bucket without usage counts too, as it may record a reset.
+// hasData reports whether the node holds a customer, a top-up or a bucket that was used.
 func (s *API) hasData() bool {
-	hasBuckets := func(l *limiter.Limit) bool {
-		return l.Held.Load() > 0 || l.Previous() != nil && l.Previous().Held.Load() > 0
-	}
 	records := s.Customers.Len()
-	return records.Customers+records.Grants > 0 || slices.ContainsFunc(s.Limiter.InForce().All, hasBuckets)
+	return records.Customers+records.Grants > 0 || private.HasUsage(s.Limiter)
 }
 
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {

@@ -6,6 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // The Limiter carries the node's compatibility level, because it is the one part that all front ends share.
@@ -13,6 +14,10 @@ func init() {
 	private.SetRejectsMistakes = func(n any, rejects func() bool) { n.(*Limiter).level2 = rejects }
 	private.RejectsMistakes = func(n any) bool { return n.(*Limiter).rejectsMistakes() }
 	private.CheckNoAllowance = func(n any, l *Limit, key string) error { return n.(*Limiter).checkNoAllowance(l, key) }
+	private.HasUsage = func(n any) (used bool) {
+		n.(*Limiter).store.Each(false, func(b *store.Handle) { used = used || len(b.Slots()) > 0 })
+		return used
+	}
 }
 
 func (n *Limiter) rejectsMistakes() bool { return n.level2 != nil && n.level2() }

@@ -78,7 +78,7 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 		b := s.Limiter.LookAt(a.Limit, a.Key)
 		prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0
 		if !prepaid || a.Limit.Name == req.Name {
-			if err := s.checkReset(req, a, prepaid); err != nil {
+			if err := s.checkReset(req, a, &b); err != nil {
 				return err
 			}
 			cleared = append(cleared, a)
@@ -108,7 +108,9 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 }
 
 // checkReset returns an error if the compatibility level forbids clearing the usage of an ask.
-func (s *Service) checkReset(req *Request, a limiter.Ask, prepaid bool) error {
+func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) error {
+	hasAllowance := b.Limit.Base() > 0 && !b.Limit.Unlimited
+	prepaid := b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance && a.Limit.Name == req.Name
 	switch {
 	case a.Limit.Window == crdt.NoWindow || !private.RejectsMistakes(s.Limiter):
 		return nil

@@ -31,6 +31,8 @@ var (
 	SetRejectsMistakes func(limiter any, rejects func() bool)
 	// RejectsMistakes reports whether the node of a *limiter.Limiter runs at compatibility level 2 or higher.
 	RejectsMistakes func(limiter any) bool
+	// HasUsage reports whether a *limiter.Limiter has a bucket that was used, even if it has been reset since. A denied take uses none.
+	HasUsage func(limiter any) bool
 	// CheckNoAllowance returns an error if the compatibility level of a *limiter.Limiter forbids a new top-up of l for a key.
 	CheckNoAllowance func(limiter any, l *store.Limit, key string) error
 	// UseEstimates gives a *limiter.Limiter the estimates in its spending chains, before its first use. It returns a view of the limiter for callers

@@ -12,7 +12,7 @@ config:
     - {name: per-ip, key: {ip: true}, capacity: 300, refill_rate: 30}
     - {name: per-user, key: {header: X-User-ID}, capacity: 100, refill_rate: 10}
   # trusted_proxies: [10.0.0.0/8]   # behind an Ingress, set this to the pod network, or all clients share one bucket
-  # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/", audience: api}   # for claims; see also secret and files
+  # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; add audience, and see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
     # voters: 3   # the number of pods in all regions; default at compatibility level 2: replicas. Images up to 5391c9f reject it

@@ -48,6 +48,12 @@ func restore(query string) step {
 	}
 }
 
+// denied is a step whose take is denied, although it creates a bucket.
+func denied(o *harness.Operator) string {
+	o.Want("POST /v1/take/all?org=acme", "^429")
+	return "200 "
+}
+
 // withLevels starts one node for each compatibility level.
 func withLevels(t *testing.T, levels []int, play func(nodes []*harness.Operator)) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -56,6 +62,7 @@ func withLevels(t *testing.T, levels []int, play func(nodes []*harness.Operator)
 		machines := harness.StartCluster(t, net, len(levels), func(c *config.Config) {
 			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, leveledLimits))
 			c.CompatibilityLevel = levels[started]
+			c.Voters = len(levels)
 			started++
 		})
 		defer harness.StopAll(machines...)
@@ -112,6 +119,7 @@ func TestLevel2RejectsMistakenOperations(t *testing.T) {
 		{"revocation of an earlier top-up", []step{gift}, send("DELETE /v1/topup/monthly/acme?id=gift-1"), `"revoked":true`, ""},
 
 		{"reset of credits", []step{buy, spend}, send("POST /v1/reset/credits/acme"), `"restored_top_ups":40`, revokeInstead},
+		{"reset of credits while they are unlimited", []step{buy, spend, override(`"unlimited"`)}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
 		{"reset of credits with a key", []step{buy, spend}, invoice, `"cleared":40`, revokeInstead},
 		{"reset of credits in Go", []step{buy, spend}, embedded(func(o *harness.Operator) error { return o.Reset("credits", "acme") }), "", revokeInstead},
 		{"retry of an earlier reset", []step{buy, spend, invoice, spend}, invoice, `"tokens":10,.*"cleared":40.*"again":true`, ""},
@@ -133,6 +141,8 @@ func TestLevel2RejectsMistakenOperations(t *testing.T) {
 		{"restore over a top-up", []step{send("POST /v1/topup/daily/acme?tokens=5")}, restore(""), "", addMerge},
 		{"restore over yesterday's usage", []step{useDaily, nextDay}, restore(""), "", addMerge},
 		{"restore with merge", []step{useDaily}, restore("?merge=true"), `"buckets":1`, ""},
+		{"restore over a reset", []step{useDaily, send("POST /v1/reset/daily/acme")}, restore(""), "", addMerge},
+		{"restore after a denied take", []step{denied}, restore(""), "", ""},
 		{"restore into an empty cluster", []step{send("GET /v1/buckets/credits/acme")}, restore(""), "", ""},
 
 		{"block with host bits", nil, blockWide, `"ip=192.0.0.0/2"`, "^400 .*correct the length, or write 192.0.0.0/2"},

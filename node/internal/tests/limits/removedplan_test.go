@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest"
 )
 
 // These files have compatibility level 2, and lack the plan pro or the plan team of withUnusedPlan.
@@ -60,5 +61,21 @@ func TestLevel2KeepsTheSavedPlansUntilAReloadOrAPeerReplacesThem(t *testing.T) {
 		raised := strings.Replace(withoutTeam, "50000", "60000", 1)
 		c.restartAll(3, raised, useLevel2)
 		c.expect(3, 60000)
+	})
+}
+
+func TestLevel2KeepsThePlansOfItsPeersOnANewDisk(t *testing.T) {
+	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
+		last := c.nodes[2]
+		startEmpty := func(yaml string) {
+			stopForFile(last, 2, yaml)
+			useLevel2(last)
+			last.Config.DataDir = nodetest.Disk(t)
+			last.Start()
+		}
+		startEmpty(withoutPro)
+		c.expect(1, 50000)
+		startEmpty(strings.Replace(withUnusedPlan, "50000", "60000", 1))
+		c.expect(2, 60000)
 	})
 }
