@@ -80,25 +80,24 @@ func (c *customer) send(request string, id ...string) reply {
 	return reply{}
 }
 
-// request sends a take, reservation or charge, and returns the shares that the ledger expects.
-func (c *customer) request(operation, parameters string) (shares amounts, id string) {
-	cost := 1 + c.random.Int64N(c.maxCost)
-	shares, fits := c.split(cost, amounts{})
-	allowed := fits || operation == "charge"
+// request sends a take, reservation or charge, and returns its cost, or 0 if the ledger expects a denial.
+func (c *customer) request(operation, parameters string) (cost int64, id string) {
+	cost = 1 + c.random.Int64N(c.maxCost)
+	allowed := c.fits(cost) || operation == "charge"
 	r := c.send(fmt.Sprintf("POST /v1/%s/trial?org=%s&cost=%d&idempotency_key=%s%s", operation, c.name, cost, c.newKey(), parameters))
 	if allowed == (r.status == http.StatusTooManyRequests) {
 		c.failf("status %d, but the ledger says allowed=%v", r.status, allowed)
 	}
 	if !allowed {
 		c.y.count("denials")
-		return amounts{}, ""
+		return 0, ""
 	}
-	return shares, r.ID
+	return cost, r.ID
 }
 
 func (c *customer) use() {
-	shares, _ := c.request([]string{"take", "take", "take", "charge"}[c.random.IntN(4)], "")
-	c.spend(shares)
+	cost, _ := c.request([]string{"take", "take", "take", "charge"}[c.random.IntN(4)], "")
+	c.spend(cost)
 }
 
 func (c *customer) beginCall() {
@@ -114,9 +113,8 @@ func (c *customer) endCall() {
 	}
 	used := c.random.Int64N(c.maxCost)
 	c.send(fmt.Sprintf("POST /v1/settle/%s?used=%d", c.call, used))
-	shares, _ := c.split(used, c.held)
-	c.spend(shares)
-	c.held, c.call = amounts{}, ""
+	c.spend(used)
+	c.held, c.call = 0, ""
 }
 
 // shop sometimes changes the plan or buys a pack.
@@ -168,7 +166,7 @@ func (c *customer) meetFault() {
 	if c.used[overage] > 0 {
 		c.y.count("invoices with overage")
 	}
-	if c.held[overage] > 0 {
+	if c.held > c.left(trial)+c.left(allowance)+c.left(prepaid) {
 		c.y.count("invoices during a call in overage")
 	}
 	c.reset(overage)

@@ -58,9 +58,10 @@ func (p *priceList) planNames() []string { return append(slices.Sorted(maps.Keys
 
 // ledger computes one customer's balances. It takes no number from a response.
 type ledger struct {
-	prices             *priceList
-	plan               string
-	bought, used, held amounts // held is the estimate of the running call
+	prices       *priceList
+	plan         string
+	bought, used amounts
+	held         int64 // the estimate of the running call
 }
 
 func (l *ledger) left(quota int) int64 {
@@ -68,23 +69,22 @@ func (l *ledger) left(quota int) int64 {
 	if !ok {
 		capacity = l.prices.Limits[quota].Capacity
 	}
-	return max(0, capacity+l.bought[quota]-l.used[quota]-l.held[quota])
+	return max(0, capacity+l.bought[quota]-l.used[quota])
 }
 
-// split divides the cost of a call that already holds some tokens. What does not fit is overage.
-func (l *ledger) split(cost int64, held amounts) (shares amounts, fits bool) {
-	for quota := range shares {
-		shares[quota] = min(cost, held[quota]+l.left(quota))
-		cost -= shares[quota]
-	}
-	shares[overage] += cost
-	return shares, cost == 0
+// fits reports whether there is room for a cost beside the running call.
+func (l *ledger) fits(cost int64) bool {
+	return cost+l.held <= l.left(trial)+l.left(allowance)+l.left(prepaid)+l.left(overage)
 }
 
-func (l *ledger) spend(shares amounts) {
-	for quota, share := range shares {
+// spend charges the quotas in order. What does not fit is overage.
+func (l *ledger) spend(cost int64) {
+	for quota := range l.used {
+		share := min(cost, l.left(quota))
 		l.used[quota] += share
+		cost -= share
 	}
+	l.used[overage] += cost
 }
 
 func (l *ledger) isLow() bool {
