@@ -29,8 +29,8 @@ var assets embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// unsent matches the comment lines and the indentation of a script. Leaving them out keeps the page small and its line numbers right.
-var unsent = regexp.MustCompile(`(?m)^[ \t]*(// .*)?`)
+// unsent matches the comments and the indentation of a script. Leaving them out keeps the page small and its line numbers right.
+var unsent = regexp.MustCompile(`(?m)^[ \t]*(?:// .*)?|([;{,]) // .*`)
 
 // Serve answers with a file. If there is none of this name, it tells false, and writes nothing.
 func Serve(w http.ResponseWriter, file string) bool {
@@ -39,7 +39,7 @@ func Serve(w http.ResponseWriter, file string) bool {
 		return false
 	}
 	if path.Ext(file) == ".js" {
-		body = unsent.ReplaceAll(body, nil)
+		body = unsent.ReplaceAll(body, []byte("$1"))
 	}
 	h := w.Header()
 	h.Set("Content-Type", mime.TypeByExtension(path.Ext(file)))
