@@ -186,7 +186,8 @@ func (m *Model) divide(parts []Part, expired bool, used int64) (usage, before []
 // isInPrevious reports whether a part was reserved in the window before the current one, and that window is kept.
 func (m *Model) isInPrevious(p Part) bool {
 	l := m.Config.Limit(p.Bucket.Limit)
-	if l == nil || !l.KeepsPrevious() || p.Bucket.Overflow || p.cleared && p.Estimate > 0 {
+	wasReset := p.cleared && p.Estimate > 0
+	if l == nil || !l.KeepsPrevious() || p.Bucket.Overflow || wasReset {
 		return false
 	}
 	return m.WindowEnded(p) && l.shows(p.counted, m.Now)
