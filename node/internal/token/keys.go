@@ -23,10 +23,9 @@ const (
 
 // state is a snapshot of the jwt config and its keys. It is immutable, except for the contents of its cache.
 type state struct {
-	cfg       *config.JWT
-	carrier   Carrier
-	hasScheme bool // the carrier's value starts with an authentication scheme, such as Bearer
-	needs     []string
+	cfg     *config.JWT
+	carrier Carrier
+	needs   []string
 
 	fetched  fetched
 	fromFile []jwks.Key
@@ -42,7 +41,7 @@ func newState(cfg *config.JWT) state {
 		attribute = api.AttrHeader + strings.ToLower(carrier.Header)
 	}
 	needs := []string{attribute, api.AttrPeer, api.AttrHeader + "x-forwarded-for"}
-	return state{cfg: cfg, carrier: carrier, hasScheme: carrier.Header == "Authorization", needs: needs}
+	return state{cfg: cfg, carrier: carrier, needs: needs}
 }
 
 // Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads files, but does not contact the issuer.

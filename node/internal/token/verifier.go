@@ -113,16 +113,15 @@ func (v *Verifier) verify(s *state, values []string, client func() netip.Addr) T
 	return Token{Valid, known}
 }
 
-// find extracts the token from a header or cookie value, and returns it with its cache entry, or nil. It first tries the usual "Bearer " prefix,
-// because scanning a token for white space takes longer than the rest of a check.
+// find extracts the token from a header or cookie value, and returns it with its cache entry, or nil. Any value may start with a scheme, because
+// proxies and applications copy Authorization to other places, and a token has no white space. find first tries the usual "Bearer " prefix, because
+// scanning a token for white space takes longer than the rest of a check.
 func (s *state) find(value string) (text string, known *claims) {
-	if s.hasScheme {
-		text = strings.TrimPrefix(value, "Bearer ")
-		if known = s.cache.get(text); known != nil {
-			return text, known
-		}
+	text = strings.TrimPrefix(value, "Bearer ")
+	if known = s.cache.get(text); known != nil {
+		return text, known
 	}
-	text = key.Credentials(s.carrier.Header, value)
+	text = key.Credentials("Authorization", value)
 	return text, s.cache.get(text)
 }
 

@@ -78,6 +78,21 @@ func TestOnlyAValidTokenHasClaims(t *testing.T) {
 	})
 }
 
+func TestAnyCarrierMayHaveAScheme(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		header, cookie := urlConfig(), urlConfig()
+		header.Header, cookie.Cookie = "X-Client-Authorization", "session"
+		for _, cfg := range []*config.JWT{header, cookie} {
+			f.restart(cfg)
+			for _, scheme := range []string{"", "Bearer ", "bearer  ", "DPoP "} {
+				if got := f.Verify([]string{scheme + f.key.Sign(t, nil)}, visitor); got.Result != Valid {
+					t.Errorf("%q in %s%s: %v", scheme, cfg.Header, cfg.Cookie, got.Result)
+				}
+			}
+		}
+	})
+}
+
 func TestAKeysTypeDecidesItsAlgorithm(t *testing.T) {
 	seeds.SkipSlow(t)
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
