@@ -33,7 +33,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 	{"Ratings", "ratings_", ""},
 	{"Customer data", "customer_ data_", ""},
 	{"Webhooks", "webhook_", "These metrics stay at 0 unless [`webhook`](../guides/webhooks.md) is configured."},
-	{"JSON Web Tokens", "jwt_", "These metrics exist only if [`jwt`](jwt.md) is configured, and the age only with `jwks_url`."},
+	{"JSON Web Tokens", "jwt_", "These metrics exist only if [`jwt`](jwt.md) is configured, and the age only with discovery or `jwks_url`."},
 	{"HTTP API", "http_ untrusted_", "A latency series appears after the first request that has its labels."},
 	{"gRPC and Envoy", "grpc_ envoy_", "A latency series appears after the first request that has its labels. Descriptors are counted only for limits that an `envoy` rule names."},
 	{"Redis port", "redis_", "These metrics exist only if the node runs with `--redis`. A command queued in a transaction is counted when it runs."},

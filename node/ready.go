@@ -38,7 +38,7 @@ func (n *Node) State() (api.State, string) {
 	case !n.CaughtUp():
 		return api.Syncing, "syncing: waiting for the refill clock" + n.unreachedNote(v)
 	case !n.tokens.IsReady():
-		return api.Syncing, "syncing: fetching the keys of jwt.jwks_url"
+		return api.Syncing, "syncing: fetching the keys of the JWT issuer"
 	case n.lacksMajority() && (n.voteWait.over.Load() || n.voteWait.blocked.Load()):
 		return api.NoMajority, noMajority(v, n.refill.State.Load(), n.gossip.OtherKey())
 	case n.voteWait.over.Load():

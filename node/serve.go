@@ -75,6 +75,7 @@ func newServer(n *Node) (*server, error) {
 // shown is what the page shows of the node.
 func (s *server) shown() api.Stats {
 	all := s.node.shown()
+	all.JWTProblems = s.node.tokens.Problems()
 	if fault := s.reload.fault.Load(); fault != nil {
 		all.FileError = *fault
 	}

@@ -107,6 +107,7 @@ func (n *Node) tick(now time.Time) {
 	n.followVoteWait(now)
 	n.logNoMajority(now)
 	n.adviseVoters(now)
+	n.tokens.Tick(now)
 	n.forgetSilent(now, v)
 	n.followVotes(v, before)
 	n.saveSoon(before)

@@ -161,7 +161,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.applied.Webhook = c.Webhook
 	}
 	if c.JWT != nil || r.applied.JWT != nil { // likewise; an unchanged section gets its keys again
-		r.node.tokens.Configure(c.JWT)
+		warnings = append(warnings, r.node.tokens.Reload(c.JWT)...)
 		r.applied.JWT = c.JWT
 	}
 	if c.LogDenials != r.applied.LogDenials { // likewise

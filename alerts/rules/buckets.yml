@@ -96,6 +96,22 @@ groups:
           promised: 18m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawjwtkeysstale
 
+      # Only correctly signed tokens that have not expired are compared, so nobody can raise or silence the alert with forged ones.
+      # "for" is longer than the window, so a stray token on an idle node does not fire it.
+      - alert: OpenClawJWTMismatch
+        expr: |
+          (
+            rate(openclaw_jwt_foreign_tokens_total[3m]) > ignoring (result) rate(openclaw_jwt_tokens_total{result="valid"}[3m])
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} does not accept the issuer or audience of most JWTs"
+          description: "Most correctly signed tokens on node {{ $labels.node }} ({{ $labels.instance }}) have an iss or aud that is not in its config. Their users count as anonymous."
+          promised: 7m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawjwtmismatch
+
       # Some requests without a rule are normal, so one match of any kind silences the alert. Evaluated per instance,
       # because each node reads the rules from its own file. "for" is longer than the window, so a stray request does not fire it.
       - alert: OpenClawEnvoyNoRuleMatches

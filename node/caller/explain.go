@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/openclaw/edge/crdt"
@@ -83,14 +84,14 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 // keys and verifies the token again.
 func (r *Request) explainToken() string {
 	if result := r.token().Result; result != token.UnknownKey && result != token.BadSignature {
-		return result.String()
+		return r.token().String()
 	}
-	err := r.tokens.Refresh(context.Background())
+	problems := r.tokens.Refresh(context.Background())
 	r.isVerified = false
-	if err != nil {
-		return fmt.Sprintf("%v (%v)", r.token().Result, err)
+	if problems != nil {
+		return fmt.Sprintf("%v (%s)", r.token(), strings.Join(problems, "; "))
 	}
-	return r.token().Result.String()
+	return r.token().String()
 }
 
 func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) error {

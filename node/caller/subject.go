@@ -1,7 +1,6 @@
 package caller
 
 import (
-	"net/http"
 	"net/netip"
 
 	"github.com/openclaw/edge/node/api"
@@ -34,12 +33,6 @@ func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 	return forwarded.Trace(peer, hops, s.trusted)
 }
 
-// CanVerify implements match.Claims.
-func (s subject) CanVerify() bool {
-	_, ok := s.tokens.Carrier()
-	return ok
-}
-
 // Claim implements match.Claims.
 func (s subject) Claim(name string) (values []string, known bool) {
 	t := s.token()
@@ -57,6 +50,7 @@ func (r *Request) token() token.Token {
 	var values []string
 	switch {
 	case !ok:
+		r.verified.Result = token.Absent
 	case carrier.Header != "":
 		values, ok = r.Header(carrier.Header)
 	default:
@@ -80,9 +74,9 @@ func (r *Request) claim(name string) (string, error) {
 	if value := t.Key(name); value != "" {
 		return value, nil
 	}
-	switch {
-	case !(subject{r}).CanVerify():
-		return "", &api.Refusal{Status: http.StatusNotImplemented, Detail: match.NoVerifier}
+	switch _, hasSection := r.tokens.Carrier(); {
+	case !hasSection:
+		return "", api.Refuse("the limit is keyed by the claim %s, but this node has no jwt section", name)
 	case t.Result == token.Valid:
 		return "", api.Refuse("the limit is keyed by the claim %s, which is missing from the token, or is not a single value", name)
 	}

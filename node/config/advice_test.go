@@ -82,6 +82,7 @@ func adviceCases() (cases []string) {
 		"envoy: {«overrides: a»}", "envoy: {domains: {d: [{limit: a, match: [{key: k}], headers: X-Tier, «»}]}}",
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET, «verified_by: gateway»}", "jwt: {secret_env: EDGE_WEBHOOK_SECRET, header: X-Token, «cookie: session»}",
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET, header: «X Y»}", "jwt: {secret_env: EDGE_WEBHOOK_SECRET, cookie: «a b»}",
+		`jwt: {audience: api, issuer: «id.example»}`, `jwt: {issuer: "https://id.example", «»}`,
 		`jwt: {issuer: a, jwks_url: «"http://id.example"»}`, `jwt: {jwks_url: "https://id.example", «»}`,
 		"compatibility_level: 2\n" + `jwt: {jwks_url: "https://id.example", issuer: a, «»}`,
 		`jwt: {jwks_url: "https://id.example", issuer: a, audience: b, «any_audience: true»}`,

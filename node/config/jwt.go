@@ -1,18 +1,17 @@
 package config
 
 import (
-	"net/netip"
-	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/jwks"
-	"github.com/openclaw/edge/node/internal/key"
 )
 
-// JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions.
+// JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions. Without any source of keys or
+// VerifiedByGateway, the keys of each of Issuers are found by OpenID discovery.
 type JWT struct {
 	KeysURL  Secret   // the URL of a JSON Web Key Set, which may contain a credential; "" if there is none
 	KeysFile string   // the path of a JSON Web Key Set; "" if there is none
@@ -29,9 +28,9 @@ type JWT struct {
 
 // jwt reads the section jwt, and checks that the limits which use claims have it. It never calls the issuer.
 func (r *reader) jwt(f *fileSchema, limits []crdt.Definition) *JWT {
-	r.checkClaims(f, limits)
 	section := f.JWT
 	if section == nil {
+		r.checkClaims(f, limits, nil)
 		return nil
 	}
 	cfg := &JWT{
@@ -41,30 +40,65 @@ func (r *reader) jwt(f *fileSchema, limits []crdt.Definition) *JWT {
 	}
 	r.checkKeySources(section)
 	r.checkAudience(section)
+	r.checkIssuers(section)
 	r.checkCarrier(section)
+	r.checkClaims(f, limits, cfg)
 	return cfg
 }
 
+func (s *jwtSchema) hasKeys() bool { return s.KeysURL.set || s.KeysFile.set || s.SecretEnv.set }
+
+func (s *jwtSchema) usesDiscovery() bool { return s.Issuer != nil && !s.hasKeys() && !s.VerifiedBy.set }
+
 func (r *reader) checkAudience(section *jwtSchema) {
+	const missing = "jwt.audience: missing, so tokens that the issuer signs for other applications count; " +
+		"add the value of aud in your tokens, such as `audience: api`, or `any_audience: true` if they have none"
 	hasAudience, acceptsAny := section.Audience != nil, section.AnyAudience.or(false)
 	switch {
 	case hasAudience && acceptsAny:
 		r.fail(section.AnyAudience.pos, "jwt.any_audience: contradicts audience; remove it")
-	case section.KeysURL.set && !hasAudience && !acceptsAny:
-		r.failAtLevel2(section.position, "jwt.audience: missing, so tokens that the issuer signs for other applications count; "+
-			"add the value of aud in your tokens, such as `audience: api`, or `any_audience: true` if they have none")
+	case hasAudience || acceptsAny:
+	case section.usesDiscovery():
+		r.fail(section.position, missing)
+	case section.KeysURL.set:
+		r.failAtLevel2(section.position, missing)
 	}
 }
 
 func (r *reader) checkKeySources(section *jwtSchema) {
-	hasKeys := section.KeysURL.set || section.KeysFile.set || section.SecretEnv.set
 	switch by := section.VerifiedBy; {
-	case by.set && hasKeys:
+	case by.set && section.hasKeys():
 		r.fail(by.pos, "jwt.verified_by: skips signatures, so the keys would not be used; remove it")
 	case by.good:
 		r.warn(by.pos, "jwt.verified_by: signatures are not checked, so any client that bypasses your gateway can spend any user's limits")
-	case !by.set && !hasKeys:
-		r.fail(section.position, "jwt: has no keys; add jwks_url, jwks_file or secret_env")
+	case !by.set && !section.hasKeys() && section.Issuer == nil:
+		r.fail(section.position, "jwt: has no keys; add issuer and audience for OpenID discovery, or else jwks_url, jwks_file or secret_env")
+	}
+}
+
+// sharedEndpoint matches the URLs at which the users of all tenants of Microsoft Entra ID sign in.
+var sharedEndpoint = regexp.MustCompile(`(microsoftonline\.\w+/(common|organizations|consumers)\b|/(common|organizations|consumers)/v2\.0)`)
+
+// checkIssuers reports issuers that discovery cannot use, and those that no token has.
+func (r *reader) checkIssuers(section *jwtSchema) {
+	for _, issuer := range section.Issuer {
+		base, _, isDocument := strings.Cut(issuer.value, "/.well-known/")
+		text := strings.Replace(issuer.value, jwks.TenantID, "tenant", 1)
+		report := r.warn // releases accept these with keys
+		if section.usesDiscovery() {
+			report = r.fail
+		}
+		switch {
+		case !issuer.good || text == "":
+		case isDocument:
+			report(issuer.pos, "jwt.issuer: is the URL of a document; use the value of iss in your tokens, such as %q", base)
+		case strings.ContainsAny(text, "{}"):
+			report(issuer.pos, "jwt.issuer: has an unknown placeholder; use the value of iss in your tokens, with %s for any tenant of Microsoft Entra ID", jwks.TenantID)
+		case sharedEndpoint.MatchString(text):
+			report(issuer.pos, "jwt.issuer: Microsoft Entra ID puts the user's tenant into iss; replace common, organizations or consumers with your tenant's ID, or with %s for any tenant", jwks.TenantID)
+		case section.usesDiscovery() && (!jwks.IsSecureURL(text) || strings.ContainsAny(text, "?#@ ")):
+			r.fail(issuer.pos, "jwt.issuer: OpenID discovery needs an HTTPS URL without a query, such as `\"https://id.example/\"`; for any other issuer, add jwks_url, jwks_file or secret_env")
+		}
 	}
 }
 
@@ -91,23 +125,13 @@ func (r *reader) keysURL(section *jwtSchema) Secret {
 		r.fail(given.pos, "jwt.jwks_url: %v", err)
 		return ""
 	}
-	if !isSecureURL(text) {
+	if !jwks.IsSecureURL(text) {
 		r.fail(given.pos, "jwt.jwks_url: must be an HTTPS URL, unless its host is loopback; use one such as `\"https://id.example/.well-known/jwks.json\"`")
 	}
 	if section.Issuer == nil {
 		r.fail(section.position, "jwt.issuer: missing, but some providers sign for all their tenants with one key; add the value of iss in your tokens, such as `issuer: \"https://id.example/\"`")
 	}
 	return Secret(text)
-}
-
-func isSecureURL(text string) bool {
-	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" {
-		return false
-	}
-	address, _ := netip.ParseAddr(u.Hostname())
-	isLoopback := address.IsLoopback() || u.Hostname() == "localhost"
-	return u.Scheme == "https" || u.Scheme == "http" && isLoopback
 }
 
 func (r *reader) keysFile(given at[string]) string {
@@ -161,30 +185,6 @@ func (r *reader) accepted(list oneOrMore[at[string]], section position, path str
 	return values
 }
 
-// checkClaims checks the limits that use claims.
-func (r *reader) checkClaims(f *fileSchema, limits []crdt.Definition) {
-	for i := range limits {
-		d, pos := &limits[i], f.Limits[i].position
-		switch {
-		case !usesClaims(d):
-		case f.JWT == nil:
-			r.fail(pos, "limits[%d]: uses a claim, but no token can be verified; add a jwt section with jwks_url and issuer", i)
-		case hasClaimKey(d) && !slices.ContainsFunc(d.When, hasClaims) && !d.Shadow:
-			r.warn(pos, "limits[%d]: a request without a valid token gets 400, after which clients do not refresh theirs; add when: {claim: NAME}, and limit other requests by address", i)
-		}
-	}
-}
-
-func hasClaims(c crdt.Condition) bool { return len(c.Claims) > 0 }
-
-func hasClaimKey(d *crdt.Definition) bool {
-	return slices.ContainsFunc(keyParts(d), func(p key.Part) bool { return p.Source == key.Claim })
-}
-
-func usesClaims(d *crdt.Definition) bool {
-	return hasClaimKey(d) || slices.ContainsFunc(slices.Concat(d.When, d.Unless), hasClaims)
-}
-
 // carrier returns the header that has the token, in lower case.
 func (j *JWT) carrier() string {
 	switch {
@@ -194,13 +194,4 @@ func (j *JWT) carrier() string {
 		return strings.ToLower(j.Header)
 	}
 	return "authorization"
-}
-
-// claimSpec returns the part of a key setting that selects a claim. The name is escaped, because claim names may be URLs, which contain the separators
-// of a key setting.
-func (r *reader) claimSpec(name at[string], path string) string {
-	if err := crdt.CheckClaim(name.value); name.good && err != nil {
-		r.fail(name.pos, "%s.claim: invalid name %q; %v", path, name.value, err)
-	}
-	return "claim=" + strings.ReplaceAll(url.QueryEscape(name.value), "+", "%20")
 }

@@ -30,7 +30,7 @@ func TestMistakesWithClaimsAndNetworks(t *testing.T) {
 		limit("key: ip, unless: {claim: sub}"):         "add a jwt section",
 		section + limit("key: {claim: sub}"):           "warning: limits[0]: a request without a valid token gets 400",
 		section + limit("key: ip, when: {claim: {}}"):  "claim: empty",
-		byIP + "jwt: {issuer: a}":                      "has no keys",
+		byIP + "jwt: {audience: a}":                    "has no keys",
 		byIP + "jwt: {secret_env: SHORT}":              "at least 32 bytes",
 		byIP + "jwt: {secret_env: UNSET}":              "empty or not set",
 		byIP + "jwt: {secret_env: GOOD, audience: ''}": "jwt.audience: empty",
@@ -49,6 +49,43 @@ func TestMistakesWithClaimsAndNetworks(t *testing.T) {
 		got := strings.Join(diagnostics(text), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") || strings.Contains(got, "\n") {
 			t.Errorf("%s\ngets %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
+	t.Setenv("GOOD", strings.Repeat("s", 32))
+	const two = "issuer: ['https://a.example', 'https://b.example'], audience: api"
+	const one, bySubject = "issuer: 'https://a.example/', audience: api", "key: {claim: sub}, when: {claim: sub}"
+	for _, test := range []struct{ section, limit, want string }{
+		{one, bySubject, ""},
+		{"issuer: 'http://localhost:8080/realms/common', any_audience: true", bySubject, ""},
+		{"issuer: 'https://login.microsoftonline.com/{tenantid}/v2.0', audience: api", bySubject, ""},
+		{"issuer: 'https://a.example'", bySubject, "1:7: jwt.audience: missing"},
+		{"issuer: a.example, audience: api", bySubject, "needs an HTTPS URL"},
+		{"issuer: 'http://a.example', audience: api", bySubject, "needs an HTTPS URL"},
+		{"issuer: 'https://user:secret@a.example', audience: api", bySubject, "needs an HTTPS URL"},
+		{"issuer: 'https://a.example/.well-known/openid-configuration', audience: api", bySubject, `such as "https://a.example"`},
+		{"issuer: 'https://login.microsoftonline.com/common', audience: api", bySubject, "with {tenantid} for any tenant"},
+		{"secret_env: GOOD, issuer: 'https://login.example/organizations/v2.0'", bySubject, "warning: jwt.issuer: Microsoft"},
+		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "warning: jwt.issuer: has an unknown placeholder"},
+
+		{two, bySubject, "warning: limits[0]: users of different issuers share a bucket"},
+		{two, "key: {claim: sub}, when: [{claim: {iss: 'https://a.example'}}, {claim: iss}]", "share a bucket"},
+		{two, "key: {claim: sub}, when: {claim: {iss: 'https://a.example'}}", ""},
+		{two, "key: [{claim: iss}, {claim: sub}], when: {claim: sub}", ""},
+		{two, "key: ip, when: {claim: sub}", ""},
+		{"secret_env: GOOD, issuer: [a.example, 'https://a.example']", bySubject, ""},
+
+		{one, "key: ip, when: {claim: {realm_access.roles: trial}}", "use the JSON Pointer /realm_access/roles for a nested claim, or /realm_access.roles if"},
+		{one, "key: ip, unless: {claim: realm/roles}", "/realm/roles for a nested claim, or /realm~1roles if"},
+		{one, "key: {claim: $.user.id}, when: {claim: $.user.id}", "Pointer /user/id for"},
+		{one, "key: ip, when: {claim: [/user.id, 'https://app.example/roles', kubernetes.io/namespace]}", ""},
+	} {
+		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]"
+		got := strings.Join(diagnostics(text), "\n")
+		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") || strings.Contains(got, "\n") {
+			t.Errorf("%s\ngets %q, want %q", text, got, test.want)
 		}
 	}
 }

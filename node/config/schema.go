@@ -34,7 +34,7 @@ type fileSchema struct {
 	API     apiSchema      `yaml:"api" apply:"restart" doc:"Authentication of API clients. Each environment variable holds one bearer token, or two separated by a comma during a rotation."`
 	Admin   adminSchema    `yaml:"admin" apply:"restart" doc:"Authentication of operators."`
 	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC, the Redis protocol and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
-	JWT     *jwtSchema     `yaml:"jwt" apply:"reload" doc:"Which [JSON Web Tokens](jwt.md) have claims for keys and conditions. It needs 'jwks_url', 'jwks_file' or 'secret_env', in any combination, or else 'verified_by'. It is not replicated, so use the same settings on all nodes."`
+	JWT     *jwtSchema     `yaml:"jwt" apply:"reload" doc:"Which [JSON Web Tokens](jwt.md) have claims for keys and conditions. 'issuer' and 'audience' are enough for an OpenID provider. For other issuers, add 'jwks_url', 'jwks_file' or 'secret_env', in any combination, or else 'verified_by'. It is not replicated, so use the same settings on all nodes."`
 	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 	Webhook *webhookSchema `yaml:"webhook" apply:"reload" doc:"The receiver of [usage events](../guides/webhooks.md). Use the same settings on all nodes."`
@@ -166,9 +166,9 @@ type jwtSchema struct {
 	position
 	KeysURL     at[string]            `yaml:"jwks_url" doc:"URL of the issuer's JSON Web Key Set. It needs HTTPS, except on loopback, and requires 'issuer'. '${NAME}' inserts an environment variable."`
 	KeysFile    at[string]            `yaml:"jwks_file" doc:"File with a JSON Web Key Set, relative to the config file."`
-	SecretEnv   at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation."`
-	Issuer      oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss'."`
-	Audience    oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'. With 'jwks_url', either this or 'any_audience' is required."`
+	SecretEnv   at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation. White space around each is ignored."`
+	Issuer      oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss', in which '{tenantid}' stands for the claim 'tid'. Without another source of keys, those of each issuer are found by OpenID discovery."`
+	Audience    oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'. With discovery or 'jwks_url', either this or 'any_audience' is required."`
 	AnyAudience at[bool]              `yaml:"any_audience" default:"false" doc:"Accept tokens with any 'aud' or none, including those that the issuer signs for other applications. Not allowed with 'audience'."`
 	Header      at[string]            `yaml:"header" unset:"'Authorization'" doc:"Request header that has the token."`
 	Cookie      at[string]            `yaml:"cookie" doc:"Cookie that has the token, instead of a header."`

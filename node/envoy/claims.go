@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -29,22 +30,22 @@ func (p *part) address() netip.Addr {
 	return address
 }
 
-// CanVerify implements match.Claims.
-func (p *part) CanVerify() bool { return p.tokenEntry() != "" }
-
-// tokenEntry returns the name of the entry that has the token, or "" if the node has no jwt section.
+// tokenEntry returns the name of the entry that has the token. A node without a jwt section assumes the default, to keep tokens out of keys.
 func (p *part) tokenEntry() string {
 	carrier, _ := p.tokens.verifier.Carrier()
 	if carrier.Cookie != "" {
 		return "Cookie"
 	}
-	return carrier.Header
+	return cmp.Or(carrier.Header, "Authorization")
 }
 
 func (p *part) token() token.Token {
 	carrier, ok := p.tokens.verifier.Carrier()
 	values, known := p.Header(p.tokenEntry())
-	if !ok || !known {
+	switch {
+	case !ok:
+		return token.Token{Result: token.Absent}
+	case !known:
 		return token.Token{}
 	}
 	if carrier.Cookie != "" {

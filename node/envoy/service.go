@@ -23,7 +23,6 @@ import (
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -353,11 +352,8 @@ func (p *part) Key(l *limiter.Limit) (key.Key, error) {
 	if p.rule.Override {
 		return key.OfBucket(l.KeySpec, overrideKey(p.domain, p.descriptor.GetEntries())), nil
 	}
-	switch {
-	case !key.HasClaim(l.KeySpec):
+	if !key.HasClaim(l.KeySpec) {
 		return p.rule.key(l, p.descriptor.GetEntries(), p.secretEntry(l)), nil
-	case !p.CanVerify():
-		return key.Key{}, &api.Refusal{Status: http.StatusNotImplemented, Detail: l.Name + ": " + match.NoVerifier}
 	}
 	return p.claimKey(l), nil
 }

@@ -604,6 +604,7 @@ components:
         snapshot_every: {type: number, format: double, description: Seconds; 0 without a store.}
         join: *optionalStrings
         file_error: {type: string, description: Why the config file was not reloaded.}
+        jwt_problems: {type: array, items: *string, description: "Why JSON Web Tokens do not count on this node, or may stop counting."}
         members:
           type: array
           items: {type: object, properties: {node: *string, heard: *boolean, lost_ms: *number, misses: *optionalStrings}}

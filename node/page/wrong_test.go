@@ -58,6 +58,7 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"a slow disk", `s.members[2].disk = "slow"`, "a second or more on ap-1", "cannot write"},
 		{"KV is down", `s.cluster.store.fallback_active = true`, "Cloudflare KV is failing|Snapshots go to Redis", "old"},
 		{"both stores are down", `Object.assign(s.cluster.store, { fallback_active: true, last_snapshot: "2026-12-23T02:50:00Z" })`, "Cloudflare KV or Redis accepts writes", "Snapshots go to"},
+		{"tokens do not count", `s.stats.jwt_problems = ["no token counts"]`, "JSON Web Tokens: no token counts.", "well"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"`, "remains active: edge.yaml:4:32", "well"},
 		{"a quota is used up", `Object.assign(s.limits[0], { window: "day", refill_rate: 0, refill: 0, refused: 9, chain_dry: 2 }); s.denials = log({})`, "raise its capacity", "refill"},
 		{"only the first quota of a chain is used up", `Object.assign(s.limits[0], { window: "day", refused: 9, live: 2, dry: 2, chain_dry: 1 }); s.denials = log({})`, "for “x”", "empty"},

@@ -27,7 +27,7 @@ type explainCmd struct {
 
 func (*explainCmd) Help() string {
 	return `The command evaluates each limit's when, unless and key settings as a proxy check would. It reads only the config file and calls
-no node, so it does not consider usage, plans or blocks. To verify a token, it may fetch the keys from jwt.jwks_url.`
+no node, so it does not consider usage, plans or blocks. To verify a token, it may fetch the issuer's keys.`
 }
 
 func (*explainCmd) Examples() string {

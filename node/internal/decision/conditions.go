@@ -18,14 +18,6 @@ func (req *Request) hasConditions(l *limiter.Limit) bool {
 	return l.Rule != nil && req.Attributes != nil
 }
 
-// checkVerifier returns an error if a limit's conditions have claims that this node cannot verify.
-func (req *Request) checkVerifier(l *limiter.Limit) error {
-	if l.Rule.ReadsClaims() && req.Attributes != nil && !match.CanVerify(req.Attributes) {
-		return &api.Refusal{Status: http.StatusNotImplemented, Detail: l.Name + ": " + match.NoVerifier}
-	}
-	return nil
-}
-
 // applying returns the limits whose conditions select the request. The result may use the slice room as its storage.
 func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
 	if !req.Preflight && !slices.ContainsFunc(limits, req.hasConditions) {

@@ -73,7 +73,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	l := s.Limit(req)
-	if l != nil && req.isPlainTake() && l.Plain(req.cost()) && req.checkVerifier(l) == nil {
+	if l != nil && req.isPlainTake() && l.Plain(req.cost()) {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -206,7 +206,7 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 		return nil, s.notALimit(req)
 	}
 	for _, l := range limits {
-		if err := cmp.Or(l.Unsupported(), req.checkVerifier(l)); err != nil && !req.maySkip(l) {
+		if err := l.Unsupported(); err != nil && !req.maySkip(l) {
 			return nil, err
 		}
 		if req.Op == Charge || req.Op == Reset {

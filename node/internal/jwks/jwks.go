@@ -9,9 +9,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/golang-jwt/jwt/v5"
 )
 
 const (
@@ -23,26 +25,38 @@ const (
 )
 
 var (
-	hmacAlgorithms  = []jose.SignatureAlgorithm{jose.HS256, jose.HS384, jose.HS512}
-	rsaAlgorithms   = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512}
-	curveAlgorithms = map[int]jose.SignatureAlgorithm{256: jose.ES256, 384: jose.ES384, 521: jose.ES512} // by the curve's bits
+	hmacAlgorithms    = []string{"HS256", "HS384", "HS512"}
+	rsaAlgorithms     = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}
+	curveAlgorithms   = map[int]string{256: "ES256", 384: "ES384", 521: "ES512"} // by the curve's bits
+	ed25519Algorithms = []string{"EdDSA"}
 
-	// Algorithms lists all supported signature algorithms. It excludes the algorithm "none".
-	Algorithms = slices.Concat(hmacAlgorithms, rsaAlgorithms, []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.ES512, jose.EdDSA})
+	allAlgorithms = slices.Concat(hmacAlgorithms, rsaAlgorithms, slices.Collect(maps.Values(curveAlgorithms)), ed25519Algorithms)
 )
+
+// canonical returns the usual name of an algorithm. Ed25519 is the newer name of EdDSA with that curve.
+func canonical(algorithm string) string {
+	if algorithm == "Ed25519" {
+		return "EdDSA"
+	}
+	return algorithm
+}
+
+// IsSupported reports whether some kind of key verifies signatures of an algorithm. That excludes the algorithm "none".
+func IsSupported(algorithm string) bool { return slices.Contains(allAlgorithms, canonical(algorithm)) }
 
 // Key is a public key or an HMAC secret. The key's type determines its algorithms, so a token cannot cause a public key to be used as an HMAC secret.
 type Key struct {
-	ID       string // kid; may be empty
-	Material any    // the key, in the form that jose.JSONWebSignature.Verify takes
+	ID     string // kid; may be empty
+	Issuer string // the only issuer that the key vouches for; "" means any
 
-	algorithms []jose.SignatureAlgorithm
-	encoded    []byte // Material in serialized form, for Equal
+	material   any
+	algorithms []string
+	encoded    []byte // material in serialized form, for Equal
 }
 
 // Secret returns the key for an HMAC secret.
 func Secret(secret []byte) Key {
-	return Key{Material: secret, algorithms: hmacAlgorithms, encoded: secret}
+	return Key{material: secret, algorithms: hmacAlgorithms, encoded: secret}
 }
 
 // IsSecret reports whether the key is an HMAC secret, which can also sign tokens.
@@ -50,12 +64,18 @@ func (k Key) IsSecret() bool { return slices.Contains(hmacAlgorithms, k.algorith
 
 // Supports reports whether the key verifies signatures of an algorithm.
 func (k Key) Supports(algorithm string) bool {
-	return slices.Contains(k.algorithms, jose.SignatureAlgorithm(algorithm))
+	return slices.Contains(k.algorithms, canonical(algorithm))
+}
+
+// Verifies reports whether signature is the key's signature of text. It uses golang-jwt, because go-jose rejects two kinds of tokens that are in
+// use: those with padding, and HS384 or HS512 with a secret that is shorter than the hash.
+func (k Key) Verifies(algorithm, text string, signature []byte) bool {
+	return k.Supports(algorithm) && jwt.GetSigningMethod(canonical(algorithm)).Verify(text, signature, k.material) == nil
 }
 
 // Equal reports whether both keys verify the same tokens.
 func (k Key) Equal(other Key) bool {
-	return k.ID == other.ID && slices.Equal(k.algorithms, other.algorithms) && bytes.Equal(k.encoded, other.encoded)
+	return k.ID == other.ID && k.Issuer == other.Issuer && slices.Equal(k.algorithms, other.algorithms) && bytes.Equal(k.encoded, other.encoded)
 }
 
 // Source is the origin of a key set. It determines whether the set may contain HMAC secrets.
@@ -101,14 +121,14 @@ func parseKey(text []byte) (Key, bool) {
 		jwk = jwk.Public()
 	}
 	algorithms := algorithmsOf(jwk.Key)
-	if stated := jose.SignatureAlgorithm(jwk.Algorithm); stated != "" {
-		algorithms = slices.DeleteFunc(slices.Clone(algorithms), func(a jose.SignatureAlgorithm) bool { return a != stated })
+	if stated := canonical(jwk.Algorithm); stated != "" {
+		algorithms = slices.DeleteFunc(slices.Clone(algorithms), func(a string) bool { return a != stated })
 	}
 	if len(algorithms) == 0 {
 		return Key{}, false
 	}
 	encoded, err := jose.JSONWebKey{Key: jwk.Key}.MarshalJSON()
-	return Key{ID: jwk.KeyID, Material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
+	return Key{ID: jwk.KeyID, material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
 }
 
 // decodeKey parses a JSON Web Key, ignoring its certificate fields. They add no trust here, and go-jose would reject the key for a flaw in them.
@@ -124,14 +144,14 @@ func decodeKey(text []byte) (jwk jose.JSONWebKey, ok bool) {
 	return jwk, err == nil && jwk.UnmarshalJSON(text) == nil
 }
 
-func algorithmsOf(material any) []jose.SignatureAlgorithm {
+func algorithmsOf(material any) []string {
 	switch key := material.(type) {
 	case *rsa.PublicKey:
 		return rsaAlgorithms
 	case *ecdsa.PublicKey:
-		return []jose.SignatureAlgorithm{curveAlgorithms[key.Params().BitSize]}
+		return []string{curveAlgorithms[key.Params().BitSize]}
 	case ed25519.PublicKey:
-		return []jose.SignatureAlgorithm{jose.EdDSA}
+		return ed25519Algorithms
 	case []byte:
 		if len(key) >= MinSecret {
 			return hmacAlgorithms

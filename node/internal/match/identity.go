@@ -18,24 +18,12 @@ type Client interface {
 
 // Claims is implemented by Attributes that may have a token.
 type Claims interface {
-	// CanVerify reports whether the node has a jwt section.
-	CanVerify() bool
-
 	// Claim returns the text of a claim, or that of each element of a list. Without a valid token, every claim is known to be absent.
 	Claim(name string) (values []string, known bool)
 }
 
-// NoVerifier is the error for a limit that uses a claim on a node that cannot verify tokens.
-const NoVerifier = "this limit uses a claim, but this node has no jwt section; no tokens were taken. Add the section to the config of every node"
-
 // ReadsClaims reports whether a condition has a claim.
 func (r *Rule) ReadsClaims() bool { return r != nil && r.readsClaims }
-
-// CanVerify reports whether a front end could supply claims.
-func CanVerify(a Attributes) bool {
-	claims, ok := a.(Claims)
-	return ok && claims.CanVerify()
-}
 
 func (r *Request) claim(name string) (values []string, known bool) {
 	if claims, ok := r.Attributes.(Claims); ok {

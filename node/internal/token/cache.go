@@ -15,7 +15,7 @@ const (
 	valueOverhead = 48
 )
 
-// cache holds the tokens whose signature, issuer and audience are valid, keyed by their whole text. When it is full, it evicts tokens at random.
+// cache holds the tokens whose signature is valid, keyed by their whole text. When it is full, it evicts tokens at random.
 type cache struct {
 	mu     sync.RWMutex // guards the rest
 	tokens map[string]*claims
@@ -34,15 +34,19 @@ func (c *cache) get(token string) *claims {
 }
 
 // add caches a verified token, and returns its entry. It retains token, which must not share memory with a request.
-func (c *cache) add(token string, l lifetime) *claims {
+func (c *cache) add(token string, l lifetime, foreign *mismatch) *claims {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if known := c.tokens[token]; known != nil {
 		return known
 	}
-	added := &claims{token: token, lifetime: l, cache: c}
+	added := &claims{token: token, lifetime: l, foreign: foreign, cache: c}
 	c.tokens[token] = added
-	c.grow(added, tokenOverhead+withSizeClass(token))
+	bytes := tokenOverhead + withSizeClass(token)
+	if foreign != nil {
+		bytes += valueOverhead + withSizeClass(foreign.text)
+	}
+	c.grow(added, bytes)
 	return added
 }
 

@@ -1,9 +1,8 @@
 package token
 
 import (
-	"bytes"
-	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/jwks"
 )
 
 // leeway allows for a difference between the clocks of the issuer and the node.
@@ -19,20 +19,6 @@ const leeway = 60 * time.Second
 
 // payload is the decoded claims of a token. Numbers keep their text, because a float64 would round large IDs.
 type payload map[string]any
-
-// decodePayload decodes the payload, which is the middle part of a token. It does not verify the token.
-func decodePayload(token string) (p payload, ok bool) {
-	_, rest, _ := strings.Cut(token, ".")
-	encoded, _, _ := strings.Cut(rest, ".")
-	text, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil {
-		return nil, false
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	err = decoder.Decode(&p)
-	return p, err == nil && p != nil
-}
 
 // lifetime is the interval in which a token is valid, in Unix seconds, including the leeway.
 type lifetime struct{ from, until float64 }
@@ -63,17 +49,45 @@ func (p payload) seconds(name string, ifAbsent float64) (seconds float64, ok boo
 	return seconds, err == nil
 }
 
+// isFrom reports whether the token has an issuer of the config as its iss.
+func (p payload) isFrom(issuer string) bool {
+	actual, _ := p["iss"].(string)
+	tenant, _ := p["tid"].(string)
+	return actual == issuer || tenant != "" && actual == strings.Replace(issuer, jwks.TenantID, tenant, 1)
+}
+
+// mismatch says why the config does not accept a token's issuer or audience.
+type mismatch struct {
+	result Result
+	text   string // names both values
+}
+
 // checkParties returns Valid if the config accepts the issuer and an audience.
 func (p payload) checkParties(cfg *config.JWT) Result {
-	issuer, _ := p["iss"].(string)
 	isAccepted := func(audience string) bool { return slices.Contains(cfg.Audiences, audience) }
 	switch {
-	case len(cfg.Issuers) > 0 && !slices.Contains(cfg.Issuers, issuer):
+	case len(cfg.Issuers) > 0 && !slices.ContainsFunc(cfg.Issuers, p.isFrom):
 		return OtherIssuer
 	case len(cfg.Audiences) > 0 && !slices.ContainsFunc(p.claim("aud").values, isAccepted):
 		return OtherAudience
 	}
 	return Valid
+}
+
+// mismatch describes a result of checkParties. It returns nil for Valid.
+func (p payload) mismatch(cfg *config.JWT, result Result) *mismatch {
+	if result == Valid {
+		return nil
+	}
+	claim, setting, accepted := "iss", "issuer", cfg.Issuers
+	if result == OtherAudience {
+		claim, setting, accepted = "aud", "audience", cfg.Audiences
+	}
+	actual := "missing"
+	if values := p.claim(claim).values; values != nil {
+		actual = fmt.Sprintf("%.200q", strings.Join(values, ", "))
+	}
+	return &mismatch{result, fmt.Sprintf("%s is %s, but jwt.%s is %q", claim, actual, setting, strings.Join(accepted, ", "))}
 }
 
 // claim holds the values of one claim as strings. Objects, nulls and empty strings yield no value.
@@ -137,12 +151,13 @@ func textOf(value any) string {
 	return ""
 }
 
-// claims is a verified token. It keeps only the claims that limits have asked for, because the whole payload would take several times the
+// claims is a correctly signed token. It keeps only the claims that limits have asked for, because the whole payload would take several times the
 // memory of the text.
 type claims struct {
 	token string
 	lifetime
-	cache *cache // the cache that accounts for this entry's memory
+	foreign *mismatch // nil unless the token is for another issuer or audience
+	cache   *cache    // the cache that accounts for this entry's memory
 
 	found atomic.Pointer[[]claim] // replaced under cache.mu
 	bytes int                     // guarded by cache.mu
@@ -156,8 +171,8 @@ func (c *claims) find(name string) claim {
 			}
 		}
 	}
-	p, _ := decodePayload(c.token) // cannot fail, because the token was decoded when it was verified
-	wanted := p.claim(name)
+	t, _ := parse(c.token) // cannot fail, because the token was parsed when it was verified
+	wanted := t.payload.claim(name)
 	c.cache.remember(c, wanted)
 	return wanted
 }

@@ -2,19 +2,16 @@ package token
 
 import (
 	"context"
-	"crypto/sha256"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"os"
+	"strings"
 	"time"
 
-	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/jwks"
-	"github.com/openclaw/edge/persist/datafile"
 )
 
 const (
@@ -22,48 +19,74 @@ const (
 	maxRedirects = 5
 )
 
-// fetched is a key set downloaded from the issuer. The zero value has no keys. Its exported fields are saved as JSON in the data directory.
-type fetched struct {
-	URLHash string          `json:"url_sha256"` // hashed because the URL may contain a credential
-	At      time.Time       `json:"fetched_at"`
-	Set     json.RawMessage `json:"key_set"`
-
-	keys []jwks.Key
+// refresh fetches the source's keys. If that fails, it keeps the last good ones.
+func (s *source) refresh(ctx context.Context, transport http.RoundTripper) {
+	f, err := s.fetch(ctx, transport)
+	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
+		err = fmt.Errorf("%w; for a private CA, set SSL_CERT_FILE and restart", err)
+	}
+	switch {
+	case err == nil:
+		s.fetched, s.err = f, nil
+	case s.issuer == "":
+		s.err = fmt.Errorf("jwks_url: %w", err)
+	default:
+		s.err = fmt.Errorf("issuer %s: %w", s.issuer, err)
+	}
 }
 
-func hashOf(address config.Secret) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(address))) }
-
-// fetch downloads and parses the key set at address. If address is empty, it returns no keys and no error.
-func fetch(ctx context.Context, transport http.RoundTripper, address config.Secret) (fetched, error) {
-	if address == "" {
-		return fetched{}, nil
-	}
-	text, err := download(ctx, transport, string(address))
-	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		err = withURL.Err
-	}
+func (s *source) fetch(ctx context.Context, transport http.RoundTripper) (fetched, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	address, err := s.keysURL(ctx, transport)
 	if err != nil {
-		return fetched{}, fmt.Errorf("jwks_url: %w", err)
+		return fetched{}, fmt.Errorf("OpenID discovery: %w", err)
+	}
+	text, err := download(ctx, transport, address)
+	if err != nil {
+		return fetched{}, err
 	}
 	keys, err := jwks.Parse(text, jwks.FromURL)
-	if err != nil {
-		return fetched{}, fmt.Errorf("jwks_url: %w", err)
+	return fetched{URLHash: hashOf(s.url), Issuers: s.issuers, At: time.Now(), Set: text, keys: keys}, err
+}
+
+// keysURL returns the URL of the source's key set. For an issuer, it reads the document that OpenID Connect Discovery 1.0 defines.
+func (s *source) keysURL(ctx context.Context, transport http.RoundTripper) (string, error) {
+	if s.issuer == "" {
+		return s.url, nil
 	}
-	return fetched{URLHash: hashOf(address), At: time.Now(), Set: text, keys: keys}, nil
+	text, err := download(ctx, transport, s.url)
+	if err != nil {
+		return "", err
+	}
+	var document struct {
+		Issuer  string `json:"issuer"`
+		KeysURL string `json:"jwks_uri"`
+	}
+	err = json.Unmarshal(text, &document)
+	isDowngrade := strings.HasPrefix(s.url, "https:") && !strings.HasPrefix(document.KeysURL, "https:")
+	switch {
+	case err != nil || document.Issuer == "" || document.KeysURL == "":
+		return "", errors.New("the response is not a JSON document with issuer and jwks_uri")
+	case document.Issuer != s.issuer:
+		return "", fmt.Errorf("the provider calls itself %.200q; use exactly that in jwt.issuer, or else add jwks_url", document.Issuer)
+	case isDowngrade || !jwks.IsSecureURL(document.KeysURL):
+		return "", errors.New("its jwks_uri does not use HTTPS")
+	}
+	return document.KeysURL, nil
 }
 
 // download returns the body at address. It reads at most jwks.MaxBytes+1 bytes, so that jwks.Parse can detect an oversized key set.
+// Errors do not contain the address, which may have a credential.
 func download(ctx context.Context, transport http.RoundTripper, address string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return nil, err
+		return nil, errors.Unwrap(err) // without the URL
 	}
 	client := http.Client{Transport: transport, CheckRedirect: checkRedirect}
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, err
+		return nil, errors.Unwrap(err) // likewise
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
@@ -83,28 +106,4 @@ func checkRedirect(next *http.Request, earlier []*http.Request) error {
 		return errors.New("the issuer redirected to a URL without HTTPS")
 	}
 	return nil
-}
-
-// save writes the key set to file. It does nothing if there are no keys, or file is empty.
-func (f fetched) save(file string) error {
-	if f.keys == nil || file == "" {
-		return nil
-	}
-	text, err := json.Marshal(f)
-	if err != nil {
-		return err
-	}
-	return datafile.WriteSynced(file, text, 0o600)
-}
-
-// loadFetched reads a key set that save has written. It returns no keys if the file is missing or damaged, or was saved for another address.
-func loadFetched(file string, address config.Secret) (f fetched) {
-	text, err := os.ReadFile(file)
-	if err != nil || json.Unmarshal(text, &f) != nil || f.URLHash != hashOf(address) {
-		return fetched{}
-	}
-	if f.keys, err = jwks.Parse(f.Set, jwks.FromURL); err != nil {
-		return fetched{}
-	}
-	return f
 }

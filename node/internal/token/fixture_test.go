@@ -1,17 +1,20 @@
 package token
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/issuer"
+	"github.com/openclaw/edge/testnet/program"
 )
 
 // fixture is a running Verifier and its issuer, in virtual time.
@@ -21,6 +24,8 @@ type fixture struct {
 	issuer *issuer.Server
 	key    issuer.Key // the key that the issuer publishes initially
 	file   string
+	others map[string]*issuer.Server // by URL
+	log    program.Output
 	stop   func()
 }
 
@@ -31,6 +36,7 @@ func urlConfig() *config.JWT {
 func withIssuer(t *testing.T, test func(f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, issuer: new(issuer.Server), key: issuer.NewKey(t, "first"), file: t.TempDir() + "/jwks.json", stop: func() {}}
+		f.others = map[string]*issuer.Server{}
 		f.issuer.Publish(issuer.KeySet(f.key))
 		f.restart(urlConfig())
 		defer func() { f.stop() }()
@@ -38,16 +44,16 @@ func withIssuer(t *testing.T, test func(f *fixture)) {
 	})
 }
 
-// RoundTrip sends every request to the issuer.
+// RoundTrip sends a request to the server of its URL, or else to the issuer.
 func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	f.issuer.ServeHTTP(w, r)
+	cmp.Or(f.others[r.URL.String()], f.issuer).ServeHTTP(w, r)
 	return w.Result(), r.Context().Err()
 }
 
 func (f *fixture) restart(cfg *config.JWT) {
 	f.stop()
-	f.Verifier = New(slog.New(slog.DiscardHandler))
+	f.Verifier = New(slog.New(slog.NewTextHandler(&f.log, nil)))
 	f.transport = f
 	f.Configure(cfg)
 	f.Open(f.file)
@@ -74,4 +80,21 @@ func (f *fixture) expect(what, token string, want Result) {
 		f.t.Errorf("%s: %v, with the jti %q; want: %v", what, got.Result, got.Key("jti"), want)
 	}
 	synctest.Wait()
+}
+
+// serve makes a URL respond with body, or with 503 if it is nil.
+func (f *fixture) serve(url string, body []byte) *issuer.Server {
+	if f.others[url] == nil {
+		f.others[url] = new(issuer.Server)
+	}
+	f.others[url].Publish(body)
+	return f.others[url]
+}
+
+// expectOne checks that there is one message with the text want, or none if want is empty.
+func expectOne(t *testing.T, messages []string, want string) {
+	t.Helper()
+	if len(messages) != min(len(want), 1) || !strings.Contains(strings.Join(messages, ""), want) {
+		t.Errorf("got %q, want %q", messages, want)
+	}
 }

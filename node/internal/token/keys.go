@@ -3,12 +3,12 @@ package token
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/textproto"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -19,6 +19,7 @@ import (
 const (
 	refreshEvery = 5 * time.Minute
 	minRefresh   = 10 * time.Second // minimum time before a token with an unknown key can trigger another refresh
+	reloadWait   = 3 * time.Second  // how long a reload waits for the keys; less than its callers wait
 )
 
 // state is a snapshot of the jwt config and its keys. It is immutable, except for the contents of its cache.
@@ -27,9 +28,10 @@ type state struct {
 	carrier Carrier
 	needs   []string
 
-	fetched  fetched
+	sources  []source
 	fromFile []jwks.Key
-	keys     []jwks.Key // the configured secrets, and the keys from the file and the URL
+	fileErr  error      // why the file could not be read at the last refresh
+	keys     []jwks.Key // the configured secrets, and the keys from the file and the sources
 	cache    *cache
 }
 
@@ -44,37 +46,89 @@ func newState(cfg *config.JWT) state {
 	return state{cfg: cfg, carrier: carrier, needs: needs}
 }
 
-// Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads files, but does not contact the issuer.
-func (v *Verifier) Configure(cfg *config.JWT) {
+// inherit gives the state new sources, with the known keys that are meant for them.
+func (s *state) inherit(known []fetched) {
+	s.sources = sourcesOf(s.cfg)
+	for i := range s.sources {
+		s.sources[i].inherit(known)
+	}
+}
+
+// lacksKeys reports whether a source has no keys of its own yet.
+func (s *state) lacksKeys() bool {
+	return s != nil && slices.ContainsFunc(s.sources, func(from source) bool { return !from.hasOwnKeys() })
+}
+
+// keyProblems describes the failures of the last refresh.
+func (s *state) keyProblems() (all []string) {
+	if s == nil {
+		return nil
+	}
+	const kept = "cannot refresh the keys, so the last good ones stay in use: "
+	if s.fileErr != nil {
+		all = append(all, kept+s.fileErr.Error())
+	}
+	for _, from := range s.sources {
+		switch {
+		case from.err == nil:
+		case from.keys == nil:
+			all = append(all, "cannot refresh the keys and has none, so tokens do not count: "+from.err.Error())
+		default:
+			all = append(all, kept+from.err.Error())
+		}
+	}
+	return all
+}
+
+// Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads files, but does not contact the issuer. The result
+// is closed when that refresh has ended.
+func (v *Verifier) Configure(cfg *config.JWT) (refreshed <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	defer notify(v.changed)
 	before := v.state.Load()
-	switch {
-	case cfg == nil:
+	if before != nil && reflect.DeepEqual(before.cfg, cfg) {
+		return v.nextRefresh
+	}
+	defer v.resetVerdict()
+	if cfg == nil {
 		v.state.Store(nil)
-		return
-	case before != nil && reflect.DeepEqual(before.cfg, cfg):
-		return
+		return v.nextRefresh
+	}
+	var known []fetched
+	if before != nil {
+		for _, from := range before.sources {
+			known = append(known, from.fetched)
+		}
 	}
 	next := newState(cfg)
 	next.fromFile, _ = readKeys(cfg.KeysFile) // the next refresh reports any error
-	if before != nil && before.cfg.KeysURL == cfg.KeysURL {
-		next.fetched = before.fetched
-	} else {
-		next.fetched = loadFetched(v.file, cfg.KeysURL)
-	}
+	next.inherit(append(known, loadKeys(v.file)...))
 	v.install(next)
+	return v.nextRefresh
 }
 
-// Open sets the file that stores the issuer's keys across restarts, and loads the keys from it. If file is empty, keys are not stored.
+// Reload is like Configure, but waits a few seconds for the keys, and returns warnings about those that it did not get.
+func (v *Verifier) Reload(cfg *config.JWT) (warnings []string) {
+	select {
+	case <-v.Configure(cfg):
+		for _, problem := range v.current().keyProblems() {
+			warnings = append(warnings, "jwt: "+problem)
+		}
+		return warnings
+	case <-time.After(reloadWait):
+		return []string{fmt.Sprintf("jwt: the issuer has not responded within %v; any keys that it sent before stay in use, and the log will have the result", reloadWait)}
+	}
+}
+
+// Open sets the file that stores the issuers' keys across restarts, and loads the keys from it. If file is empty, keys are not stored.
 func (v *Verifier) Open(file string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.file = file
 	if current := v.state.Load(); current != nil {
 		next := *current
-		next.fetched = loadFetched(file, next.cfg.KeysURL)
+		next.inherit(loadKeys(file))
 		v.install(next)
 	}
 }
@@ -87,7 +141,13 @@ func (v *Verifier) install(next state) {
 	for _, secret := range next.cfg.Secrets {
 		next.keys = append(next.keys, jwks.Secret([]byte(secret)))
 	}
-	next.keys = slices.Concat(next.keys, next.fromFile, next.fetched.keys)
+	next.keys = append(next.keys, next.fromFile...)
+	for _, from := range next.sources {
+		for _, k := range from.keys {
+			k.Issuer = from.issuer
+			next.keys = append(next.keys, k)
+		}
+	}
 	isRemoved := func(k jwks.Key) bool { return !slices.ContainsFunc(next.keys, k.Equal) }
 	if next.cache == nil || slices.ContainsFunc(before, isRemoved) {
 		next.cache = newCache()
@@ -95,32 +155,47 @@ func (v *Verifier) install(next state) {
 	v.state.Store(&next)
 }
 
-// IsReady reports whether the node can start serving. It is false only while the node has no keys from its issuer, and the first attempt to fetch
+// IsReady reports whether the node can start serving. It is false only while the node lacks the keys of an issuer, and the first attempt to fetch
 // them has not finished.
-func (v *Verifier) IsReady() bool {
-	s := v.current()
-	return s == nil || s.cfg.KeysURL == "" || s.fetched.keys != nil || v.attempted.Load()
-}
+func (v *Verifier) IsReady() bool { return v.attempted.Load() || !v.current().lacksKeys() }
 
-// Run refreshes the keys until ctx ends: every five minutes, after Configure, and after a token with an unknown key.
+// Run refreshes the keys until ctx ends: every five minutes, after Configure, after a token with an unknown key, and every 10 s while it lacks any.
 func (v *Verifier) Run(ctx context.Context) {
+	var said []string // the problems of the last refresh
+	var saidAt time.Time
 	for ctx.Err() == nil {
-		select {
-		case <-v.changed:
-		default:
-		}
-		began := time.Now()
-		if err := v.Refresh(ctx); err != nil && ctx.Err() == nil {
-			v.log.Warn("jwt: cannot refresh the keys; the last good ones stay in use", "err", err)
+		began, ended := time.Now(), v.beginRefresh()
+		problems := v.Refresh(ctx)
+		if ctx.Err() == nil && (!slices.Equal(problems, said) || began.Sub(saidAt) >= refreshEvery) {
+			for _, problem := range problems {
+				v.log.Warn("jwt: " + problem)
+			}
+			said, saidAt = problems, began
 		}
 		v.attempted.Store(true)
+		close(ended)
 		v.awaitRefresh(ctx, began)
 	}
+}
+
+// beginRefresh returns the channel that earlier callers of Configure wait for.
+func (v *Verifier) beginRefresh() (ended chan struct{}) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	select {
+	case <-v.changed:
+	default:
+	}
+	ended, v.nextRefresh = v.nextRefresh, make(chan struct{})
+	return ended
 }
 
 func (v *Verifier) awaitRefresh(ctx context.Context, last time.Time) {
 	due := time.NewTimer(refreshEvery)
 	defer due.Stop()
+	if v.current().lacksKeys() {
+		notify(v.unknownKey)
+	}
 	for {
 		select {
 		case <-v.unknownKey:
@@ -135,15 +210,20 @@ func (v *Verifier) awaitRefresh(ctx context.Context, last time.Time) {
 	}
 }
 
-// Refresh reloads the key file, and fetches the issuer's keys. If a source fails, its previous keys stay in use.
-func (v *Verifier) Refresh(ctx context.Context) error {
+// Refresh reloads the key file, and fetches the keys of all sources in parallel. It describes those that failed, whose previous keys stay in use.
+func (v *Verifier) Refresh(ctx context.Context) (problems []string) {
 	s := v.current()
 	if s == nil {
 		return nil
 	}
 	s.cache.dropExpired(time.Now())
 	fromFile, fileErr := readKeys(s.cfg.KeysFile)
-	fromURL, urlErr := fetch(ctx, v.transport, s.cfg.KeysURL)
+	sources := slices.Clone(s.sources)
+	var fetches sync.WaitGroup
+	for i := range sources {
+		fetches.Go(func() { sources[i].refresh(ctx, v.transport) })
+	}
+	fetches.Wait()
 
 	v.mu.Lock()
 	file, current := v.file, v.state.Load()
@@ -152,19 +232,19 @@ func (v *Verifier) Refresh(ctx context.Context) error {
 		return nil
 	}
 	next := *current
+	next.sources, next.fileErr = sources, fileErr
 	if fileErr == nil {
 		next.fromFile = fromFile
-	}
-	if urlErr == nil {
-		next.fetched = fromURL
 	}
 	v.install(next)
 	v.mu.Unlock()
 
-	if err := fromURL.save(file); err != nil {
-		v.log.Warn("jwt: cannot save the issuer's keys, so a restart needs the issuer", "err", err)
+	if slices.ContainsFunc(sources, func(from source) bool { return from.err == nil }) {
+		if err := saveKeys(file, sources); err != nil {
+			v.log.Warn("jwt: cannot save the issuer's keys, so a restart needs the issuer", "err", err)
+		}
 	}
-	return errors.Join(fileErr, urlErr)
+	return next.keyProblems()
 }
 
 // readKeys reads the key set in a file. If path is empty, it returns no keys and no error.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,7 +88,10 @@ func TestTheLastGoodKeysSurvive(t *testing.T) {
 		moved := urlConfig()
 		moved.KeysURL += "/other"
 		f.restart(moved)
-		f.expect("the keys of another URL", f.key.Sign(t, nil), UnknownKey)
+		f.expect("another URL for the same issuer", f.key.Sign(t, nil), Valid)
+		moved = &config.JWT{KeysURL: moved.KeysURL, Issuers: []string{issuer.Name, "https://other.example"}}
+		f.restart(moved)
+		f.expect("another URL for other issuers", f.key.Sign(t, nil), UnknownKey)
 		waited := !f.IsReady()
 		f.sleep(fetchTimeout)
 		if !waited || !f.IsReady() {
@@ -100,6 +104,25 @@ func TestTheLastGoodKeysSurvive(t *testing.T) {
 	})
 }
 
+func TestAReloadWithAWrongURLKeepsTheKeysAndSaysSo(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		wrong := urlConfig()
+		wrong.KeysURL += "?key=secret"
+		server := f.serve(string(wrong.KeysURL), nil)
+		for range 2 { // the node reloads a saved file by itself, before the operator does
+			expectOne(t, f.Reload(wrong), "the last good ones stay in use: jwks_url: the issuer responded with status 503")
+			f.expect("a new token", f.key.Sign(t, nil), Valid)
+		}
+		expectOne(t, f.Problems(), "status 503")
+		server.Hang()
+		expectOne(t, f.Reload(wrong), "has not responded")
+		f.sleep(fetchTimeout)
+		if warnings := f.Reload(urlConfig()); warnings != nil || f.Problems() != nil || strings.Contains(f.log.String(), "secret") {
+			t.Errorf("after the revert: %q, %q, and the log\n%s", warnings, f.Problems(), f.log.String())
+		}
+	})
+}
+
 func TestUnusableKeysDoNotSpoilTheSet(t *testing.T) {
 	withIssuer(t, func(f *fixture) {
 		encrypting := issuer.NewKey(t, "encrypting")
@@ -109,7 +132,7 @@ func TestUnusableKeysDoNotSpoilTheSet(t *testing.T) {
 		f.sleep(refreshEvery)
 		f.expect("the good key", f.key.Sign(t, nil), Valid)
 		f.expect("a key for encryption", encrypting.Sign(t, nil), UnknownKey)
-		if age := time.Since(f.current().fetched.At); age != 0 {
+		if age := time.Since(f.current().sources[0].At); age != 0 {
 			t.Errorf("the keys are %v old", age)
 		}
 	})
@@ -144,7 +167,7 @@ func TestARedirectCannotLeaveHTTPS(t *testing.T) {
 	defer plain.Close()
 	secure := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusFound))
 	defer secure.Close()
-	if _, err := fetch(t.Context(), secure.Client().Transport, config.Secret(secure.URL)); err == nil || keys.Requests() > 0 {
+	if _, err := download(t.Context(), secure.Client().Transport, secure.URL); err == nil || keys.Requests() > 0 {
 		t.Errorf("the error is %v, after %d plain requests", err, keys.Requests())
 	}
 }

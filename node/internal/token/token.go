@@ -1,13 +1,16 @@
 // Package token verifies the JSON Web Token of a limited request, and reads its claims. A token that does not verify has no claims, like a
-// request without one. No error, log line or metric has a token or a part of one.
+// request without one. No error, log line or metric has a token, or any of its claims but iss and aud.
 //
 //	token.go     the result for one request
 //	verifier.go  verification of a header or cookie value
+//	parse.go     the parts of a token
 //	claims.go    the payload of a verified token
 //	cache.go     tokens that have been verified
 //	throttle.go  clients that send forged tokens
 //	keys.go      the config and the keys, and their refresh
-//	fetch.go     the issuer's key set, and its copy in the data directory
+//	source.go    the URLs that supply keys, and their copy in the data directory
+//	fetch.go     OpenID discovery, and the download of a key set
+//	health.go    the warnings for the operator when tokens stop counting
 //	metrics.go
 package token
 
@@ -16,7 +19,7 @@ type Result uint8
 
 // The possible results. Valid and the results after it are counted in openclaw_jwt_tokens_total.
 const (
-	Unknown Result = iota // the front end does not supply the token, or the node has no jwt section
+	Unknown Result = iota // the front end does not supply the token
 	Absent
 	Valid
 	Repeated
@@ -34,7 +37,7 @@ const (
 
 var descriptions = [results]struct{ label, text string }{
 	Unknown:       {"", "the token is unknown"},
-	Absent:        {"", "the request has no token"},
+	Absent:        {"absent", "the request has no token"},
 	Valid:         {"valid", "the token is valid"},
 	Repeated:      {"repeated", "the request has several tokens"},
 	TooLarge:      {"too_large", "the token is larger than 16 KiB"},
@@ -53,8 +56,17 @@ func (r Result) String() string { return descriptions[r].text }
 
 // Token is the result of verifying a request's JWT, with its claims if it is valid.
 type Token struct {
-	Result Result
-	claims *claims // nil unless Result is Valid
+	Result  Result
+	claims  *claims   // nil unless Result is Valid
+	foreign *mismatch // nil unless Result is OtherIssuer or OtherAudience
+}
+
+// String describes the result, with the token's iss or aud if that is the reason. They may be forged, so the text is not for the log.
+func (t Token) String() string {
+	if t.foreign == nil {
+		return t.Result.String()
+	}
+	return t.Result.String() + ": " + t.foreign.text
 }
 
 // IsKnown reports whether conditions can rely on the token's claims, or on their absence.

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-
 	"github.com/openclaw/edge/node/internal/jwks"
 	"github.com/openclaw/edge/node/internal/key"
 )
@@ -27,22 +25,26 @@ type Verifier struct {
 	log       *slog.Logger
 	transport http.RoundTripper
 
-	state      atomic.Pointer[state] // nil: there is no jwt section
-	throttle   throttle
-	counts     [results]atomic.Uint64
-	attempted  atomic.Bool   // a refresh has ended since the start
-	changed    chan struct{} // the config was loaded again
-	unknownKey chan struct{} // a token may need a new key
+	state       atomic.Pointer[state] // nil: there is no jwt section
+	throttle    throttle
+	counts      [results]atomic.Uint64
+	foreign     atomic.Uint64            // requests with a correctly signed token for another issuer or audience
+	lastForeign atomic.Pointer[mismatch] // of the latest of them
+	health      health
+	attempted   atomic.Bool   // a refresh has ended since the start
+	changed     chan struct{} // the config was loaded again
+	unknownKey  chan struct{} // a token may need a new key
 
-	mu   sync.Mutex // serializes changes of state, and guards file
-	file string     // where the issuer's keys are saved; "" if they are not
+	mu          sync.Mutex    // serializes changes of state, and guards the rest
+	file        string        // where the issuers' keys are saved; "" if they are not
+	nextRefresh chan struct{} // closed at the end of the next refresh that begins
 }
 
 // New returns a Verifier without a config.
 func New(log *slog.Logger) *Verifier {
 	return &Verifier{
 		log: log, transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true},
-		changed: make(chan struct{}, 1), unknownKey: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), unknownKey: make(chan struct{}, 1), nextRefresh: make(chan struct{}),
 	}
 }
 
@@ -50,6 +52,13 @@ func New(log *slog.Logger) *Verifier {
 type Carrier struct {
 	Header string // the canonical name
 	Cookie string
+}
+
+func (c Carrier) String() string {
+	if c.Cookie != "" {
+		return "the cookie " + c.Cookie
+	}
+	return "the header " + c.Header
 }
 
 // Carrier returns the configured location of the token, or false if there is no jwt section.
@@ -78,16 +87,14 @@ func (v *Verifier) current() *state {
 }
 
 // Verify verifies the token in values, which are the values of the request's Carrier. It never waits for the issuer, and does not allocate for a
-// cached token. client is called only for a token that is not cached, and may return the zero address.
+// cached token. client is called only for a token that is not cached, and may return the zero address. Without a jwt section, the token is absent.
 func (v *Verifier) Verify(values []string, client func() netip.Addr) Token {
 	s := v.current()
 	if s == nil {
-		return Token{}
+		return Token{Result: Absent}
 	}
 	t := v.verify(s, values, client)
-	if t.Result >= Valid {
-		v.counts[t.Result].Add(1)
-	}
+	v.counts[t.Result].Add(1)
 	return t
 }
 
@@ -101,16 +108,24 @@ func (v *Verifier) verify(s *state, values []string, client func() netip.Addr) T
 	now := time.Now()
 	text, known := s.find(values[0])
 	if known == nil {
-		l, result := v.verifyNew(s, text, clientOf(client()), now)
-		if result != Valid {
-			return Token{Result: result}
+		var rejected Token
+		known, rejected = v.verifyNew(s, text, clientOf(client()), now)
+		if known == nil {
+			return rejected
 		}
-		known = s.cache.add(strings.Clone(text), l)
 	}
-	if result := known.resultAt(now); result != Valid {
+	result := known.resultAt(now)
+	switch {
+	case known.foreign != nil && result == Valid:
+		v.lastForeign.Store(known.foreign)
+		v.foreign.Add(1)
+		fallthrough
+	case known.foreign != nil:
+		return Token{Result: known.foreign.result, foreign: known.foreign}
+	case result != Valid:
 		return Token{Result: result}
 	}
-	return Token{Valid, known}
+	return Token{Result: Valid, claims: known}
 }
 
 // find extracts the token from a header or cookie value, and returns it with its cache entry, or nil. Any value may start with a scheme, because
@@ -125,47 +140,50 @@ func (s *state) find(value string) (text string, known *claims) {
 	return text, s.cache.get(text)
 }
 
-// verifyNew verifies a token that is not cached. It checks the signature last, because the other checks are much cheaper.
-func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.Time) (lifetime, Result) {
+// verifyNew verifies a token that is not cached. It returns its new cache entry if it is correctly signed and current, and otherwise the reason.
+// The signature of a token for another issuer or audience is checked too, because it tells a mistake in the config from a forgery.
+func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.Time) (*claims, Token) {
 	switch {
 	case len(text) > maxTokenBytes:
-		return lifetime{}, TooLarge
+		return nil, Token{Result: TooLarge}
 	case !v.throttle.allows(client, now):
-		return lifetime{}, Throttled
+		return nil, Token{Result: Throttled}
 	}
-	signed, err := jose.ParseSignedCompact(text, jwks.Algorithms)
-	if err != nil {
-		return lifetime{}, Malformed
+	t, isToken := parse(text)
+	l, hasTimes := t.payload.lifetime()
+	if !isToken || !hasTimes {
+		return nil, Token{Result: Malformed}
 	}
-	p, isJSON := decodePayload(text)
-	l, hasTimes := p.lifetime()
-	if !isJSON || !hasTimes {
-		return l, Malformed
+	parties, result := t.payload.checkParties(s.cfg), l.resultAt(now)
+	if result == Valid && !s.cfg.VerifiedByGateway {
+		result = v.checkSignature(s, &t, parties)
 	}
-	if result := p.checkParties(s.cfg); result != Valid {
-		return l, result
-	}
-	if result := l.resultAt(now); result != Valid || s.cfg.VerifiedByGateway {
-		return l, result
-	}
-	result := v.checkSignature(s, signed)
 	if result == BadSignature {
 		v.throttle.noteFailure(client, now)
 	}
-	return l, result
+	foreign := t.payload.mismatch(s.cfg, parties)
+	switch {
+	case result == Valid:
+		return s.cache.add(strings.Clone(text), l, foreign), Token{}
+	case foreign != nil:
+		return nil, Token{Result: parties, foreign: foreign}
+	}
+	return nil, Token{Result: result}
 }
 
 // checkSignature verifies the signature with the configured keys. It never uses a key or key URL that is embedded in the token.
-func (v *Verifier) checkSignature(s *state, signed *jose.JSONWebSignature) Result {
-	header := signed.Signatures[0].Header
-	candidates := s.keysFor(header.KeyID, header.Algorithm)
+func (v *Verifier) checkSignature(s *state, t *parsed, parties Result) Result {
+	if t.header.Critical != nil {
+		return Malformed
+	}
+	candidates := s.keysFor(t, parties)
 	for _, k := range candidates[:min(len(candidates), maxKeysTried)] {
-		if _, err := signed.Verify(k.Material); err == nil {
+		if k.Verifies(t.header.Algorithm, t.signed, t.signature) {
 			return Valid
 		}
 	}
-	isNamed := func(k jwks.Key) bool { return k.ID != "" && k.ID == header.KeyID }
-	if !slices.ContainsFunc(candidates, isNamed) {
+	isNamed := func(k jwks.Key) bool { return k.ID != "" && k.ID == t.header.KeyID }
+	if parties == Valid && !slices.ContainsFunc(candidates, isNamed) {
 		notify(v.unknownKey)
 	}
 	if len(candidates) == 0 {
@@ -175,12 +193,14 @@ func (v *Verifier) checkSignature(s *state, signed *jose.JSONWebSignature) Resul
 }
 
 // keysFor returns the keys that may have signed a token, with exact matches of the key ID first. An empty ID, on the key or in the token, matches any
-// ID.
-func (s *state) keysFor(id, algorithm string) []jwks.Key {
+// ID. A token from an issuer that is not accepted cannot count, so it gets the keys of all issuers.
+func (s *state) keysFor(t *parsed, parties Result) []jwks.Key {
+	id := t.header.KeyID
 	var named, others []jwks.Key
 	for _, k := range s.keys {
+		vouches := k.Issuer == "" || parties == OtherIssuer || t.payload.isFrom(k.Issuer)
 		switch {
-		case !k.Supports(algorithm):
+		case !vouches || !k.Supports(t.header.Algorithm):
 		case k.ID == id:
 			named = append(named, k)
 		case k.ID == "" || id == "":

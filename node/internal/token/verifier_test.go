@@ -1,8 +1,11 @@
 package token
 
 import (
+	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/sha512"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -57,6 +60,7 @@ func TestOnlyAValidTokenHasClaims(t *testing.T) {
 			"its own key in jku": {issuer.NewKey(t, "new").Sign(t, nil, "jku", "https://id.example/new", "x5u", "https://id.example/new"), UnknownKey},
 			"another payload":    {withPart(sign(nil), 1, `{"iss":"https://id.example/","aud":"api","jti":"x"}`), BadSignature},
 			"alg none":           {withPart(withPart(sign(nil), 0, `{"alg":"none"}`), 2, ""), Malformed},
+			"a critical header":  {f.key.Sign(t, nil, "crit", []string{"future"}), Malformed},
 			"an API key":         {"sk-123", Malformed},
 			"almost 16 KiB":      {sign(issuer.Claims{"pad": strings.Repeat("x", 12_000)}), Valid},
 			"over 16 KiB":        {sign(issuer.Claims{"pad": strings.Repeat("x", 12_300)}), TooLarge},
@@ -121,6 +125,32 @@ func TestAKeysTypeDecidesItsAlgorithm(t *testing.T) {
 	})
 }
 
+// go-jose signs none of these tokens.
+func TestUnusualTokensCount(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		public, private, _ := ed25519.GenerateKey(nil)
+		cfg := urlConfig()
+		cfg.Secrets = []config.Secret{testSecret}
+		f.issuer.Publish(issuer.KeySet(issuer.Key{JSONWebKey: jose.JSONWebKey{Key: public, Algorithm: "Ed25519"}}))
+		f.restart(cfg)
+		withKey := func(text []byte) []byte { return ed25519.Sign(private, text) }
+		withSecret := func(text []byte) []byte {
+			mac := hmac.New(sha512.New, []byte(testSecret))
+			mac.Write(text)
+			return mac.Sum(nil)
+		}
+		for algorithm, sign := range map[string]func([]byte) []byte{"Ed25519": withKey, "EdDSA": withKey, "HS512": withSecret} {
+			for _, encoding := range []*base64.Encoding{base64.RawURLEncoding, base64.URLEncoding} {
+				encode := encoding.EncodeToString
+				text := encode([]byte(`{"alg":"`+algorithm+`"}`)) + "." + encode([]byte(`{"iss":"https://id.example/","aud":"api","jti":"12"}`))
+				f.expect(algorithm, text+"."+encode(sign([]byte(text))), Valid)
+				f.expect(algorithm+" of another text", text+"."+encode(sign(nil)), BadSignature)
+				f.expect(algorithm+" with too much padding", text+"."+encode(sign([]byte(text)))+"====", Malformed)
+			}
+		}
+	})
+}
+
 func TestAtMostThreeKeysAreTried(t *testing.T) {
 	withIssuer(t, func(f *fixture) {
 		keys := []issuer.Key{issuer.NewKey(t, ""), issuer.NewKey(t, ""), issuer.NewKey(t, ""), issuer.NewKey(t, ""), f.key}
@@ -166,7 +196,7 @@ func TestAChangedConfigEmptiesTheCache(t *testing.T) {
 		f.Configure(urlConfig())
 		f.expect("reverted while the issuer is down", token, Valid)
 		f.Configure(nil)
-		f.expect("no section", token, Unknown)
+		f.expect("no section", token, Absent)
 	})
 }
 

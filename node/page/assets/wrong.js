@@ -155,6 +155,8 @@ function denials(s, say) {
 function limits(s, say) {
   if (s.stats.file_error)
     say("file", "note", `The config file could not be loaded, so the previous config remains active: ${s.stats.file_error}.`, "Correct the file and save it.", "OpenClawReloadFailed");
+  for (const problem of s.stats.jwt_problems ?? [])
+    say("jwt " + problem.slice(0, 80), "note", `JSON Web Tokens: ${visible(problem)}.`, "Users whose tokens do not count are limited as anonymous, without their plans and blocks.", "OpenClawJWTMismatch");
   const drift = s.limits.filter((l) => l.drift).map((l) => l.name);
   if (drift.length > 0)
     say("drift", "note", `This node’s config file differs from the active limits: ${names(drift)}.`, "Copy the latest file to this node. If this file is the latest, raise its version and reload.", "OpenClawConfigDrift", { after: 10000 });

@@ -12,8 +12,6 @@ import (
 	"testing"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -192,15 +190,27 @@ func TestTheJWTSectionAppliesOnReload(t *testing.T) {
 	}
 }
 
-func TestANodeWithoutTheSectionDoesNotGuess(t *testing.T) {
-	c := fixture.WithFile(t, fixture.Config(t), strings.NewReplacer("ISSUER", "https://id.example/keys", ", when: {claim: sub}", "").Replace(claimsYAML))
-	c.JWT = nil
-	n := harness.StartNode(t, c)
-	for _, name := range []string{"members", "anonymous", "site"} {
-		fixture.CheckProblem(t, name, n.Call(t, "GET", "/v1/check/"+name, ""), http.StatusNotImplemented, "no jwt section")
+func TestANodeWithoutTheSectionSeesNoTokens(t *testing.T) {
+	s := &signedIn{key: issuer.NewKey(t, "first")}
+	s.cfg = fixture.WithFile(t, fixture.Config(t), strings.Replace(claimsYAML, "ISSUER", "https://id.example/keys", 1))
+	s.cfg.JWT = nil
+	n := harness.StartNode(t, s.cfg)
+	s.frontEnds = &frontEnds{Running: n, t: t, envoy: fixture.NewEnvoyClient(t, n.GRPCAddr)}
+	for way, send := range s.ways(t) {
+		for _, headers := range []string{"", s.bearer(issuer.Claims{"sub": "ann"})} {
+			status := 0
+			got := s.counted(func() { status = send(fixture.SiteRequest("GET a.example /" + headers)) })
+			if got != "anonymous" || status != http.StatusOK {
+				t.Errorf("%s: status %d, and %q counted", way, status, got)
+			}
+		}
 	}
-	question := &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("remote_address", "203.0.113.7")}}
-	if _, err := fixture.NewEnvoyClient(t, n.GRPCAddr).Try(question); status.Code(err) != codes.Unimplemented {
-		t.Errorf("Envoy gets %v", err)
+	s.envoy.Ask("token", fixture.Descriptor("authorization", "Bearer "+s.key.Sign(t, nil)))
+	operator := []string{"Authorization", fixture.OperatorBearer(t, &s.cfg)}
+	if rows := s.Call(t, "GET", "/-/usage?limit=anonymous", "", operator...).Text; !strings.Contains(rows, `"key":"global"`) {
+		t.Errorf("the address limit has made a key of the token: %s", rows)
+	}
+	if stats := s.Call(t, "GET", "/v1/stats", "", operator...).Text; !strings.Contains(stats, "has no jwt section") {
+		t.Errorf("the page gets %s", stats)
 	}
 }
