@@ -84,7 +84,7 @@ func (r *reader) checkIssuers(section *jwtSchema) {
 	for _, issuer := range section.Issuer {
 		base, _, isDocument := strings.Cut(issuer.value, "/.well-known/")
 		text := strings.Replace(issuer.value, jwks.TenantID, "tenant", 1)
-		report := r.warn // releases accept these with keys
+		report := r.failAtLevel2
 		if section.usesDiscovery() {
 			report = r.fail
 		}

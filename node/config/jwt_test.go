@@ -67,8 +67,8 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{"issuer: 'https://user:secret@a.example', audience: api", bySubject, "needs an HTTPS URL"},
 		{"issuer: 'https://a.example/.well-known/openid-configuration', audience: api", bySubject, `such as "https://a.example"`},
 		{"issuer: 'https://login.microsoftonline.com/common', audience: api", bySubject, "with {tenantid} for any tenant"},
-		{"secret_env: GOOD, issuer: 'https://login.example/organizations/v2.0'", bySubject, "warning: jwt.issuer: Microsoft"},
-		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "warning: jwt.issuer: has an unknown placeholder"},
+		{"secret_env: GOOD, issuer: 'https://login.example/organizations/v2.0'", bySubject, "jwt.issuer: Microsoft"},
+		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "jwt.issuer: has an unknown placeholder"},
 
 		{two, bySubject, "warning: limits[0]: users of different issuers share a bucket"},
 		{two, "key: {claim: sub}, when: [{claim: {iss: 'https://a.example'}}, {claim: iss}]", "share a bucket"},
@@ -82,7 +82,7 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{one, "key: {claim: $.user.id}, when: {claim: $.user.id}", "Pointer /user/id for"},
 		{one, "key: ip, when: {claim: [/user.id, 'https://app.example/roles', kubernetes.io/namespace]}", ""},
 	} {
-		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]"
+		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]\ncompatibility_level: 2"
 		got := strings.Join(diagnostics(text), "\n")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") || strings.Contains(got, "\n") {
 			t.Errorf("%s\ngets %q, want %q", text, got, test.want)
