@@ -132,6 +132,7 @@ type Client struct {
 	nodes   []*node
 	http    *http.Client
 	queues  *http.Client // for waits
+	long    *http.Client // for calls with a long description
 	jobs    *scheduler
 	gate    gate
 	breaker *gobreaker.CircuitBreaker[struct{}]
@@ -195,6 +196,7 @@ func New(cfg Config) (*Client, error) {
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.queues = &http.Client{Transport: queueTransport(cfg), CheckRedirect: c.http.CheckRedirect}
+	c.long = &http.Client{Transport: http1Transport(cfg.Transport), CheckRedirect: c.http.CheckRedirect}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		Timeout:      openFor,
 		ReadyToTrip:  func(n gobreaker.Counts) bool { return n.ConsecutiveFailures >= failuresToOpen },
@@ -211,6 +213,7 @@ func (c *Client) Close() {
 	c.backlog.wait()
 	c.http.CloseIdleConnections()
 	c.queues.CloseIdleConnections()
+	c.long.CloseIdleConnections()
 }
 
 // Result is a node's decision.
@@ -324,6 +327,9 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 			call.noteNeeds(resp)
 			err = refusal(resp, body)
 		}
+		if err == nil && resp.StatusCode == http.StatusBadRequest && call.isLong() { // from nginx or HAProxy: a node's 400 is a refusal
+			err = tooLarge()
+		}
 		if err == nil && call.failover {
 			err = gatewayRefusal(resp)
 		}
@@ -395,6 +401,9 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 		req.Header.Set(api.HeaderAmounts, "optional")
 	}
 	pool := c.http
+	if call.isLong() {
+		pool = c.long
+	}
 	if call.queue != nil {
 		call.setQueueHeaders(req.Header)
 	}

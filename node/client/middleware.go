@@ -173,8 +173,9 @@ const maxAttempts = 3
 func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 	for attempt := 1; ; attempt++ {
 		needs := g.knownNeeds()
-		if take.description = g.describe(r, needs); len(take.description) > api.MaxDescription {
-			return nil, &CallError{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: "the request is too large to describe"}
+		take.description = g.describe(r, needs)
+		if len(take.path)+len(take.description) > forwarded.MaxDescribed {
+			return nil, tooLarge()
 		}
 		if *take.progress = (progress{}); g.Count != nil || slices.Contains(needs, forwarded.AttrKeyed) {
 			take.key = generateKey()
@@ -184,6 +185,30 @@ func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 			return res, err
 		}
 	}
+}
+
+func tooLarge() error {
+	return &CallError{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: "the request is too large to describe"}
+}
+
+// isLong reports whether a proxy in front of the node may reject the call for the length of its description. That must not count as an outage, or
+// any client could escape its limit with a long header.
+func (c call) isLong() bool { return len(c.description) > api.MaxDescription }
+
+// http1Transport returns the transport for long calls. Over HTTP/2, nginx responds to a long header by closing the connection, which looks like an
+// outage to all calls that share it.
+func http1Transport(transport http.RoundTripper) http.RoundTripper {
+	pool, ok := transport.(*http.Transport)
+	if !ok || pool.Protocols != nil && !pool.Protocols.HTTP1() {
+		return transport
+	}
+	pool = pool.Clone()
+	pool.Protocols = new(http.Protocols)
+	pool.Protocols.SetHTTP1(true)
+	if pool.TLSClientConfig != nil {
+		pool.TLSClientConfig.NextProtos = nil
+	}
+	return pool
 }
 
 // describe returns the value of api.HeaderRequest.

@@ -90,7 +90,7 @@ components:
       name: X-RateLimit-Request
       in: header
       description: |-
-        A form-encoded description of the HTTP request that is being limited, of at most 8000 bytes. Limits whose conditions do not select it are skipped.
+        A form-encoded description of the HTTP request that is being limited, of at most 28000 bytes (8000 for older nodes). Limits whose conditions do not select it are skipped.
 
         | Field | Value |
         | --- | --- |
@@ -134,7 +134,7 @@ components:
         | 422 | A limit applies, but its key is missing, invalid, or repeated in a header or the query. | Respond with 400. Do not fail open. |
         | 428 | The description lacks attributes. | Add them and retry, at most twice. |
         | 431 | The description is too long. | Respond with 431. Do not fail open. |
-      schema: {type: string, maxLength: 8000}
+      schema: {type: string, maxLength: 28000}
     timeout:
       name: X-RateLimit-Timeout
       in: header

@@ -50,7 +50,7 @@ type line struct {
 
 const (
 	usualRequest = 4 << 10  // initial size of a connection's buffer, in bytes
-	maxRequest   = 32 << 10 // maximum size; the clients send up to 16 KiB of keys and 8,000 bytes of description
+	maxRequest   = 32 << 10 // maximum size; the clients send up to 28,000 bytes of URL and description
 	maxLines     = 100
 )
 

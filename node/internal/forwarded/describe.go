@@ -15,6 +15,10 @@ const (
 	AttrKeyed = "idempotency_key"
 )
 
+// MaxDescribed is the maximum length of api.HeaderRequest in bytes: enough for a JWT of 16 KiB and api.MaxDescription of other attributes. Clients
+// count the URL too, so that a take stays within the 32 KiB that nodes of every release accept as the head of a request.
+const MaxDescribed = 28_000
+
 // MaxCost is a copy of crdt.MaxUsed for the client, which does not import package crdt.
 const MaxCost int64 = 1e12
 

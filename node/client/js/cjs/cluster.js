@@ -100,7 +100,7 @@ class Cluster {
             }
             const { status, headers } = reply;
             const body = parseObject(reply.text);
-            const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
+            const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
             const rejected = status >= 400 && status < 500;
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));

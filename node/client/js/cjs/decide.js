@@ -30,12 +30,14 @@ function decider(options, { client, limit, learned, trust, refunds }) {
         for (let attempt = 1;; attempt++) {
             const needs = learned.get(subject) ?? [];
             const description = (0, describe_js_1.describe)(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
-            if (description.length > describe_js_1.maxDescription)
-                throw new errors_js_1.RequestError(431, "the request is too large to describe");
+            if (path.length + description.length > describe_js_1.maxDescribed)
+                throw tooLarge();
             try {
                 return await client[symbols_js_1.takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
             }
             catch (error) {
+                if (description.length > describe_js_1.maxDescription && isProxyRejection(error))
+                    throw tooLarge();
                 if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts)
                     throw error;
                 learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
@@ -111,6 +113,8 @@ function decider(options, { client, limit, learned, trust, refunds }) {
     };
 }
 const isRequestError = (error) => (error)?.name === "RequestError";
+const isProxyRejection = (error) => isRequestError(error) && error.status === 400 && error.detail === errors_js_1.noDetail;
+const tooLarge = () => new errors_js_1.RequestError(431, "the request is too large to describe");
 const defaultKey = ({ client, peer }) => (0, address_js_1.addressKey)(client ? (0, address_js_1.withoutPort)(client) : peer) || {};
 function validKey(key) {
     if (typeof key?.toHexString === "function")

@@ -1,10 +1,11 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.below = exports.maxDescription = void 0;
+exports.below = exports.maxDescribed = exports.maxDescription = void 0;
 exports.describe = describe;
 exports.isPreflight = isPreflight;
 const address_js_1 = require("./address.js");
 exports.maxDescription = 8000;
+exports.maxDescribed = 28_000;
 const maxRaw = 1024;
 const maxPairs = 1000;
 function describe(request, needs, autoKeys) {

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
+exports.noDetail = exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
 class EdgeError extends Error {
     name = "EdgeError";
 }
@@ -23,3 +23,4 @@ class OutcomeUnknownError extends EdgeError {
     name = "OutcomeUnknownError";
 }
 exports.OutcomeUnknownError = OutcomeUnknownError;
+exports.noDetail = "unexpected response";

@@ -1,9 +1,9 @@
 import { connect } from "#transport";
-import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { OutcomeUnknownError, RequestError, UnavailableError, noDetail } from "./errors.js";
 import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
-import { denialOf, Health } from "./protocol.js";
+import { Health, denialOf } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 
@@ -132,7 +132,7 @@ export class Cluster {
 
       const { status, headers } = reply;
       const body = parseObject(reply.text);
-      const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
+      const detail = typeof body.detail === "string" ? body.detail : noDetail;
       const rejected = status >= 400 && status < 500;
       const served = status < 500 && valid(body, status);
       const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));

@@ -1,8 +1,8 @@
 // The decision on an HTTP request, for Client.decideRequest and all middleware.
 
 import { addressKey, isPrivate, withoutPort } from "./address.js";
-import { describe, isPreflight, maxDescription } from "./describe.js";
-import { RequestError } from "./errors.js";
+import { describe, isPreflight, maxDescribed, maxDescription } from "./describe.js";
+import { RequestError, noDetail } from "./errors.js";
 import { optionalFunction, warnOnce } from "./options.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
 import { isFake, takeDescribed } from "./symbols.js";
@@ -72,10 +72,11 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     for (let attempt = 1; ; attempt++) {
       const needs = learned.get(subject) ?? [];
       const description = describe(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
-      if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
+      if (path.length + description.length > maxDescribed) throw tooLarge();
       try {
         return await client[takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
       } catch (error) {
+        if (description.length > maxDescription && isProxyRejection(error)) throw tooLarge();
         if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
         learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
       }
@@ -146,6 +147,11 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
 
 /** The client may come from the other module format, which has its own classes. @param {unknown} error @returns {error is RequestError} */
 const isRequestError = (error) => /** @type {Error | undefined} */ (error)?.name === "RequestError";
+
+/** nginx and HAProxy respond to a long header with 400. @param {unknown} error */
+const isProxyRejection = (error) => isRequestError(error) && error.status === 400 && error.detail === noDetail;
+
+const tooLarge = () => new RequestError(431, "the request is too large to describe");
 
 /** @param {import("./describe.js").Incoming} incoming */
 const defaultKey = ({ client, peer }) => addressKey(client ? withoutPort(client) : peer) || {};

@@ -3,8 +3,11 @@
 
 import { plainAddress } from "./address.js";
 
-/** The maximum length of a description. */
+/** The length of a description that nodes of every release and common proxies accept. */
 export const maxDescription = 8000;
+
+/** The maximum length of a take's URL and description together. It leaves room for a JWT of 16 KiB. */
+export const maxDescribed = 28_000;
 
 const maxRaw = 1024; // bytes of the undecoded pairs of one parameter
 const maxPairs = 1000; // of a query; some servers ignore further ones

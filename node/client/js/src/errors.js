@@ -28,3 +28,6 @@ export class UnavailableError extends EdgeError {
 export class OutcomeUnknownError extends EdgeError {
   name = "OutcomeUnknownError";
 }
+
+/** The detail of a response that has none, and so is not a node's. */
+export const noDetail = "unexpected response";

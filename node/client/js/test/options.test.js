@@ -106,3 +106,11 @@ test("only a preflight passes if a function throws", async () => {
 test("the error for a cost names its type", async () => {
   for (const cost of ["2", 2n]) await assert.rejects(new FakeClient().take("l", "ann", { cost }), new RegExp(typeof cost));
 });
+
+test("a proxy that rejects a long description is no outage", async (t) => {
+  const proxy = await fakeNode(t, (req, res) => {
+    res.writeHead(req.headers["x-ratelimit-request"].length > 8192 ? 400 : 428, { "X-RateLimit-Needs": "header.authorization" }).end();
+  });
+  const app = new Hono().use(rateLimit({ nodes: [proxy], onFailure: "open", timeout: 30_000, limit: "api", key: () => "ann" }));
+  assert.equal((await app.request("/", { headers: { authorization: "x".repeat(9000) } })).status, 431);
+});

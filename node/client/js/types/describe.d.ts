@@ -1,5 +1,7 @@
-/** The maximum length of a description. */
+/** The length of a description that nodes of every release and common proxies accept. */
 export declare const maxDescription = 8000;
+/** The maximum length of a take's URL and description together. It leaves room for a JWT of 16 KiB. */
+export declare const maxDescribed = 28000;
 export type Incoming = {
     /**
      * The address of the connection, or "". That of a Unix socket is 127.0.0.1.

@@ -22,3 +22,5 @@ export declare class UnavailableError extends EdgeError {
 export declare class OutcomeUnknownError extends EdgeError {
     name: string;
 }
+/** The detail of a response that has none, and so is not a node's. */
+export declare const noDetail = "unexpected response";

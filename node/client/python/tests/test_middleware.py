@@ -1,6 +1,8 @@
 """decide_request, the ASGI middleware, the WSGI middleware and the FastAPI dependency give the same responses."""
 
 import asyncio
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from wsgiref.validate import validator
 
 import httpx
@@ -96,6 +98,20 @@ def test_default_key_is_the_ipv6_network(protect, key):
     assert [protect("uploads", peer=f"{network}::{host}")("GET", "/").status_code for host in (1, 2)] == [200, 429]
 
 
+def test_a_proxy_that_rejects_a_long_description_is_no_outage(protect) -> None:
+    class Proxy(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            self.send_response(400 if len(self.headers["X-RateLimit-Request"]) > 8192 else 428)
+            self.send_header("X-RateLimit-Needs", "header.authorization")
+            self.end_headers()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=(0.01,), daemon=True).start()
+        send = protect("routes", {"nodes": f"http://127.0.0.1:{proxy.server_port}"})
+        assert send("GET", "/", headers={"Authorization": "x" * 9000}).status_code == 431
+        proxy.shutdown()
+
+
 def test_conditions_and_keys_from_the_request(protect, key):
     send = protect("routes")
     for method, path, headers, status in [
@@ -103,7 +119,8 @@ def test_conditions_and_keys_from_the_request(protect, key):
         ("POST", "/login", {}, 400),
         ("POST", "/login", {"X-User-ID": key}, 200),
         ("POST", "/%6cogin?a=b", {"X-User-ID": key}, 429),
-        ("POST", "/login", {"X-User-ID": "x" * 9000}, 431),
+        ("POST", "/login", {"X-User-ID": key + "x" * 24_000}, 200),
+        ("POST", "/login", {"X-User-ID": "x" * 28_000}, 431),
         ("GET", "/cookie", {"Cookie": f"a=b; session={key}"}, 200),
         ("GET", "/cookie", {"Cookie": f'session="%75{key[1:]}"'}, 429),
         ("GET", f"/query?key={key}%ff", {}, 200),

@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	edgeclient "github.com/openclaw/edge/node/client"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
 )
@@ -276,7 +277,7 @@ func TestClientDescribesOnlyWhatTheLimitsNeed(t *testing.T) {
 	if want := []string{"keys=auto&peer=127.0.0.1", full, full}; !slices.Equal(sent, want) {
 		t.Errorf("sent %q\nwant %q", sent, want)
 	}
-	if status := send(fixture.SiteRequest("GET a.example /|X-Tier: " + strings.Repeat("x", api.MaxDescription))); status != 431 {
+	if status := send(fixture.SiteRequest("GET a.example /|X-Tier: " + strings.Repeat("x", forwarded.MaxDescribed))); status != 431 {
 		t.Errorf("an oversized request gets %d", status)
 	}
 }
@@ -296,7 +297,7 @@ func TestTakeWithADescription(t *testing.T) {
 		{"login", "keys=auto&peer=10.0.0.1&header.x-forwarded-for=10.9.9.9&method=POST&path=/login", 200, ""},
 		{"members", "header.x-user-id=ann", 422, ""},
 		{"members/ann", "path=%zz", 400, ""},
-		{"members/ann", "path=" + url.QueryEscape(strings.Repeat("/", api.MaxDescription/3)), 431, ""},
+		{"members/ann", "path=" + url.QueryEscape(strings.Repeat("/", forwarded.MaxDescribed/3)), 431, ""},
 		{"nothing/ann", "keys=auto", 404, ""},
 	} {
 		a := f.Call(t, "POST", "/v1/take/"+c.target, "", api.HeaderRequest, c.description)

@@ -83,7 +83,7 @@ for (const [name, server] of Object.entries(servers)) {
     const login = (id, target = "/login") => [target, id ? { "x-user-id": id } : {}, "POST"];
     const id = randomUUID();
     assert.deepEqual(await statuses(url, [], login(id), login(id, "/LOGIN/?a"), ["/login"]), [200, 200, 429, 200]);
-    assert.deepEqual(await statuses(url, login(), login(["a", "b"]), login("x".repeat(9000))), [400, 400, 431]);
+    assert.deepEqual(await statuses(url, login(), login(["a", "b"]), login(id + "x".repeat(15_000)), login("/".repeat(9400))), [400, 400, 200, 431]);
     assert.deepEqual(await statuses(url, ["/cart", { cookie: `sid=${id}` }], ["/cart", { cookie: `a=b; sid="${id}"` }]), [200, 429]);
   });
 

@@ -16,7 +16,8 @@ from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
 from ._request import CLIENT, Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
 
-MAX_DESCRIPTION = 8000
+MAX_DESCRIPTION = 8000  # what nodes of every release and common proxies accept
+MAX_DESCRIBED = 28_000  # of a take's URL and description together; it leaves room for a JWT of 16 KiB
 NEEDS_KEY = "idempotency_key"  # among the needs: a refund requires the take's key, as in a spending chain
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need
 
@@ -132,9 +133,11 @@ class Guard:
             description = describe(needs)
             headers = {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"}
             call = Call("take", path, ("allowed",), headers, generate_key() if self.counts or NEEDS_KEY in needs else None)
-            if len(description) > MAX_DESCRIPTION:
+            if len(path) + len(description) > MAX_DESCRIBED:
                 return call, Response(431, {}, {})
             response = yield from _calls.send_take(self._cluster, call)
+            if len(description) > MAX_DESCRIPTION and response.status == 400 and not response.detail:  # from nginx or HAProxy
+                return call, Response(431, {}, {})
             if response.status != 428:
                 break
             needs = self._cluster.needs[self._subject] = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
