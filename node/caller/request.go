@@ -16,6 +16,7 @@ import (
 type Request struct {
 	http      *http.Request // nil for a request made by Described
 	forwarded bool
+	withToken bool // Authorization is the proxy's own
 	form      description
 	client    netip.Addr // the client's address according to the application; if zero, it is derived from the peer
 
@@ -29,6 +30,11 @@ type Request struct {
 // Forwarded returns the original request that a proxy's check request r is about. It shares the headers of r, and takes its method, host and URI from
 // X-Forwarded-* or X-Original-* headers.
 func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
+
+// ForwardedWithToken is like Forwarded, for a check whose Authorization header holds the API token. The client's JWT is then in X-Client-Authorization.
+func ForwardedWithToken(r *http.Request) Request {
+	return Request{http: r, forwarded: true, withToken: true}
+}
 
 // Direct returns a request that this process is serving.
 func Direct(r *http.Request) Request { return DirectBehind(r, nil) }

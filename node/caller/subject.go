@@ -51,6 +51,18 @@ func (r *Request) token() token.Token {
 	switch {
 	case !ok:
 		r.verified.Result = token.Absent
+	case carrier.Header == "Authorization" && r.withToken:
+		values, ok = r.Header(forwarded.ClientAuthorization)
+	case carrier.Header == forwarded.ClientAuthorization && !r.withToken:
+		// Nothing has displaced Authorization, so a client could have written the copy. It must not hide a valid token.
+		if values, ok = r.Header("Authorization"); ok {
+			r.verified = r.tokens.Verify(values, r.clientAddress)
+		}
+		values, ok = r.Header(carrier.Header)
+		hasCopy := len(values) > 0 && values[0] != ""
+		if !hasCopy || r.verified.Result == token.Valid || r.verified.Result == token.Repeated {
+			return r.verified
+		}
 	case carrier.Header != "":
 		values, ok = r.Header(carrier.Header)
 	default:

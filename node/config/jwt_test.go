@@ -39,7 +39,7 @@ func TestMistakesWithClaimsAndNetworks(t *testing.T) {
 		byIP + "jwt: {jwks_file: " + notKeys + "}":     "not a JSON Web Key Set",
 		byIP + "jwt: {verified_by: gateway}":           "warning: jwt.verified_by: signatures are not checked",
 
-		byIP + section + "api: {token_env: TOKEN, require_token: true}": "warning: api.require_token",
+		byIP + section + "api: {token_env: TOKEN, require_token: true}": "",
 
 		limit("key: {ip: true, ipv4_prefix: 24}"):          "cannot be called ip",
 		"keys: {net: {ip: true, ipv4_prefix: 7}}\n" + byIP: "8",
@@ -86,6 +86,16 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		got := strings.Join(diagnostics(text), "\n")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") || strings.Contains(got, "\n") {
 			t.Errorf("%s\ngets %q, want %q", text, got, test.want)
+		}
+	}
+}
+
+func TestAGatewayDoesNotVerifyTheCopiedToken(t *testing.T) {
+	const rest = "}\napi: {token_env: TOKEN, require_token: true}\nlimits: [{name: a, capacity: 9, window: day, key: ip}]"
+	for setting, want := range map[string]bool{"": true, ", header: X-Client-Authorization": false} {
+		got := strings.Join(diagnostics("jwt: {verified_by: gateway"+setting+rest), "\n")
+		if strings.Contains(got, "warning: api.require_token") != want {
+			t.Errorf("with %q: %s", setting, got)
 		}
 	}
 }

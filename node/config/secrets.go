@@ -104,8 +104,9 @@ func (r *reader) api(f *fileSchema, c *Config) {
 	if !a.TokenEnv.set {
 		r.fail(a.RequireToken.pos, "api.require_token: requires an API token; add `token_env: OPENCLAW_API_TOKEN` under api, and set that environment variable")
 	}
-	if c.JWT != nil && c.JWT.carrier() == "authorization" {
-		r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so no client's JWT would reach the node; have the proxy copy it to another header, and name that in jwt.header")
+	if c.JWT != nil && c.JWT.VerifiedByGateway && c.JWT.carrier() == "authorization" {
+		r.warn(a.RequireToken.pos, "api.require_token: checks read the client's JWT from X-Client-Authorization, which your gateway does not verify; "+
+			"make the proxy overwrite that header, as the #token lines of the shipped files do, and then set jwt.header: X-Client-Authorization")
 	}
 	for i := range c.Limits {
 		if slices.ContainsFunc(keyParts(&c.Limits[i]), func(p key.Part) bool { return p.Source == key.Header && p.Field == "Authorization" }) {

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -33,7 +35,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	c := calls.Get().(*call)
 	defer calls.Put(c)
 	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero}
-	c.source.Bind(&c.req, caller.Forwarded(r), s.trust(), true)
+	c.source.Bind(&c.req, s.checked(r), s.trust(), true)
 	if r.URL.RawQuery != "" {
 		if err := s.parseCheck(r, &c.req); err != nil {
 			return 0, err
@@ -46,6 +48,19 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 		s.noteUntrusted(r, c.res.Asks())
 	}
 	return writeHead(w, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true, OnlyDenied: onlyDenied(r.URL.RawQuery)}, noStoreField), nil
+}
+
+// proxyAuthorization may hold the API token of a check instead of Authorization. It is for Traefik, which cannot copy its client's header.
+const proxyAuthorization = "X-Ratelimit-Authorization"
+
+// checked returns the request that a check is about. A copy of Authorization counts only beside a valid API token, because a client can send one too.
+// It counts without api.require_token as well, so that proxies can start to send the token before the nodes require it.
+func (s *API) checked(r *http.Request) caller.Request {
+	mayHaveToken := s.Gate.Free < access.Open || r.Header[forwarded.ClientAuthorization] != nil
+	if mayHaveToken && s.Gate.Credential(r.Header.Get("Authorization")) != "none" {
+		return caller.ForwardedWithToken(r)
+	}
+	return caller.Forwarded(r)
 }
 
 // onlyDenied reports whether the query has headers=denied, with which a proxy says that it discards the headers of an allowed check.

@@ -41,6 +41,25 @@ func TestATokenOpensWhatItIsFor(t *testing.T) {
 	}
 }
 
+func TestOnlyACheckAcceptsTheTokenInItsOwnHeader(t *testing.T) {
+	c := fixture.WithTokens(t)
+	c.APIRequireToken = true
+	s := harness.IdleServer(t, c)
+	for _, test := range []struct {
+		call, token string
+		rejected    bool
+	}{
+		{"GET /v1/check/per-user", fixture.ClientsToken, false},
+		{"GET /v1/check/per-user", "guess", true},
+		{"POST /v1/take/per-user/alice", fixture.ClientsToken, true},
+	} {
+		w := fixture.Serve(s, test.call, "edge.example", "X-RateLimit-Authorization", "Bearer "+test.token)
+		if (w.Code == 401) != test.rejected {
+			t.Errorf("%+v: status %d", test, w.Code)
+		}
+	}
+}
+
 // Without a writable data directory, the node still serves requests, but has no operator token.
 func TestWithoutADirectoryThereIsNoOperator(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")

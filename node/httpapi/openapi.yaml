@@ -666,7 +666,11 @@ paths:
     get:
       <<: &checkOp
         summary: Decide a request that a proxy forwards
-        description: The keys and the attributes for conditions come from the request's address and headers. A decision has no body.
+        description: |-
+          The keys and the attributes for conditions come from the request's address and headers. A decision has no body.
+
+          The API token may be in `X-RateLimit-Authorization` instead of `Authorization`. If `Authorization` has it, the client's JWT is read from
+          `X-Client-Authorization`, which the proxy must overwrite.
         tags: [decisions]
         security: *open
         parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string},

@@ -45,6 +45,12 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 	headers["x-forwarded-for"] = { txn.f:src() }
 	headers["x-forwarded-uri"] = { txn.f:pathq() }
 	headers["x-forwarded-method"] = { txn.f:method() }
+	-- The API token displaces the client's Authorization, so the node reads a JWT from the copy.
+	local token = txn:get_var("txn.openclaw_token")
+	if token then
+		headers["x-client-authorization"] = headers["authorization"]
+		headers["authorization"] = { "Bearer " .. token }
+	end
 
 	local answer = core.httpclient():get { url = url, headers = headers, timeout = wait }
 	if not answer or not answer.headers or answer.status < 200 or answer.status > 501 then

@@ -25,6 +25,8 @@
 # node is down, or after 30 s if it hangs. Neither is configurable, so run a node next to
 # each Traefik instance. Strict limits need no change to this file.
 #
+# If the node has api.require_token, remove every "#token" marker and replace API_TOKEN.
+#
 # CORS preflight requests are neither authenticated nor counted. To let cross-origin
 # pages read a 429 response, remove every "#cors" marker and set the allowed origin.
 
@@ -51,17 +53,20 @@ http:
           - openclaw-check
           #user - openclaw-login
           #peruser - openclaw-check-user
+          #token - openclaw-remove-token
     #anon openclaw-anonymous:
     #anon   chain:
     #anon     middlewares:
     #anon       - openclaw-prepare
     #anon       - openclaw-check
     #anon       #peruser - openclaw-check-user
+    #anon       #token - openclaw-remove-token
     openclaw-prepare:
       chain:
         middlewares:
           - openclaw-clean
           #cors - openclaw-cors
+          #token - openclaw-add-token
     # Removes the client's identity and forwarding headers, for the node and the API.
     # A trusted load balancer may pass on a forged X-Forwarded-Host, so both rely on Host instead.
     openclaw-clean:
@@ -74,6 +79,17 @@ http:
           X-Original-Host: ""
           X-Original-Method: ""
           X-Original-URI: ""
+    # Traefik cannot copy a header, so the client's Authorization stays, and the API token gets
+    # a header of its own. Every chain that adds it must remove it, or the API receives it.
+    #token openclaw-add-token:
+    #token   headers:
+    #token     customRequestHeaders:
+    #token       X-RateLimit-Authorization: Bearer API_TOKEN
+    #token       X-Client-Authorization: ""
+    #token openclaw-remove-token:
+    #token   headers:
+    #token     customRequestHeaders:
+    #token       X-RateLimit-Authorization: ""
     #cors openclaw-cors:
     #cors   headers:
     #cors     accessControlAllowOriginList: [https://app.example]

@@ -15,6 +15,9 @@ const (
 	AttrKeyed = "idempotency_key"
 )
 
+// ClientAuthorization is the header to which a proxy copies its client's Authorization, if the check needs that header for the API token.
+const ClientAuthorization = "X-Client-Authorization"
+
 // MaxDescribed is the maximum length of api.HeaderRequest in bytes: enough for a JWT of 16 KiB and api.MaxDescription of other attributes. Clients
 // count the URL too, so that a take stays within the 32 KiB that nodes of every release accept as the head of a request.
 const MaxDescribed = 28_000

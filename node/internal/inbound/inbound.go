@@ -148,6 +148,9 @@ func IsSet(r *caller.Request, field string) bool {
 // keyed asks the client for an idempotency key, without which a take from a spending chain cannot be refunded.
 var keyed = []string{forwarded.AttrKeyed}
 
+// authorization asks for the header that has the token if no proxy has copied it.
+var authorization = []string{api.AttrHeader + "authorization"}
+
 // Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
 func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {
@@ -158,6 +161,9 @@ func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (al
 			}
 			if l.Rule.ReadsClaims() || ownKeys && key.HasClaim(l.KeySpec) {
 				f(t.Tokens.Needs())
+				if carrier, _ := t.Tokens.Carrier(); carrier.Header == forwarded.ClientAuthorization {
+					f(authorization)
+				}
 			}
 			if l.Then != "" && IsSet(r, forwarded.AttrRefundable) {
 				f(keyed)

@@ -26,3 +26,34 @@ func TestTheLargestTokenCountsInEveryFrontEnd(t *testing.T) {
 		}
 	}
 }
+
+// One jwt section serves proxies, which copy Authorization, and middleware, which does not.
+func TestNamingTheCopyOfAuthorizationKeepsTheOriginal(t *testing.T) {
+	s := startWithClaims(t, "audience: api", "audience: api, header: x-client-authorization", "headers: [", "headers: [X-Client-Authorization, ",
+		"    token: [{match: [{key: authorization}], limit: site}]\n", "")
+	ann := s.bearer(issuer.Claims{"sub": "ann"})
+	copied := strings.Replace(ann, "|", "|X-Client-", 1)
+	for way, send := range s.everyWay(t) {
+		for headers, want := range map[string]string{
+			"":                                    "anonymous",
+			ann:                                   "members",
+			ann + "|X-Client-Authorization: x":    "members",
+			ann + ann + copied:                    "",
+			"|Authorization: Basic YTpi" + copied: "members",
+		} {
+			if got := s.counted(func() { send(fixture.SiteRequest("GET a.example /" + headers)) }); got != want {
+				t.Errorf("%s, %.40q: %q counted, want %q", way, headers, got, want)
+			}
+		}
+	}
+}
+
+func TestACopyOfAuthorizationNeedsTheAPIToken(t *testing.T) {
+	s := startWithClaims(t)
+	copied := "|X-Client-Authorization: Bearer " + s.key.Sign(t, issuer.Claims{"sub": "ann"})
+	for way, send := range s.everyWay(t) {
+		if got := s.counted(func() { send(fixture.SiteRequest("GET a.example /|Authorization: Bearer guess" + copied)) }); got != "anonymous" {
+			t.Errorf("%s: %q counted", way, got)
+		}
+	}
+}
