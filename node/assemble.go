@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -23,8 +22,6 @@ import (
 	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/history"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/token"
@@ -208,14 +205,9 @@ func (n *Node) newCollections() (err error) {
 // limitsApplied is called with each set of limits that the limiter applies.
 func (n *Node) limitsApplied(set *crdt.Set) {
 	n.history.Applied(set)
-	n.tokens.SetNeeded(slices.ContainsFunc(set.Limits, usesClaims))
+	n.tokens.SetLimits(set.Limits)
 	plan.RequestPurge(n.customers) // a changed key setting may map existing buckets to an erased customer again
 	n.strict.Wake()
-}
-
-func usesClaims(d crdt.Definition) bool {
-	_, sources := d.KeyNames()
-	return key.HasClaim(key.Parse(sources)) || match.Compile(&d).ReadsClaims()
 }
 
 func (n *Node) members() []gossip.Member { return n.gossip.View().Members }

@@ -89,7 +89,7 @@ var layers = map[string][]string{
 	"node/internal/mistake":      {"crdt"},
 	"node/internal/param":        {},
 	"node/internal/jwks":         {},
-	"node/internal/token":        {"node/api", "node/config", "node/internal/jwks", "node/internal/key", "persist/datafile"},
+	"node/internal/token":        {"crdt", "node/api", "node/config", "node/internal/jwks", "node/internal/key", "persist/datafile"},
 	"node/internal/inbound":      {"node/internal/token", "node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/accesslog":    {"node/internal/forwarded", "node/internal/key"},
 	"node/internal/replay":       {"crdt", "gossip", "node/api", "node/caller", "node/config", "node/internal/accesslog", "node/internal/decision", "node/internal/inbound", "node/internal/key", "node/internal/match", "node/internal/private", "node/internal/store", "node/limiter", "node/refill"},

@@ -89,7 +89,7 @@ func (r *reader) checkIssuers(section *jwtSchema) {
 			report = r.fail
 		}
 		switch {
-		case !issuer.good || text == "":
+		case !issuer.good || text == "" || !section.usesDiscovery() && notOneValue.MatchString(text): // reported by accepted
 		case isDocument:
 			report(issuer.pos, "jwt.issuer: is the URL of a document; use the value of iss in your tokens, such as %q", base)
 		case strings.ContainsAny(text, "{}"):
@@ -171,11 +171,17 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 	return secrets
 }
 
+// notOneValue matches a setting that has a comma, or is a variable.
+var notOneValue = regexp.MustCompile(`,|^\$\{?\w+\}?$`)
+
 // accepted reads the values of issuer or audience. An empty setting is an error, because it would accept every token.
 func (r *reader) accepted(list oneOrMore[at[string]], section position, path string) (values []string) {
 	for _, a := range list {
 		if a.good && a.value != "" {
 			values = append(values, a.value)
+		}
+		if a.good && notOneValue.MatchString(a.value) {
+			r.warn(a.pos, "%s: %q is compared exactly as written; write several values as a list, and use no variable", path, a.value)
 		}
 	}
 	_, isEmpty := r.empty[path]

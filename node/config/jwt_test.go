@@ -68,7 +68,9 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{"issuer: 'https://a.example/.well-known/openid-configuration', audience: api", bySubject, `such as "https://a.example"`},
 		{"issuer: 'https://login.microsoftonline.com/common', audience: api", bySubject, "with {tenantid} for any tenant"},
 		{"secret_env: GOOD, issuer: 'https://login.example/organizations/v2.0'", bySubject, "jwt.issuer: Microsoft"},
-		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "jwt.issuer: has an unknown placeholder"},
+		{"secret_env: GOOD, issuer: 'https://a.example/{tenant}'", bySubject, "jwt.issuer: has an unknown placeholder"},
+		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "compared exactly as written"},
+		{"secret_env: GOOD, audience: 'api, web'", bySubject, "compared exactly as written"},
 
 		{two, bySubject, "warning: limits[0]: users of different issuers share a bucket"},
 		{two, "key: {claim: sub}, when: [{claim: {iss: 'https://a.example'}}, {claim: iss}]", "share a bucket"},

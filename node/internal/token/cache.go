@@ -20,9 +20,10 @@ type cache struct {
 	mu     sync.RWMutex // guards the rest
 	tokens map[string]*claims
 	bytes  int
+	hasKey map[string]bool // for each claim that was read, whether some token has had a value that can be a key
 }
 
-func newCache() *cache { return &cache{tokens: map[string]*claims{}} }
+func newCache() *cache { return &cache{tokens: map[string]*claims{}, hasKey: map[string]bool{}} }
 
 // withSizeClass estimates the bytes that the allocator uses for text, allowing 25% for rounding up to a size class.
 func withSizeClass(text string) int { return len(text) + len(text)/4 }
@@ -59,6 +60,7 @@ func (c *cache) remember(of *claims, wanted claim) {
 		found = *before
 	}
 	of.found.Store(new(append(slices.Clip(found), wanted)))
+	c.hasKey[wanted.name] = c.hasKey[wanted.name] || !wanted.isList && wanted.values != nil
 	if c.tokens[of.token] != of {
 		return
 	}
@@ -67,6 +69,18 @@ func (c *cache) remember(of *claims, wanted claim) {
 		bytes += valueOverhead + withSizeClass(value)
 	}
 	c.grow(of, bytes)
+}
+
+// firstUnusable returns the first of the claims that has been read, but that no token has had as a single value, or "".
+func (c *cache) firstUnusable(names []string) string {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, name := range names {
+		if hasKey, wasRead := c.hasKey[name]; wasRead && !hasKey {
+			return name
+		}
+	}
+	return ""
 }
 
 // grow adds bytes to the size of a token's entry, and evicts entries until the cache fits in maxCacheBytes. The caller must hold mu.

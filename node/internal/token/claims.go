@@ -87,7 +87,11 @@ func (p payload) mismatch(cfg *config.JWT, result Result) *mismatch {
 	if values := p.claim(claim).values; values != nil {
 		actual = fmt.Sprintf("%.200q", strings.Join(values, ", "))
 	}
-	return &mismatch{result, fmt.Sprintf("%s is %s, but jwt.%s is %q", claim, actual, setting, strings.Join(accepted, ", "))}
+	text := fmt.Sprintf("%s is %s, but jwt.%s is %q", claim, actual, setting, strings.Join(accepted, ", "))
+	if strings.Contains(text, jwks.TenantID) {
+		text += ", in which " + jwks.TenantID + " must equal the claim tid"
+	}
+	return &mismatch{result, text}
 }
 
 // claim holds the values of one claim as strings. Objects, nulls and empty strings yield no value.

@@ -37,7 +37,7 @@ func TestDiscoveredKeysVouchOnlyForTheirIssuer(t *testing.T) {
 		f.serve(partners+wellKnown, nil)
 		f.restart(discovering(issuer.Name, partners))
 		f.expect("while the other issuer is down", f.key.Sign(t, nil), Valid)
-		expectOne(t, f.Problems(), "has none, so tokens do not count: issuer "+partners)
+		expectOne(t, f.Problems(), "has none, so its tokens do not count: issuer "+partners)
 		f.sleep(6 * minRefresh)
 		if n := strings.Count(f.log.String(), "WARN"); n != 1 {
 			t.Errorf("%d warnings in a minute", n)

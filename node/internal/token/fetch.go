@@ -23,7 +23,7 @@ const (
 func (s *source) refresh(ctx context.Context, transport http.RoundTripper) {
 	f, err := s.fetch(ctx, transport)
 	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
-		err = fmt.Errorf("%w; for a private CA, set SSL_CERT_FILE and restart", err)
+		err = fmt.Errorf("%w; for a private CA, set SSL_CERT_FILE to a readable PEM file and restart", err)
 	}
 	switch {
 	case err == nil:

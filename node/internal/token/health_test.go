@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/issuer"
 )
 
@@ -13,7 +14,7 @@ func (f *fixture) traffic(tokens ...string) (warnings []string) {
 	before := len(f.log.String())
 	for range 60 {
 		for _, token := range tokens {
-			f.Verify([]string{token}, visitor)
+			f.Verify([]string{token}, visitor).Values("sub")
 		}
 		f.Tick(time.Now())
 		f.sleep(time.Second)
@@ -43,8 +44,9 @@ func TestTheOperatorLearnsWhyTokensDoNotCount(t *testing.T) {
 			"no tokens":      {[]string{""}, "in the header Authorization", "check jwt.header", false},
 			"only expired":   {[]string{"", "", "", expired, expired, "sk-1"}, "most often because the token has expired", "has expired", false},
 			"only forged":    {[]string{sign(stranger, "aud", "forged")}, "most often because the token's aud is not", "aud is not", false},
-			"a few for shop": {[]string{valid, valid, forShop}, `some correctly signed tokens do not count: aud is "shop"`, "", true},
+			"a few for shop": {[]string{valid, valid, forShop}, `some correctly signed tokens do not count: aud is "shop"`, "some correctly signed", true},
 			"most for shop":  {[]string{valid, forShop, forShop}, `aud is "shop", but jwt.audience is "api"`, "most correctly signed", true},
+			"a lost key":     {[]string{valid, issuer.NewKey(t, "lost").Sign(t, nil)}, "many tokens do not count", "turn OpenID discovery off", false},
 			"no audience":    {[]string{sign(f.key, "aud", nil)}, "aud is missing", "aud is missing", true},
 			"another issuer": {[]string{sign(f.key, "iss", "https://id.example")}, `iss is "https://id.example", but jwt.issuer is "https://id.example/"`, "iss is", true},
 		} {
@@ -79,8 +81,26 @@ func TestAChangedSectionIsJudgedAnew(t *testing.T) {
 
 		f.Configure(nil)
 		expectOne(t, f.traffic(""), "")
-		f.SetNeeded(true)
+		f.SetLimits([]crdt.Definition{{Key: "ip"}, {Unless: []crdt.Condition{{Claims: []crdt.HeaderCondition{{Name: "sub"}}}}}})
 		expectOne(t, f.traffic(""), "has no jwt section")
 		expectOne(t, f.Problems(), "has no jwt section")
+	})
+}
+
+func TestOneStaleTokenIsNoProblem(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		f.expect("a browser tab", f.key.Sign(t, issuer.Claims{"exp": 1}), Expired)
+		expectOne(t, f.traffic(""), "")
+	})
+}
+
+func TestAKeyByAClaimThatNoTokenHasIsReported(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		without, withList := f.key.Sign(t, issuer.Claims{"Sub": "ann"}), f.key.Sign(t, issuer.Claims{"sub": []string{"ann"}})
+		expectOne(t, f.traffic(without, withList), "")
+		f.SetLimits([]crdt.Definition{{Key: "user:claim=sub"}, {Key: "claim=unread"}})
+		expectOne(t, f.traffic(without, withList), `keyed by the claim "sub", but no valid token has had it`)
+		f.traffic(without, f.key.Sign(t, issuer.Claims{"sub": "ann"}))
+		expectOne(t, f.Problems(), "")
 	})
 }

@@ -72,7 +72,7 @@ func (s *state) keyProblems() (all []string) {
 		switch {
 		case from.err == nil:
 		case from.keys == nil:
-			all = append(all, "cannot refresh the keys and has none, so tokens do not count: "+from.err.Error())
+			all = append(all, "cannot refresh the keys of an issuer and has none, so its tokens do not count: "+from.err.Error())
 		default:
 			all = append(all, kept+from.err.Error())
 		}

@@ -37,7 +37,7 @@ const (
 
 var descriptions = [results]struct{ label, text string }{
 	Unknown:       {"", "the token is unknown"},
-	Absent:        {"absent", "the request has no token"},
+	Absent:        {"", "the request has no token"},
 	Valid:         {"valid", "the token is valid"},
 	Repeated:      {"repeated", "the request has several tokens"},
 	TooLarge:      {"too_large", "the token is larger than 16 KiB"},
