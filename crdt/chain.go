@@ -129,6 +129,8 @@ func (d *Definition) chainProblem() string {
 		return d.Name + " has a lockout" + remove
 	case d.Shadow:
 		return d.Name + " has shadow mode" + remove
+	case d.CountWhen != nil:
+		return d.Name + " has count_when" + remove
 	}
 	return ""
 }

@@ -140,20 +140,24 @@ func (d *Definition) checkConditions() error {
 		return errors.New("a plan cannot have conditions")
 	}
 	count := 0
-	for _, c := range slices.Concat(d.When, d.Unless) {
+	for _, c := range d.AllConditions() {
 		if err := c.check(); err != nil {
 			return fmt.Errorf("invalid condition: %w", err)
 		}
 		count += len(c.Networks)
 	}
 	if count > MaxExempt {
-		return fmt.Errorf("when and unless have %d networks together; the maximum is %d", count, MaxExempt)
+		return fmt.Errorf("the conditions have %d networks together; the maximum is %d", count, MaxExempt)
 	}
-	return errors.Join(CheckExpressionTotal(d.When), CheckExpressionTotal(d.Unless))
+	return errors.Join(CheckExpressionTotal(d.When), CheckExpressionTotal(d.Unless), d.checkCountWhen())
+}
+
+func (c *Condition) isEmpty() bool {
+	return len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0 && !c.extended() && !c.identifies()
 }
 
 func (c *Condition) check() error {
-	if len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0 && !c.extended() && !c.identifies() {
+	if c.isEmpty() {
 		return errors.New("it is empty")
 	}
 	return errors.Join(

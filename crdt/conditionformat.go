@@ -57,6 +57,11 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 	if len(conditions) == 0 || formatOf(conditions) != f {
 		return nil
 	}
+	return f.encodeAny(conditions)
+}
+
+// encodeAny returns the conditions in format f, which must be able to express them.
+func (f conditionFormat) encodeAny(conditions []Condition) []byte {
 	var buf bytes.Buffer
 	e := msgpack.NewEncoder(&buf)
 	list := func(values []string) {

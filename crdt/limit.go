@@ -82,6 +82,8 @@ type Definition struct {
 
 	WarnBelow int64 // tokens; a lower balance causes a webhook event. 0: none
 
+	CountWhen *CountWhen // nil: the limit takes the cost of every request that it allows
+
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
 	//
 	// Deprecated: Use the fields of Settings.

@@ -119,6 +119,9 @@ var settings = []setting{
 			seconds, _ := strconv.ParseUint(string(v), 10, 32)
 			d.Sliding = time.Duration(seconds) * time.Second
 		}},
+	{field: "CountWhen", tag: 22, since: countWhenSince,
+		encode: func(d *Definition) []byte { return d.CountWhen.encode() },
+		decode: func(d *Definition, v []byte) { d.CountWhen = decodeCountWhen(v) }},
 }
 
 // uses reports whether s is a tagged setting that is set in the definition.

@@ -58,7 +58,7 @@ func sample(t *testing.T, f reflect.StructField) (d Definition) {
 	rate, _ := ParseRate("10")
 	v := reflect.ValueOf(&d).Elem().FieldByIndex(f.Index)
 	for _, value := range []any{true, "x", rate, 2 * time.Second, &Backup{Token, rate}, []string{"x"}, []uint8{90}, []time.Duration{time.Minute},
-		[]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, []Condition{{Methods: []string{"GET"}}}} {
+		[]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, []Condition{{Methods: []string{"GET"}}}, &CountWhen{Statuses: []string{"404"}}} {
 		if reflect.TypeOf(value) == f.Type {
 			v.Set(reflect.ValueOf(value))
 			return d

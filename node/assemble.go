@@ -68,6 +68,7 @@ func New(cfg config.Config) (*Node, error) {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	private.SetRejectsMistakes(n.Limiter, n.rejectsMistakes)
+	private.SetProxies(n.Limiter, cfg.TrustedProxies)
 	n.start = private.StartGate(n.Limiter)
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)

@@ -25,6 +25,7 @@ var (
 	descLive       = desc("token_bucket_live_keys", "Number of buckets in use, meaning not full.", "bucket")
 	descDry        = desc("token_bucket_dry_keys", "Number of empty buckets, meaning less than one token is left.", "bucket")
 	descLocked     = desc("token_bucket_locked_keys", "Number of keys that are locked out.", "bucket")
+	descCounted    = desc("token_bucket_counted_total", "Requests that this node has counted for a limit with count_when. Only such limits have this metric.", "bucket")
 	descTakes      = desc("token_bucket_takes_total", "Rate limit decisions, by limit and result.", "bucket", "result")
 	descEvicted    = desc("token_bucket_evicted_total", "Buckets evicted from memory, by limit and reason.", "bucket", "reason")
 	descDrift      = desc("config_drift", "1 if the limit in this node's config file differs from the one that is active in the cluster.", "bucket")
@@ -98,6 +99,9 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		counter(descEvicted, float64(l.EvictedFull), l.Name, "full")
 		counter(descEvicted, float64(l.EvictedMemory), l.Name, "memory")
 		gauge(descDrift, truthValue(l.Drift), l.Name)
+		if d := c.node.Find(l.Name); d != nil && d.CountWhen != nil {
+			counter(descCounted, float64(l.Counted), l.Name)
+		}
 		if d := c.node.Find(l.Name); d != nil && d.Strict && !d.Shadow && !d.InFlight && !d.Unlimited {
 			gauge(descMaxBuckets, float64(d.MaxBuckets), l.Name)
 			counter(descNoRoom, float64(l.NoRoom), l.Name)

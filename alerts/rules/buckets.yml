@@ -41,7 +41,7 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
       # A sum below one token means that every bucket in use is empty, with the rest of its spending chain. The second
-      # condition ignores limits that nobody runs into, and the third rules that deny by design.
+      # condition ignores limits that nobody runs into, and the last two ignore rules and bans, which deny by design.
       # Older nodes have only current_tokens and takes_total.
       # With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
       - alert: OpenClawTokenBucketEmpty
@@ -59,6 +59,8 @@ groups:
             ) > 0
             unless
             last_over_time(openclaw_token_bucket_capacity_tokens[2m]) == 0
+            unless
+            openclaw_token_bucket_counted_total
           ) * on (job, instance) group_left (node, region) openclaw:node:info
         for: 0s
         labels:

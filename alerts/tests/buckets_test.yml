@@ -150,6 +150,10 @@ tests:
       - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
       - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="probes",result="rejected"}', values: '0+1x120'}
+      # trap is a ban, whose only buckets are those of banned keys.
+      - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '1x120'}
+      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="trap"}', values: '0x120'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="trap",result="rejected"}', values: '0+1x120'}
       # n2: dips between scrapes. n3: dry, its backup serves, and a scrape fails. n4: dry, scraped once a minute.
       - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n2",bucket="dry"}', values: '50x19 0 50 0 50 0 50 0 50 0 50 0 50 0 50x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="dry",result="rejected"}', values: '0+30x120'}

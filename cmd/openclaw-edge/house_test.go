@@ -89,6 +89,7 @@ var layers = map[string][]string{
 	"node/internal/mistake":      {"crdt"},
 	"node/internal/param":        {},
 	"node/internal/jwks":         {},
+	"node/internal/observed":     {},
 	"node/internal/token":        {"crdt", "node/api", "node/config", "node/internal/jwks", "node/internal/key", "persist/datafile"},
 	"node/internal/inbound":      {"node/internal/token", "node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/accesslog":    {"node/internal/forwarded", "node/internal/key"},

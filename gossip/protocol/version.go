@@ -7,4 +7,4 @@ package protocol
 //   - The same applies to new sections, and to additions at the end of a header. From version 1 on, nodes skip those that they do not know.
 //
 // Increase Version with every change that an older node would reject.
-const Version = 10
+const Version = 11

@@ -33,6 +33,9 @@ type Take struct {
 	// UnusedKey is set for a described take that was counted by the client's address, although the config gives a limit another key. It says which.
 	UnusedKey string `json:"unused_key,omitempty"`
 
+	// Observe lists the statuses, such as 404 or 4xx, with which the response to this request counts. The caller reports such a response to /v1/observe.
+	Observe []string `json:"observe,omitempty"`
+
 	Quota
 	Warning  []string           `json:"warning,omitempty"`   // limits of which more is used than their warn_at
 	WarnedAt map[string]float64 `json:"warned_at,omitempty"` // by limit, the largest share in its warn_at that was passed
@@ -238,6 +241,8 @@ type Limit struct {
 	Keys   []string `json:"keys,omitempty"`   // the names of the key's parts; none for a global limit
 	When   []string `json:"when,omitempty"`   // conditions in words; one of them must match
 	Unless []string `json:"unless,omitempty"` // none of them may match
+
+	CountWhen string `json:"count_when,omitempty"` // in words, which requests the limit counts; "": all that it allows
 
 	Strict         bool    `json:"strict,omitempty"`
 	LockoutSeconds float64 `json:"lockout_seconds,omitempty"` // of several, the first

@@ -62,6 +62,9 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 			e.Reasons = []string{aboutToken()}
 		}
 		e.Applies, e.Reasons = rule.Applies(&subject), append(e.Reasons, rule.Explain(&subject)...)
+		if e.Applies && d.CountWhen != nil {
+			e.Reasons = append(e.Reasons, explainCount(rule, d.CountWhen, &subject))
+		}
 		if e.Applies {
 			if err := e.setKey(d, r, cfg.TrustedProxies); err != nil && d.Shadow {
 				e.Applies, e.Reasons = false, append(e.Reasons, "the limit is in shadow mode, and "+err.Error())
@@ -78,6 +81,14 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 		return nil, fmt.Errorf("unknown limit or group %.64q; %s", name, api.DidYouMean(name, names, "omit the name to explain all limits"))
 	}
 	return all, nil
+}
+
+func explainCount(rule *match.Rule, c *crdt.CountWhen, subject *match.Request) string {
+	verdict := "count_when does not match"
+	if match.Counts(rule, subject) {
+		verdict = "count_when matches"
+	}
+	return verdict + ": the limit counts " + match.CountsInWords(rule, c)
 }
 
 // explainToken describes the result of verifying the request's JWT. If a missing signing key may be the cause of a failure, it fetches the issuer's

@@ -39,6 +39,9 @@ func (s subject) Claim(name string) (values []string, known bool) {
 	return t.Values(name), t.IsKnown()
 }
 
+// RepeatsToken implements match.Claims.
+func (s subject) RepeatsToken() bool { return s.token().Result == token.Repeated }
+
 // token returns the request's JWT. The result is cached, so the token is verified once even if several limits read it.
 func (r *Request) token() token.Token {
 	if r.isVerified {

@@ -98,6 +98,8 @@ func adviceCases() (cases []string) {
 		"limits: [{name: a, capacity: 1, window: day, key: {query: page}}]\nenvoy: {domains: {d: [{limit: a, «match: [{key: remote_address}]»}]}}",
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET}\nlimits: [{name: a, capacity: 1, window: day, key: ip, when: {claim: sub}}]\nenvoy: {domains: {d: [{limit: a, match: [{key: remote_address}], «»}]}}",
 		"limits: [{capacity: 1, window: day, «»}]",
+		"limits: [{name: a, capacity: 1, window: day, count_when: «{}»}]", "limits: [{name: a, capacity: «0», window: day, count_when: {status: 404}}]",
+		"groups: {g: [a, b]}\nlimits: [{name: a, capacity: 1, window: day}, {name: b, capacity: 9, window: day, lockout: 1h, «»}]",
 		"limits: [{name: daily, capacity: 1, window: day}]\nratings: {limit: «dayly»}",
 		"limits: [{name: a, capacity: 1, window: day, key: global}]\nplans: {p: {«a: 5»}}",
 		"limits: [{name: a, capacity: 9, refill_rate: 1, strict: true, «on_partition: open»}]",

@@ -49,7 +49,7 @@ func keyClaims(d *crdt.Definition) (names []string) {
 // claimsOf returns the names of the claims in a limit's key and conditions, each once.
 func claimsOf(d *crdt.Definition) []string {
 	names := keyClaims(d)
-	for _, c := range slices.Concat(d.When, d.Unless) {
+	for _, c := range d.AllConditions() {
 		for _, claim := range c.Claims {
 			names = append(names, claim.Name)
 		}

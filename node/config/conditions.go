@@ -63,9 +63,13 @@ func (r *reader) conditions(setting *lenient[oneOrMore[conditionSchema]], path s
 	return all
 }
 
-func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition) {
+func (c *conditionSchema) isEmpty() bool {
 	fields := []ast.Node{c.Method.node, c.Host.node, c.Path.node, c.Header.node, c.Query.node, c.Cookie.node, c.Claim.node, c.IP.node}
-	if !slices.ContainsFunc(fields, func(n ast.Node) bool { return n != nil }) {
+	return !slices.ContainsFunc(fields, func(n ast.Node) bool { return n != nil })
+}
+
+func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition) {
+	if c.isEmpty() {
 		r.fail(c.position, "%s: empty; add a method, host, path, header, query, cookie, claim or ip, as in `{path: /login}`", path)
 	}
 	out.Methods = r.values(c.Method.node, path+".method", func(a at[string]) (string, error) {

@@ -50,7 +50,7 @@ func (r *reader) envoyAttributes(in *envoyRuleSchema, rule *EnvoyRule, limits []
 
 // conditionHeaders returns the headers that a limit's conditions read, each once.
 func conditionHeaders(d *crdt.Definition) (names []string) {
-	for _, c := range slices.Concat(d.When, d.Unless) {
+	for _, c := range d.AllConditions() {
 		for _, h := range c.Headers {
 			names = append(names, h.Name)
 		}

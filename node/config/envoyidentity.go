@@ -18,7 +18,7 @@ func (r *reader) envoyIdentity(in *envoyRuleSchema, rule *EnvoyRule, c *Config, 
 	hasNetworks := func(c crdt.Condition) bool { return len(c.Networks) > 0 }
 	hasVerifiedValue := slices.ContainsFunc(limits, rule.declaresClaimKey)
 	for _, d := range limits {
-		if slices.ContainsFunc(slices.Concat(d.When, d.Unless), hasNetworks) && !rule.declares("remote_address") {
+		if slices.ContainsFunc(d.AllConditions(), hasNetworks) && !rule.declares("remote_address") {
 			r.warn(in.Limit.pos, "%s.limit: %s has a condition on the address, which is unknown in a descriptor without remote_address, so the limit also applies to other requests; have Envoy send that entry", path, d.Name)
 		}
 		if c.JWT == nil || !usesClaims(d) || hasVerifiedValue {

@@ -127,6 +127,8 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.Limits = r.limits(f.Limits)
 	r.ignoreIfEmpty("groups", mistake.NoGroups{})
 	r.groups(f.Groups, c.Limits)
+	r.checkDeniedBy(f.Limits, c.Limits)
+	r.checkLockouts(f.Limits, c.Limits)
 	c.JWT = r.jwt(&f, c.Limits)
 	r.api(&f, &c)
 	r.gossip(&f, &c)

@@ -99,6 +99,8 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 		return anyOf(s.schemaOf(reflect.TypeFor[valueList]()), s.schemaOf(reflect.TypeFor[mapping[matcherList]]()))
 	case reflect.TypeFor[matcherSchema]():
 		return anyOf(jsonSchema{"type": "string"}, objectSchema(reflect.TypeFor[expressionSchema]()).with(jsonSchema{"type": "object"}))
+	case reflect.TypeFor[status]():
+		return scalarSchema("integer", "[1-5]([0-9]{2}|[xX]{2})").with(jsonSchema{"minimum": 100, "maximum": 599, "examples": []any{404, "4xx"}})
 	case reflect.TypeFor[percent]():
 		return scalarSchema("number", percentPattern).with(jsonSchema{"minimum": 0.01, "exclusiveMaximum": 1, "examples": []any{"80%"}})
 	case reflect.TypeFor[crdt.Interval]():

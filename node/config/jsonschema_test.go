@@ -114,7 +114,7 @@ func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 
 func TestSchemaRejectsMisspelledSettings(t *testing.T) {
 	schema := compiledSchema(t)
-	doc := decodeYAML(t, wholeFile+"keys: {org: {ip: true}}\nplans: {pro: {per-user: {capacity: 5}}}\nwebhook: {url: u, secret_env: S}\njwt: {secret_env: S}\n")
+	doc := decodeYAML(t, strings.Replace(wholeFile, "limits:\n", "limits:\n  - {name: ban, capacity: 1, window: day, count_when: {status: [404, 5xx]}}\n", 1)+"keys: {org: {ip: true}}\nplans: {pro: {per-user: {capacity: 5}}}\nwebhook: {url: u, secret_env: S}\njwt: {secret_env: S}\n")
 	if err := schema.Validate(doc); err != nil {
 		t.Fatal(err)
 	}

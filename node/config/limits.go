@@ -62,6 +62,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	d.When, d.Unless = r.conditions(&l.When, path+".when"), r.conditions(&l.Unless, path+".unless")
 	r.forwardedConditions(l.When.pos, d.When, path+".when")
 	r.forwardedConditions(l.Unless.pos, d.Unless, path+".unless")
+	r.countWhen(l, &d, path)
 	d.TTL = l.TTL.or(d.TTL)
 	if b := l.Backup; b != nil {
 		r.needCapacity(b.Capacity.set, b.position, path+".backup")

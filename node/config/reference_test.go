@@ -63,6 +63,7 @@ func settingsReference() string {
 			section = s.name
 			sections += fmt.Sprintf("\n## `%s`\n\n%s%s\n\n%s", s.name, s.doc(), sectionShape(s), tableHead)
 		case strings.HasPrefix(s.path, "limits[].key[]"), strings.HasPrefix(s.path, "limits[].unless[]"): // the same settings as under keys and when
+		case strings.HasPrefix(s.path, "limits[].count_when.") && s.name != "denied_by" && s.name != "status": // likewise
 		default:
 			sections += tableRow(s, strings.TrimLeft(strings.TrimPrefix(s.path, section), "[]."))
 		}
@@ -101,8 +102,8 @@ func typeName(s setting, t reflect.Type) string {
 		reflect.TypeFor[string](): "string", reflect.TypeFor[bool](): "boolean", reflect.TypeFor[uint64](): "integer",
 		reflect.TypeFor[time.Duration](): "duration", reflect.TypeFor[crdt.Rate](): "rate", reflect.TypeFor[crdt.Interval](): "window",
 		reflect.TypeFor[capacity](): "`unlimited` or integer", reflect.TypeFor[percent](): "percentage", reflect.TypeFor[keySchema](): "key source",
-		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
-		reflect.TypeFor[matcherSchema](): "string or mapping",
+		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[countWhenSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
+		reflect.TypeFor[status](): "status code", reflect.TypeFor[matcherSchema](): "string or mapping",
 	}[t]
 	if low, high, ok := boundsOf(s.Tag, "range"); ok && t.Kind() != reflect.Slice {
 		return fmt.Sprintf("%s, %s to %s", name, low, high)
@@ -138,6 +139,10 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 		for _, field := range []string{"method", "host", "path"} {
 			want[path+"[]."+field] = [2]uint64{1, crdt.MaxConditionValues}
 		}
+	}
+	want["limits[].count_when.ip"] = [2]uint64{1, crdt.MaxExempt}
+	for _, field := range []string{"method", "host", "path", "denied_by", "status"} {
+		want["limits[].count_when."+field] = [2]uint64{1, crdt.MaxConditionValues}
 	}
 	for _, s := range allSettings() {
 		got := cmp.Or(s.Tag.Get("items"), s.Tag.Get("range"))

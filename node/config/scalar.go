@@ -105,6 +105,8 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 		if *v, err = ratetext.Parse(text); err != nil || !quoted && !number {
 			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per unit or duration, such as `600/m` or `5/15m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
+	case *status:
+		*v = status(strings.ToLower(text))
 	case *percent:
 		*v, err = parsePercent(text)
 	case *crdt.Interval:

@@ -25,8 +25,8 @@ type setting struct {
 
 // settingsOf returns the settings of a struct type, in the order of their declaration.
 func settingsOf(t reflect.Type) (all []setting) {
-	for i := range t.NumField() {
-		if f := t.Field(i); f.Tag.Get("yaml") != "" {
+	for _, f := range reflect.VisibleFields(t) {
+		if f.Tag.Get("yaml") != "" {
 			all = append(all, setting{f, f.Tag.Get("yaml")})
 		}
 	}

@@ -85,6 +85,9 @@ func (p *part) Claim(name string) (values []string, known bool) {
 	return t.Values(name), t.IsKnown() || isAbsent && t.Result == token.Unknown
 }
 
+// RepeatsToken implements match.Claims.
+func (p *part) RepeatsToken() bool { return p.token().Result == token.Repeated }
+
 // claimKey returns the key for a limit that has a claim in its key. No other entry stands in for a claim, because it could be the raw token.
 // Envoy would fail open on an error, so all requests without the claim share one bucket.
 func (p *part) claimKey(l *limiter.Limit) key.Key {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -356,6 +357,16 @@ func (p *part) Key(l *limiter.Limit) (key.Key, error) {
 		return p.rule.key(l, p.descriptor.GetEntries(), p.secretEntry(l)), nil
 	}
 	return p.claimKey(l), nil
+}
+
+// IsGuess implements decision.KeyGuesser. A descriptor without the key shares a bucket with others.
+func (p *part) IsGuess(l *limiter.Limit, bucket string) bool {
+	for i := range l.Keys {
+		if p.rule.fixed && p.rule.entryFor(l, i, p.descriptor.GetEntries()) < 0 {
+			return true
+		}
+	}
+	return len(l.Keys) > 0 && (bucket == key.Everyone || strings.Contains(bucket, key.NoValue))
 }
 
 func (p *part) is(op decision.Op) bool { return p.extra != nil && p.extra.req.Op == op }

@@ -30,17 +30,21 @@ func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 		return err
 	}
 	limits := s.decisions.Limits(&c.req)
-	autoKeys := described.AutoKeys()
-	ownKeys := autoKeys && (c.req.Key == "" || inbound.OwnKeys(limits))
+	ownKeys := s.readsOwnKeys(c)
 	if needs := s.trust().Needs(described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
 	}
-	if autoKeys && !ownKeys {
+	if described.AutoKeys() && !ownKeys {
 		c.unusedKey = inbound.UnusedKey(limits)
 	}
 	c.req.Middleware, c.req.Preflight = true, inbound.IsSet(described, forwarded.AttrPreflight)
 	c.source.Bind(&c.req, *described, s.trust(), ownKeys)
 	return nil
+}
+
+// readsOwnKeys reports whether the keys of a described request are read from the description.
+func (s *API) readsOwnKeys(c *call) bool {
+	return c.described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(s.decisions.Limits(&c.req)))
 }

@@ -219,6 +219,7 @@ components:
         applied: &applied {type: boolean, description: "The usage is in the log of strict limits. Present for a charge of a strict limit, and for a take of one that is unlimited for the customer. If it is false and again is present, repeat the request."}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
         backup: {type: boolean, description: The backup bucket served the request.}
+        observe: {type: array, items: *string, description: "The statuses, such as 404 or 4xx, with which the response to this request counts. Report such a response to /v1/observe."}
         unused_key: {type: string, description: "For a described take that was counted by address: which limit has another key in the config."}
         warning: {type: array, items: *string, description: The limits that are past a warn_at threshold.}
         warned_at: {type: object, additionalProperties: &number {type: number, format: double}, description: The highest threshold that each of them has passed.}
@@ -254,6 +255,24 @@ components:
         <<: *result
         used: *number
         debt: &debt {type: number, format: double, description: Usage above the capacity.}
+    Responses:
+      type: object
+      properties:
+        responses:
+          type: array
+          maxItems: 1000
+          items: {type: object, required: [status, request], properties: {status: *integer, request: {type: string, description: "A description, as in X-RateLimit-Request."}}}
+    Observed:
+      type: object
+      required: [counted]
+      properties:
+        counted: {type: integer, format: int64, description: How many times a bucket has counted a response.}
+        limits:
+          type: array
+          description: For a batch, the limits that count by status, with the attributes that their descriptions need.
+          items:
+            type: object
+            properties: {limit: *string, statuses: {type: array, items: *string}, key_attributes: {type: array, items: *string}, condition_attributes: {type: array, items: *string}}
     Charged:
       type: object
       required: [limit, key, cost, used, remaining, debt]
@@ -470,6 +489,7 @@ components:
         keys: {type: array, items: *string, description: The names of the key's parts. Absent for a global limit.}
         when: {type: array, items: *string, description: "Conditions in words, one of which must match."}
         unless: {type: array, items: *string, description: "Conditions in words, none of which may match."}
+        count_when: {type: string, description: "In words, which requests the limit counts."}
         backup: {type: object, properties: {capacity: *number, refill_rate: *number}}
         max_buckets: *integer
         ttl_seconds: *number
@@ -613,7 +633,7 @@ components:
           items:
             type: object
             properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer,
-              used: *number, locked: *integer, waiters: *integer, denied: *integer, chain_live: *integer, chain_dry: *integer}
+              used: *number, locked: *integer, waiters: *integer, counted: *integer, denied: *integer, chain_live: *integer, chain_dry: *integer}
 
 paths:
   /v1/take/{limit}/{key}:
@@ -732,6 +752,29 @@ paths:
   /v1/refund/{limit}:
     parameters: *byName
     post: {<<: *refundOp, operationId: refundNamed, summary: "Undo a take, with named keys"}
+  /v1/observe/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &observeOp
+        description: |-
+          Counts a response in the limits whose `count_when` has its status. Name the request as its take did, or else with the headers of its check.
+          A limit that reads an attribute which the request lacks does not count it. Each call counts again, so do not retry one.
+
+          Without a key or a parameter, the body is a batch. The node reads each response's keys from its description.
+        tags: [decisions]
+        security: *write
+        parameters: [{name: status, in: query, description: The status of the response. Required without a body., schema: {type: integer, minimum: 100, maximum: 599}},
+          *named, {$ref: "#/components/parameters/request"}]
+        responses: {"200": {description: The responses are counted., content: {application/json: {schema: {$ref: "#/components/schemas/Observed"}}}}, default: *error}
+      operationId: observe
+      summary: Report the status of a response
+  /v1/observe/{limit}:
+    parameters: *byName
+    post:
+      <<: *observeOp
+      operationId: observeNamed
+      summary: Report a response with named keys, or a batch of responses
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Responses"}}}}
   /v1/reset/{limit}/{key}:
     parameters: *byKey
     post:

@@ -62,6 +62,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/credit/{limit}/{key}", access.Authorized, s.call(decision.Credit, s.credit)},
 		{"POST", "/v1/refund/{limit}/{key}", access.Authorized, s.callWith(decision.Take, (*decision.Service).Refund, true, s.refund)},
 		{"POST", "/v1/charge/{limit}/{key}", access.Authorized, s.call(decision.Charge, s.charge)},
+		{"POST", "/v1/observe/{limit}/{key}", access.Authorized, s.observe},
 		{"POST", "/v1/reset/{limit}/{key}", access.Authorized, s.call(decision.Reset, s.reset)},
 		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.confirmable(s.call(decision.TopUp, s.topUp))},
 		{"DELETE", "/v1/topup/{limit}/{key}", access.Authorized, s.confirmable(s.revoke)},

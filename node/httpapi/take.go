@@ -24,7 +24,20 @@ func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
 	if c.unusedKey != "" {
 		first = append(appendString([]byte(`"unused_key":`), c.unusedKey), ',')
 	}
+	var room [8]string
+	if statuses := decision.AppendStatuses(room[:0], &c.res); len(statuses) > 0 {
+		first = appendObserve(append(make([]byte, 0, 128), first...), statuses)
+	}
 	return s.writeTake(w, first, &c.res), nil
+}
+
+// appendObserve appends the field observe, and a comma.
+func appendObserve(b []byte, statuses []string) []byte {
+	b = append(b, `"observe":[`...)
+	for _, status := range statuses {
+		b = append(appendString(b, status), ',')
+	}
+	return append(b[:len(b)-1], "],"...)
 }
 
 // refund answers POST /v1/refund/{limit}/{key}, which has the URL parameters and headers of the take that it undoes.
@@ -90,7 +103,7 @@ func (s *API) appendMore(b []byte, res *decision.Result) []byte {
 	}
 	b = append(b, `,"limits":[`...)
 	for i := range asks {
-		if !asks[i].Limit.Shadow {
+		if a := &asks[i]; !a.Limit.Shadow && (a.Limit.CountWhen == nil || !a.Allowed) {
 			b = s.appendLimit(append(b, '{'), res, &asks[i])
 			b = append(appendSpent(b, res, asks[i:i+1]), "},"...)
 		}

@@ -3,7 +3,6 @@ package limit
 import (
 	"fmt"
 	"net/http"
-	"net/netip"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -38,20 +37,7 @@ func (l *Limit) Exempts(bucket string) bool {
 
 // ExemptsCustomer reports whether the client address in the parts of a normalized key is exempt from the limit.
 func (l *Limit) ExemptsCustomer(parts []string) bool {
-	if len(l.Exempt) == 0 {
-		return false
-	}
-	at := key.AddressIndex(l.spec())
-	if at < 0 || at >= len(parts) {
-		return false
-	}
-	var net netip.Prefix                  // stays invalid, and so not exempt, if parsing fails
-	if strings.Contains(parts[at], "/") { // clients can be counted by network, as is usual for IPv6
-		net, _ = netip.ParsePrefix(parts[at])
-	} else if a, err := netip.ParseAddr(parts[at]); err == nil {
-		net = netip.PrefixFrom(a, a.BitLen())
-	}
-	return l.ExemptsNetwork(net)
+	return len(l.Exempt) > 0 && l.ExemptsNetwork(key.NetworkIn(l.spec(), parts))
 }
 
 // ByAddress reports whether the client address is the limit's key or a part of it.

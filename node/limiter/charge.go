@@ -105,6 +105,10 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
+	if l.CountWhen != nil && more > 0 {
+		n.chargeBan(l, key, more)
+		return 0, false
+	}
 	charged, ok := n.adjust(l, key, more)
 	if !ok && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)

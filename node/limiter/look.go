@@ -73,6 +73,8 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	case l.Effective() == 0:
 	case b.LockedFor > 0:
 		a.LockedFor = b.LockedFor
+	case l.CountWhen != nil:
+		a.Allowed = hasToken(l, a.Level)
 	default:
 		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupActive(l) && n.store.BackupLevel(l, key) >= crdt.Token
 	}

@@ -27,6 +27,7 @@ type LimitStats struct {
 
 	Allowed, Rejected, Backup, Overflow, Shadow uint64 // takes by result
 	NoRoom                                      uint64 // of Rejected: by a strict limit at max_buckets
+	Counted                                     uint64 // requests that count_when has counted
 	EvictedFull, EvictedMemory                  uint64
 	Quota                                       bool // it has no refill
 	Drift                                       bool // this node's file disagrees with the definition in force
@@ -76,6 +77,7 @@ func (n *Limiter) Stats() Stats {
 		st.Allowed, st.Backup, st.Overflow, st.Shadow = t[store.Allowed], t[store.Backup], t[store.Overflow], t[store.Shadow]
 		st.Rejected, st.NoRoom = t[store.Denied]+t[store.Blocked]+t[store.NoRoom], t[store.NoRoom]
 		st.EvictedFull, st.EvictedMemory = t[store.EvictedFull], t[store.EvictedMemory]
+		st.Counted = t[store.Counted]
 		out.Limits = append(out.Limits, *st)
 	}
 	return out

@@ -28,7 +28,8 @@ func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 	a.Blocked = a.Blocked || limit.AddressBlock(a.Limit, k).Blocked != ""
 	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts())
 	cost := max(1, a.Cost)
-	if a.Blocked || a.Exempt || a.Limit.InFlight || cost <= a.Limit.Capacity.Whole() {
+	hasNoCost := a.Limit.InFlight || a.Limit.CountWhen != nil
+	if a.Blocked || a.Exempt || hasNoCost || cost <= a.Limit.Capacity.Whole() {
 		return
 	}
 	if a.IsChain() {
@@ -83,7 +84,9 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 	}
 	for i := range asks {
 		a := &asks[i]
-		if a.Limit.Locks != nil && a.usesBucket() {
+		if a.isBan() {
+			n.decideBan(a)
+		} else if a.Limit.Locks != nil && a.usesBucket() {
 			a.LockedFor, _ = n.lockout(a.Limit, a.Key)
 		}
 		draws = append(draws, store.Draw{Limit: a.Limit, Key: a.Key, Wanted: a.usesBucket(), Overdraft: a.overdraft, Outcome: store.Denied})
@@ -97,6 +100,8 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 	}
 	for i := len(asks) - 1; i >= 0; i-- { // backwards, as one bucket may have been asked twice
 		switch a, d := &asks[i], &draws[i]; {
+		case ok && a.Allowed && a.isBan():
+			d.Outcome = store.Allowed
 		case a.Exempt, a.Allowed && a.Cost == 0:
 			d.Outcome = store.Uncounted
 		case a.Allowed && !ok:
@@ -109,6 +114,9 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 	locks := false
 	for i := range asks {
 		a := &asks[i]
+		if a.isBan() {
+			continue
+		}
 		if ok && a.Untaken {
 			n.countExcess(&a.Decision, a.Key)
 		}
@@ -137,7 +145,7 @@ func (n *Limiter) readingFor(l *Limit) crdt.Instant {
 
 // usesBucket tells whether Draw needs the bucket.
 func (a *Ask) usesBucket() bool {
-	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.Effective() > 0
+	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.CountWhen == nil && a.Limit.Effective() > 0
 }
 
 // draw decides one ask, whose bucket is open if it has one.
@@ -145,7 +153,7 @@ func (n *Limiter) draw(a *Ask, d *store.Draw) {
 	a.capCost()
 	noRoom := !d.Wanted && a.usesBucket()
 	switch a.Limit, a.Shared, a.hasBucket = d.Limit, d.Shared, d.IsOpen(); {
-	case a.Blocked || a.TooLarge:
+	case a.Blocked || a.TooLarge || a.isBan():
 	case a.Exempt:
 		a.pass()
 	case a.Limit.InFlight:
@@ -170,14 +178,18 @@ func (n *Limiter) undo(a *Ask, d *store.Draw) {
 }
 
 // Tightest is the answer that speaks for all: a block, a cost above the capacity, the denial with the longest wait, or else the limit that has
-// room for the fewest further requests like this one. nil: all limits are in shadow mode, of which clients are told nothing but a block.
+// room for the fewest further requests like this one. nil: all limits are in shadow mode, of which clients are told nothing but a block, or are bans that allow the request.
 func Tightest(asks []Ask) (t *Ask) {
 	for i := range asks {
-		if a := &asks[i]; (!a.Limit.Shadow || a.Blocked) && (t == nil || a.tighter(&t.Decision)) {
+		if a := &asks[i]; a.speaks() && (t == nil || a.tighter(&t.Decision)) {
 			t = a
 		}
 	}
 	return t
+}
+
+func (a *Ask) speaks() bool {
+	return a.Blocked || !a.Limit.Shadow && (a.Limit.CountWhen == nil || !a.Allowed)
 }
 
 func (d *Decision) tighter(o *Decision) bool {

@@ -109,6 +109,7 @@ func otherSettings(l *api.Limit) (all []string) {
 	add(l.Shadow, "shadow mode, denies only blocked customers")
 	add(l.When != nil, "applies when %s", strings.Join(l.When, ", or "))
 	add(l.Unless != nil, "skipped when %s", strings.Join(l.Unless, ", or "))
+	add(l.CountWhen != "", "counts only %s", l.CountWhen)
 	add(l.Exempt != nil, "exempts %s", strings.Trim(fmt.Sprint(l.Exempt), "[]"))
 	add(l.LockoutSeconds > 0, "lockout %s", cmp.Or(lockouts(l.LockoutStepsSeconds), span(l.LockoutSeconds*1000)))
 	add(l.SizedBy != "", "sized by the %s", l.SizedBy)

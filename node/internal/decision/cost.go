@@ -76,7 +76,7 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return 0, l.MustGiveBack()
 	case l.InFlight:
 		return 1, nil
-	case req.Op == Reset:
+	case req.Op == Reset, req.Op.takes() && isBan(l):
 		return 0, nil
 	case req.Missing == MissingIsCost:
 		return req.cost(), nil
@@ -96,8 +96,8 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.Cost, nil
 	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read || req.maySkip(l):
 		return 0, nil
-	// If the group has only one enforced limit, the cost is that limit's amount. Adding shadow limits to a group thus does not break its callers.
-	case req.HasCost && len(enforced(req.Set.Named(req.Name), nil)) == 1:
+	// If the group has only one enforced limit, the cost is that limit's amount. Adding shadow limits or bans to a group thus does not break its callers.
+	case req.HasCost && len(slices.DeleteFunc(slices.Clone(enforced(req.Set.Named(req.Name), nil)), isBan)) == 1:
 		return req.Cost, nil
 	}
 	return 0, missingAmount(l.Amount)

@@ -76,6 +76,9 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	var limitRoom [8]*limiter.Limit
 	names := appendKeyNames(room[:0], limits)
 	needy := enforced(limits, limitRoom[:0]) // the limits whose keys are required
+	if req.skipsBans(limits) && slices.ContainsFunc(needy, isBan) {
+		needy = slices.DeleteFunc(slices.Clone(needy), isBan)
+	}
 	needed := names
 	if len(needy) < len(limits) {
 		var room [8]string

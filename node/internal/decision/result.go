@@ -29,12 +29,13 @@ type Result struct {
 
 	Buckets []limiter.Bucket // the bucket of each ask, after a charge, a top-up or a read
 
-	set     *limit.InForce // used to look up the quotas of spending chains
-	one     [1]limiter.Ask // holds the ask if n is 1, as for most requests, without an allocation
-	many    []limiter.Ask  // holds the asks if n is above 1
-	n       int            // number of asks
-	skipped int            // number of limits that were left out, for example because their conditions did not match
-	keys    []byte         // memory for the bucket keys of limits that the caller sizes
+	set      *limit.InForce // used to look up the quotas of spending chains
+	one      [1]limiter.Ask // holds the ask if n is 1, as for most requests, without an allocation
+	many     []limiter.Ask  // holds the asks if n is above 1
+	n        int            // number of asks
+	skipped  int            // number of limits that were left out, for example because their conditions did not match
+	counting uint64         // a bit for each ask whose count_when the request matches, apart from its outcome
+	keys     []byte         // memory for the bucket keys of limits that the caller sizes
 
 	request denials.Request // for the denial log
 	applied *bool           // see Applied
@@ -175,7 +176,7 @@ func (r *Result) Warnings() (all []Warning) {
 	for i := range asks {
 		a := &asks[i]
 		switch {
-		case !r.Allowed || a.Limit.Shadow:
+		case !r.Allowed || a.Limit.Shadow || isBan(a.Limit):
 		case a.Chain.Summed:
 			for k, percent := range a.Chain.WarnsAt {
 				if percent > 0 {

@@ -18,6 +18,7 @@ func (s *Service) TakeEach(parts []Result) {
 	for i := range parts {
 		parts[i].conclude(parts[i].Allowed)
 		LogDenials(s, &parts[i])
+		s.count(&parts[i])
 	}
 	s.commitAllUnlimited(parts)
 }

@@ -21,6 +21,7 @@
 //	reset.go         resets
 //	refund.go        undoing a take
 //	shadow.go        the exceptions for limits in shadow mode
+//	count.go         limits with count_when, which count after the decision or the response
 //	audit.go         audit log events for credits and resets
 //	denials.go       the denial log
 //	idempotency.go   making a retry count once
@@ -108,6 +109,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 	err := s.Execute(req, res)
 	if err == nil && req.Op.takes() {
 		LogDenials(s, res)
+		s.count(res)
 	}
 	return err
 }
@@ -168,6 +170,9 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	if req.mayBeFree() && req.cost() == 0 {
 		s.skipFree(res)
 	}
+	if req.Op.takes() {
+		req.markCounting(res)
+	}
 	if res.Customer != "" && req.Op.takes() {
 		// The customer is blocked, so ignore the limits whose cost could not be computed. An error would let the request pass if the caller fails open.
 		return nil
@@ -226,6 +231,12 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	}
 	if req.Op == Reset && isGroup(req, limits) {
 		return resetByGroup(limits)
+	}
+	if req.skipsBans(limits) && slices.ContainsFunc(limits, isBan) {
+		limits = slices.DeleteFunc(slices.Clone(limits), isBan)
+		if len(limits) == 0 {
+			return nil, api.Refuse("all limits of the group %q have count_when, which a group's %v skips; name one of them", req.Name, req.Op)
+		}
 	}
 	if req.Op == Charge || req.Op == Credit { // these report finished work, so leave out the concurrency limits of a group
 		others := slices.DeleteFunc(slices.Clone(limits), func(l *limiter.Limit) bool { return l.InFlight })
@@ -316,6 +327,7 @@ func (s *Service) TakeAll(parts []Result) Result {
 		if p.Reason == "" {
 			p.Reason = all.Reason
 		}
+		s.count(p)
 	}
 	s.commitAllUnlimited(parts)
 	s.logDenialsOfAll(&all, parts)

@@ -125,8 +125,11 @@ func encode(res *decision.Result, opts Options) *list {
 	return l
 }
 
-// isShown reports whether a limit appears in response headers. Shadow and unlimited limits never deny, and are hidden.
-func isShown(a *limiter.Ask) bool { return !a.Limit.Shadow && !a.Limit.Unlimited && !a.Chain.Unlimited }
+// isShown reports whether a limit appears in response headers. Shadow and unlimited limits never deny, and are hidden. So is a ban, until it denies.
+func isShown(a *limiter.Ask) bool {
+	isQuietBan := a.Limit.CountWhen != nil && a.Allowed
+	return !a.Limit.Shadow && !a.Limit.Unlimited && !a.Chain.Unlimited && !isQuietBan
+}
 
 // WarnedAt returns the value of X-RateLimit-Warned-At.
 func WarnedAt(warnings []decision.Warning) string {

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"net/netip"
 	"net/textproto"
 	"net/url"
 	"slices"
@@ -156,3 +157,17 @@ func HasClaim(s Spec) bool {
 
 // secretIndex returns the index of the first hashed part, or -1.
 func secretIndex(s Spec) int { return slices.IndexFunc(s.parts, func(p Part) bool { return p.Hash }) }
+
+// NetworkIn returns the client's address or network in the parts of a normalized key. The result is invalid if there is none.
+func NetworkIn(s Spec, parts []string) (net netip.Prefix) {
+	at := AddressIndex(s)
+	if at < 0 || at >= len(parts) {
+		return net
+	}
+	if strings.Contains(parts[at], "/") { // clients can be counted by network, as is usual for IPv6
+		net, _ = netip.ParsePrefix(parts[at])
+	} else if a, err := netip.ParseAddr(parts[at]); err == nil {
+		net = netip.PrefixFrom(a, a.BitLen())
+	}
+	return net
+}

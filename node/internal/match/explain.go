@@ -9,7 +9,7 @@ import (
 
 // Explain returns the reasons for the result of Applies, with one sentence for each condition that contributes to it.
 func (r *Rule) Explain(req *Request) []string {
-	if r == nil {
+	if r == nil || r.when == nil && r.unless == nil {
 		return []string{"the limit has no conditions"}
 	}
 	when, selected := explain("when", r.when, req, uncertain)

@@ -20,6 +20,9 @@ type Client interface {
 type Claims interface {
 	// Claim returns the text of a claim, or that of each element of a list. Without a valid token, every claim is known to be absent.
 	Claim(name string) (values []string, known bool)
+
+	// RepeatsToken reports whether the request has several tokens, which makes its claims unknown.
+	RepeatsToken() bool
 }
 
 // ReadsClaims reports whether a condition has a claim.

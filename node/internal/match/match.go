@@ -15,6 +15,7 @@
 //	values.go    the values of headers, query parameters and cookies
 //	pairs.go     the ways in which servers interpret a query or a Cookie header
 //	identity.go  claims, and the client's address
+//	count.go     the requests that count_when counts
 //	explain.go   the evaluation in words
 package match
 
@@ -30,6 +31,8 @@ import (
 // Rule is the compiled conditions of a limit. It is immutable. A nil Rule applies to every request.
 type Rule struct {
 	when, unless []condition
+	count        condition // of count_when; may be empty
+	all          []*clause
 	needs        []string
 	readsClaims  bool
 }
@@ -83,14 +86,18 @@ func outcomeOf(some, all bool) outcome {
 	return uncertain
 }
 
-// Compile returns the rule of a valid definition, or nil if it has no conditions.
+// Compile returns the rule of a valid definition, or nil if it has neither conditions nor count_when.
 func Compile(d *crdt.Definition) *Rule {
-	if !d.Conditional() {
+	if !d.Conditional() && d.CountWhen == nil {
 		return nil
 	}
 	_, places := d.KeyNames()
 	r := &Rule{when: compile(d.When, places), unless: compile(d.Unless, places)}
-	for _, c := range slices.Concat(slices.Concat(r.when, r.unless)...) {
+	if d.CountWhen != nil {
+		r.count = compile([]crdt.Condition{d.CountWhen.Condition}, places)[0]
+	}
+	for _, c := range slices.Concat(r.count, slices.Concat(r.when...), slices.Concat(r.unless...)) {
+		r.all = append(r.all, &c)
 		switch c.field {
 		case claimField:
 			r.readsClaims = true

@@ -4,6 +4,7 @@
 package private
 
 import (
+	"net/netip"
 	"sync"
 	"time"
 
@@ -24,6 +25,10 @@ var (
 	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
 	// how many tokens fit there.
 	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
+	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted proxy or banned. It reports whether it did.
+	Count func(limiter any, l *store.Limit, key string) bool
+	// SetProxies gives a *limiter.Limiter the trusted proxies, which Count leaves out. It must be called before the limiter is used.
+	SetProxies func(limiter any, proxies []netip.Prefix)
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
 	// reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any

@@ -63,7 +63,8 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 		if own.Sized() { // l has the caller-supplied size of the new key, not of this one
 			own = own.For(b.key())
 		}
-		if b.customer.HasAccount() || l.Strict {
+		liftsBan := l.CountWhen != nil && own.Capacity == crdt.Token
+		if b.customer.HasAccount() || l.Strict || liftsBan {
 			gain = 0
 		}
 		if s.mayDrop(own, &b.Bucket, r, gain) {

@@ -21,6 +21,7 @@ const (
 	NoRoom
 	EvictedFull
 	EvictedMemory
+	Counted // by a limit with count_when
 	outcomes
 )
 
@@ -56,6 +57,9 @@ func (s *shard) count(l *Limit, o Outcome) {
 		s.of(l.Index).Tally[o]++
 	}
 }
+
+// Count counts an event for the limit of an open bucket.
+func (h *Handle) Count(o Outcome) { h.row.shard.count(h.Limit, o) }
 
 func (s *shard) counting(index int) *recent {
 	if int(s.recent.index) != index || s.recent.allowed|s.recent.denied == math.MaxUint8 {

@@ -90,7 +90,7 @@ func (v *Verifier) SetLimits(limits []crdt.Definition) {
 				v.health.keyClaims = append(v.health.keyClaims, p.Field)
 			}
 		}
-		hasClaims := slices.ContainsFunc(slices.Concat(d.When, d.Unless), func(c crdt.Condition) bool { return c.Claims != nil })
+		hasClaims := slices.ContainsFunc(d.AllConditions(), func(c crdt.Condition) bool { return c.Claims != nil })
 		v.health.isNeeded = v.health.isNeeded || hasClaims || v.health.keyClaims != nil
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -17,6 +18,9 @@ func Limit(n *limiter.Limiter, l *limiter.Limit) api.Limit {
 		Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: n.Drift(l.Name),
 	}
 	out.When, out.Unless = l.Rule.Conditions()
+	if l.CountWhen != nil {
+		out.CountWhen = match.CountsInWords(l.Rule, l.CountWhen)
+	}
 	out.WarnBelow = l.WarnBelow
 	if l.WarnAt > 0 {
 		for _, share := range append([]uint8{l.WarnAt}, l.WarnMore...) {

@@ -74,7 +74,7 @@ function limit({ name }) {
       const share = l.refill_rate ? l.refill / l.refill_rate : 1;
       say(offers, share >= 0.95 ? exactRate(l) : rate(l.refill), share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
     }
-    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : l.then ? "whole chain" : "", "");
+    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : l.then ? "whole chain" : l.count_when ? `${number(l.counted ?? 0)} counted since start` : "", "");
     text(refuses.label, l.inShadow ? "would deny" : "denied");
     if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
     // A share of the requests would mislead: another node counts the allowed ones of strict limits and queues.

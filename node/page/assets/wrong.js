@@ -142,7 +142,7 @@ function denials(s, say) {
   const keys = new Set(rows.filter((row) => row.key && limitOf(row).keys?.length).map((row) => quoted(row.key)));
   const short = denying.filter((l) => l.refused > 0.1 && rows.some((row) => row.limit === l.name && row.reason === "rate_limited"));
   const stopped = short.filter((l) => !l.window && l.refill < 0.2 * l.refill_rate);
-  const empty = short.filter((l) => l.chain_live > 1 && l.chain_dry === l.chain_live && !stopped.includes(l));
+  const empty = short.filter((l) => !l.count_when && l.chain_live > 1 && l.chain_dry === l.chain_live && !stopped.includes(l));
   const todo = [
     stopped.length && `The refill of ${named(stopped)} has almost stopped on this node; see above.`,
     empty.length && `All buckets of ${named(empty)} that are in use are empty. If the traffic is legitimate, raise ${empty.length > 1 ? "their" : "its"} ${[...new Set(empty.map((l) => (l.window ? "capacity" : "refill_rate")))].join(" or ")}.`,

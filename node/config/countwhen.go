@@ -1,0 +1,104 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// countWhenSchema is a condition with two more fields.
+type countWhenSchema struct {
+	conditionSchema
+	DeniedBy lenient[valueList]             `yaml:"denied_by" items:"1..64" doc:"Count a request when its key has used up one of these limits of the same group, and is denied. Not allowed with 'status'."`
+	Status   lenient[oneOrMore[at[status]]] `yaml:"status" items:"1..64" doc:"Count a request when its response is reported with one of these statuses, such as '404' or '4xx'. '4xx' excludes 429 and 499."`
+}
+
+// countWhen reads count_when. The other settings of d have been read.
+func (r *reader) countWhen(l *limitSchema, d *crdt.Definition, limitPath string) {
+	if !l.CountWhen.isSet() {
+		return
+	}
+	path, pos, before := limitPath+".count_when", l.CountWhen.pos(), len(r.problems)
+	setting := l.CountWhen.decode(r, path)
+	if len(r.problems) > before {
+		return
+	}
+	c := new(crdt.CountWhen)
+	c.DeniedBy = r.values(setting.DeniedBy.node, path+".denied_by", func(a at[string]) (string, error) { return a.value, nil })
+	c.Statuses = r.statuses(&setting.Status, path+".status")
+	switch {
+	case setting.DeniedBy.isSet() && setting.Status.isSet():
+		r.fail(setting.Status.pos(), "%s.status: a denied request has no response to count; use one limit for denied_by and another for status", path)
+	case !setting.isEmpty():
+		c.Condition = r.condition(&setting.conditionSchema, path)
+		r.adviseOnCondition(&c.Condition, pos, path, false)
+		r.forwardedConditions(l.CountWhen.pos, []crdt.Condition{c.Condition}, path)
+	case !setting.DeniedBy.isSet() && !setting.Status.isSet():
+		r.fail(pos, "%s: empty; add a condition, denied_by or status, as in `{status: 404}`", path)
+	}
+	for _, other := range []struct {
+		name  string
+		isSet bool
+	}{{"strict", d.Strict}, {"in_flight", l.inFlight}, {"counts", l.Counts.isSet()}, {"sized_by", l.SizedBy.set}, {"backup", l.Backup != nil}} {
+		if other.isSet {
+			r.fail(pos, "%s: cannot be combined with %s; use a separate limit for each", path, other.name)
+		}
+	}
+	if l.Capacity.good && d.Capacity == 0 {
+		r.fail(l.Capacity.pos, "%s.capacity: 0 would ban everybody, because count_when does not select who is denied; use `1` to ban after the first request", limitPath)
+	}
+	if d.Key == "global" {
+		r.warn(pos, "%s: with key: global, the requests of one client ban everybody; use a key such as ip", path)
+	}
+	d.CountWhen = c
+}
+
+// status is an HTTP status, or a class such as 4xx.
+type status string
+
+func (r *reader) statuses(setting *lenient[oneOrMore[at[status]]], path string) (all []string) {
+	list := setting.decode(r, path)
+	if setting.isSet() && (len(list) == 0 || len(list) > crdt.MaxConditionValues) {
+		r.fail(setting.pos(), "%s: has %d values; use 1 to %d", path, len(list), crdt.MaxConditionValues)
+	}
+	for _, a := range list {
+		if err := crdt.CheckStatus(string(a.value)); a.good && err != nil {
+			r.fail(a.pos, "%s: invalid value %q; %v", path, a.value, err)
+		}
+		all = append(all, string(a.value))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// checkDeniedBy checks the limits that each denied_by names. The groups have been read.
+func (r *reader) checkDeniedBy(list []limitSchema, limits []crdt.Definition) {
+	for i := range limits {
+		d, pos, path := &limits[i], list[i].CountWhen.pos(), fmt.Sprintf("limits[%d]", i)
+		if d.CountWhen == nil {
+			continue
+		}
+		for _, name := range d.CountWhen.DeniedBy {
+			j := slices.IndexFunc(limits, func(other crdt.Definition) bool { return other.Name == name })
+			switch {
+			case j < 0:
+				r.refer(at[string]{value: name, pos: pos, set: true, good: true}, pos, path+".count_when.denied_by", namesOf(limits))
+			case list[j].CountWhen.isSet():
+				r.fail(pos, "%s.count_when.denied_by: %s has count_when too, and bans must not feed each other; name an ordinary limit", path, name)
+			case sharedGroup(d, &limits[j]) == "":
+				r.fail(pos, "%s.count_when.denied_by: never sees the denials of %s; put both limits in one group, and check that group", path, name)
+			}
+		}
+	}
+}
+
+// sharedGroup returns a group that has both limits, or "".
+func sharedGroup(a, b *crdt.Definition) string {
+	for _, group := range a.Groups {
+		if slices.Contains(b.Groups, group) {
+			return group
+		}
+	}
+	return ""
+}

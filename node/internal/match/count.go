@@ -1,0 +1,63 @@
+package match
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+)
+
+// Counts reports whether a request to which the limit applies matches the condition of its count_when. An ambiguous attribute matches, as under
+// "when". But if the caller has not supplied an attribute that any condition reads, the request does not count, because a ban would be a guess.
+// req.Attributes may be nil. Counts is not a method, because that would make it part of the public API.
+func Counts(r *Rule, req *Request) bool {
+	if req.Attributes == nil {
+		return len(r.all) == 0
+	}
+	lacks := func(c *clause) bool { return !c.isSupplied(req) }
+	return r.count.firstBelow(req, uncertain) == nil && !slices.ContainsFunc(r.all, lacks)
+}
+
+// CountsInWords says which requests a limit counts, as in "responses with the status 404". r is the limit's rule.
+func CountsInWords(r *Rule, c *crdt.CountWhen) string {
+	words := "allowed requests"
+	switch {
+	case c.DeniedBy != nil:
+		words = "denials by " + strings.Join(c.DeniedBy, " or ")
+	case c.Statuses != nil:
+		words = "responses with the status " + strings.Join(c.Statuses, " or ")
+	}
+	if len(r.count) > 0 {
+		words += " if " + inWords([]condition{r.count})[0]
+	}
+	return words
+}
+
+// isSupplied reports whether the caller has supplied the clause's attribute, in however odd a form.
+func (c *clause) isSupplied(req *Request) bool {
+	hasValues := func(attribute string) bool {
+		values, _ := req.attribute(attribute)
+		return len(values) > 0
+	}
+	switch c.field {
+	case methodField:
+		return req.Attributes.Method() != "" || hasValues(api.AttrMethod)
+	case hostField:
+		return req.Attributes.Host() != "" || hasValues(api.AttrHost)
+	case pathField:
+		return req.Attributes.Target() != "" || hasValues(api.AttrPath)
+	case headerField:
+		_, known := req.header(c.name)
+		return known
+	case claimField:
+		claims, ok := req.Attributes.(Claims)
+		_, known := req.claim(c.name)
+		return known || ok && claims.RepeatsToken()
+	case addressField:
+		address, _ := req.client()
+		return address.IsValid()
+	}
+	_, described := req.attribute(api.AttrPath)
+	return c.parameterIsKnown(req) || c.field == queryField && !described && hasValues(api.AttrPath)
+}
