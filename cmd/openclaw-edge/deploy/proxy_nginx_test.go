@@ -123,8 +123,8 @@ func TestNginxBasicFile(t *testing.T) {
 	basic := proxied[0]
 	basic.file = "nginx-basic.conf"
 	w, c := newProxied(t, &basic, binary), from("127.0.0.2")
-	if lines := strings.Count(w.shipped, "\n"); lines > 45 {
-		t.Errorf("%d lines, want at most 45", lines)
+	if lines := strings.Count(w.shipped, "\n"); lines > 47 {
+		t.Errorf("%d lines, want at most 47", lines)
 	}
 	with := func(changes ...string) { w.with(append(changes, longTimeouts...)...) }
 

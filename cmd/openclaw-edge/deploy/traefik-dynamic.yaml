@@ -27,6 +27,12 @@
 #
 # If the node has api.require_token, remove every "#token" marker and replace API_TOKEN.
 #
+# To write an access log for `openclaw-edge observe`, remove every "#log" marker and add these flags.
+# The last one keeps other routers out of the log. Repeat it for each entry point.
+#   --accesslog.filepath=/var/log/traefik/openclaw-site.log --accesslog.format=json
+#   --accesslog.fields.headers.names.X-Forwarded-For=keep --accesslog.fields.headers.names.User-Agent=keep
+#   --entrypoints.web.observability.accesslogs=false
+#
 # CORS preflight requests are neither authenticated nor counted. To let cross-origin
 # pages read a 429 response, remove every "#cors" marker and set the allowed origin.
 
@@ -36,14 +42,17 @@ http:
       rule: PathPrefix(`/`)
       middlewares: [openclaw]
       service: api
+      #log observability: {accessLogs: true}
     #anon anonymous: # keep this rule longer than that of api, so that it has priority
     #anon   rule: PathPrefix(`/`) && !HeaderRegexp(`Authorization`, `.`)
     #anon   middlewares: [openclaw-anonymous]
     #anon   service: api
+    #anon   #log observability: {accessLogs: true}
     preflight: # the longest rule, so it has the highest priority
       rule: Method(`OPTIONS`) && HeaderRegexp(`Access-Control-Request-Method`, `.`)
       middlewares: [openclaw-clean]
       service: api
+      #log observability: {accessLogs: true}
 
   middlewares:
     openclaw:
