@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/guarded"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/internal/inbound"
 	"github.com/openclaw/edge/node/limiter"
@@ -34,16 +35,17 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: &middleware.Guard{Config: cfg, EmptyKeys: true}}
-	return func(next http.Handler) http.Handler { return m.RefundingHandler(next, m.take) }
+	return func(next http.Handler) http.Handler { return guarded.Handler(m.Guard, next, m.take) }
 }
 
 // DecideRequest decides a request as Middleware does, for any framework. limit replaces cfg.Limit, and [middleware.Decision.Refund] replaces
-// cfg.Count. OnFailure defaults to FailClosed. If cfg is invalid, the request is rejected with 500.
+// cfg.Count. OnFailure defaults to FailClosed. If cfg is invalid, the request is rejected with 500. Pass the status of the response to
+// [middleware.Decision.Observe].
 func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
 	cfg.Limit, cfg.OnFailure, cfg.Logger = limit, cmp.Or(cfg.OnFailure, middleware.FailClosed), cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg), refundable: true}
 	m.EmptyKeys = true
-	return m.Decide(r, m.take)
+	return guarded.Decide(m.Guard, r, m.take).(*middleware.Decision)
 }
 
 // embeddedMiddleware performs the takes of a middleware.Guard on a node in the same process.
@@ -57,11 +59,11 @@ type embeddedMiddleware struct {
 // states only how long ago the take was made.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
-// take implements middleware.RefundableTake.
-func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (_ string, refund func() error, _ error) {
+// take implements guarded.Take.
+func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out guarded.Outcome, _ error) {
 	cost, err := m.CostOf(r)
 	if err != nil {
-		return "", nil, err
+		return out, err
 	}
 	params := m.Params(r) // before the limits are looked up, as the callbacks may read the body
 	source := sources.Get().(*inbound.Source)
@@ -73,24 +75,27 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 		req.SourceID = req.IdempotencyKey
 	}
 	if err := m.complete(&req, r, source, keys, params); err != nil {
-		return "", nil, withStatus(err)
+		return out, withStatus(err)
 	}
 	var res decision.Result
 	if err := m.node.decisions.Do(&req, &res); err != nil {
-		return "", nil, withStatus(inbound.ForMiddleware(err))
+		return out, withStatus(inbound.ForMiddleware(err))
 	}
 	if err := res.Err(); err != nil {
-		return "", nil, err
+		return out, err
 	}
 	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders})
 	if !res.Allowed {
-		return res.Tightest().Limit.Name, nil, nil
+		return guarded.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
+	}
+	if watches := decision.Watches(&res); watches != nil {
+		out.Observe = func(status int) { m.node.decisions.Report(watches, status) }
 	}
 	if (m.Count != nil || m.refundable) && !res.Skipped() && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
 		taken := r.Clone(r.Context()) // the handler may change its headers
 		idempotencyKey, takenAt := req.IdempotencyKey, time.Now()
 		honored := res.Key != decision.KeyIgnored
-		refund = func() error {
+		out.Refund = func() error {
 			again := decision.Request{Name: m.Limit, Key: key, Cost: cost, Caller: m.node.program, SourceID: idempotencyKey, Age: time.Since(takenAt)}
 			if honored && again.Age < refundByKeyWithin {
 				again.IdempotencyKey = idempotencyKey
@@ -101,7 +106,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 			return m.node.decisions.Refund(&again, new(decision.Result))
 		}
 	}
-	return "", refund, nil
+	return out, nil
 }
 
 // withStatus gives an unknown limit the status that it has in the HTTP API, by which the middleware tells a mistake from an outage. The result

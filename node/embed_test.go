@@ -289,3 +289,16 @@ func TestServingLeavesNothingBehind(t *testing.T) {
 		n.Call(t, "POST", "/v1/take/per-user/alice", "")
 	})
 }
+
+// A server may learn a status only after the handlers have returned, as from an error.
+func TestADecisionObservesAStatusOnce(t *testing.T) {
+	n, _, _ := nodetest.Start(t, embedded(t, "version: 1\nlimits: [{name: guesses, key: ip, capacity: 2, refill_rate: 1/h, count_when: {status: 401}}]\n"), New)
+	for i, status := range []int{200, 401, 404, 401, 0} {
+		d := n.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "guesses", middleware.Config{})
+		if d.Allowed != (status != 0) {
+			t.Fatalf("request %d: %+v", i+1, d)
+		}
+		d.Observe(status)
+		d.Observe(status)
+	}
+}

@@ -54,11 +54,11 @@ var layers = map[string][]string{
 	"node/lane":      {},
 	"node/listen":    {},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
-	"node/client":    {"node/api", "node/middleware", "node/internal/forwarded"},
+	"node/client":    {"node/api", "node/middleware", "node/internal/forwarded", "node/internal/guarded"},
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
-	"node/middleware": {"node/api", "node/internal/forwarded"},
+	"node/middleware": {"node/api", "node/internal/forwarded", "node/internal/guarded"},
 
 	"node/internal/decision":     {"node/internal/audit", "node/internal/denials", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/private", "node/internal/ratetext", "node/internal/startup"},
 	"node/internal/store":        {"node/internal/counter", "crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
@@ -82,6 +82,7 @@ var layers = map[string][]string{
 	"node/internal/history":      {"node/internal/counter", "crdt", "node/config", "persist/datafile"},
 	"node/internal/backup":       {"crdt"},
 	"node/internal/key":          {},
+	"node/internal/guarded":      {},
 	"node/internal/forwarded":    {"node/internal/key"},
 	"node/internal/plancsv":      {"crdt", "node/api"},
 	"node/internal/match":        {"crdt", "node/api", "node/internal/key", "node/internal/param"},

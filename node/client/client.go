@@ -142,6 +142,7 @@ type Client struct {
 	backlog backlog
 	keys    atomic.Int32 // keysHonored or keysIgnored
 
+	observer observer
 	adaptive bool // Config.Timeout is not set
 }
 
@@ -193,6 +194,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
 	c.jobs = newScheduler(cmp.Or(cfg.MaxWaits, defaultMaxWaits))
 	c.gate.slots = make(chan struct{}, gated)
+	c.observer.slots = make(chan struct{}, max(1, gated/3))
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.queues = &http.Client{Transport: queueTransport(cfg), CheckRedirect: c.http.CheckRedirect}
@@ -206,11 +208,13 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close denies the queued requests that wait in memory, waits up to five seconds for refunds and settlements that are being retried, and
-// closes idle connections.
+// Close denies the queued requests that wait in memory, waits up to five seconds for refunds and settlements that are being retried and for
+// observed responses, and closes idle connections.
 func (c *Client) Close() {
 	c.jobs.endHeld()
+	deadline := time.Now().Add(observeWithin)
 	c.backlog.wait()
+	c.observer.wait(deadline)
 	c.http.CloseIdleConnections()
 	c.queues.CloseIdleConnections()
 	c.long.CloseIdleConnections()

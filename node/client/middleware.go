@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/guarded"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -27,7 +28,7 @@ func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
 		panic("client: Middleware requires Config.Limit")
 	}
-	return c.guard.RefundingHandler(next, c.guard.take)
+	return guarded.Handler(c.guard.Guard, next, c.guard.take)
 }
 
 // MiddlewareFor returns middleware for one limit or group. One client can serve any number of them, such as one for each route. OnFailure and
@@ -37,11 +38,12 @@ func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) ht
 	if err := g.Check(); err != nil {
 		panic("client: MiddlewareFor: " + err.Error())
 	}
-	return func(next http.Handler) http.Handler { return g.RefundingHandler(next, g.take) }
+	return func(next http.Handler) http.Handler { return guarded.Handler(g.Guard, next, g.take) }
 }
 
 // DecideRequest decides a request as the middleware does, for any framework: it applies conditions, configured keys and OnFailure. limit
-// replaces cfg.Limit, and [middleware.Decision.Refund] replaces cfg.Count. If cfg is invalid, the request is rejected with 500.
+// replaces cfg.Limit, and [middleware.Decision.Refund] replaces cfg.Count. If cfg is invalid, the request is rejected with 500. Pass the status of
+// the response to [middleware.Decision.Observe].
 func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
 	cfg.Limit = limit
 	g := &guard{client: c, Guard: c.guard.With(c.withDefaults(cfg)), refundable: true}
@@ -49,7 +51,7 @@ func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Con
 	cached, _ := c.needs.Load(use)
 	known, _ := cached.(*[]string)
 	g.needs.Store(known)
-	d := g.Decide(r, g.take)
+	d := guarded.Decide(g.Guard, r, g.take).(*middleware.Decision)
 	if learned := g.needs.Load(); learned != known {
 		c.needs.Store(use, learned)
 	}
@@ -92,11 +94,11 @@ func (g *guard) readsRequest() bool {
 	return slices.ContainsFunc(g.knownNeeds(), func(name string) bool { return name != forwarded.AttrKeyed })
 }
 
-// take implements middleware.RefundableTake.
-func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error) {
+// take implements guarded.Take.
+func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out guarded.Outcome, _ error) {
 	cost, err := g.CostOf(r)
 	if err != nil {
-		return "", nil, err
+		return out, err
 	}
 	params, preflight := g.Params(r), g.SkipPreflight && forwarded.IsPreflight(r)
 	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
@@ -104,36 +106,37 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	res, err := g.takeDescribed(r, &take)
 	if cost == 0 && isBadRequest(err, "cost must be an integer from 1") { // an older node
 		if !hasAmount(params) {
-			return "", nil, nil
+			return out, nil
 		}
 		take.path = g.path(key, keys, 1) + encode(params)
 		res, err = g.takeDescribed(r, &take)
 	}
 	if preflight && (hasStatus(err, http.StatusUnprocessableEntity) || isBadRequest(err, " is keyed by ")) { // an older node
-		return "", nil, nil
+		return out, nil
 	}
 	for name, value := range keys {
 		if value == "" && !preflight && !g.readsRequest() { // no node has reported conditions, so every key is required, even during an outage
-			return "", nil, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
+			return out, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
 		}
 	}
 	if no := (*CallError)(nil); errors.As(err, &no) {
-		return "", nil, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
+		return out, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
 	}
 	if err != nil {
-		return "", nil, err
+		return out, err
 	}
 	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys && !g.readsRequest() {
 		g.NoteAddressKey(r, res.UnusedKey)
 	}
 	if res.setHeader(answer); !res.Allowed {
-		return res.Limit, nil, nil
+		return guarded.Outcome{DeniedBy: res.Limit}, nil
 	}
+	out.Observe = g.observerOf(take, res)
 	if (g.Count != nil || g.refundable) && res.Limit != "" && !res.Backup {
 		taken := time.Now()
-		refund = func() error { return g.refund(context.WithoutCancel(r.Context()), take, taken) }
+		out.Refund = func() error { return g.refund(context.WithoutCancel(r.Context()), take, taken) }
 	}
-	return "", refund, nil
+	return out, nil
 }
 
 func (g *guard) path(key string, keys map[string]string, cost int64) string {

@@ -7,19 +7,26 @@ import (
 	"net"
 	"net/http"
 	"sync"
+
+	"github.com/openclaw/edge/node/api"
 )
 
-// serveAndRefund calls next, and refunds the request's tokens unless Config.Count selects its status. A panic before the response counts as status
-// 500. A request whose client has left before the response is never refunded, because its work may have been done.
+// serveAndCount calls next, observes the status of its response, and refunds the request's tokens unless Config.Count selects that status. A panic
+// before the response counts as status 500. A request whose client has left before the response is observed too, but never refunded, because its work
+// may have been done. The denial of a later middleware is not observed, so that bans cannot feed each other.
 //
 // The refund starts as soon as the status is known. It finds the take by its idempotency key, which the node may have forgotten by the end of a long
 // streamed response.
-func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func()) {
+func (g *Guard) serveAndCount(next http.Handler, w http.ResponseWriter, r *http.Request, d Decision) {
+	refunds := g.Count != nil && d.refund != nil
 	var refunding sync.WaitGroup
 	defer refunding.Wait()
 	recorder := &statusRecorder{ResponseWriter: w, report: func(status int) {
-		if !errors.Is(r.Context().Err(), context.Canceled) && !g.Count(status) {
-			refunding.Go(refund)
+		if fields(w.Header())[api.HeaderReason] == nil {
+			d.Observe(status)
+		}
+		if refunds && !errors.Is(r.Context().Err(), context.Canceled) && !g.Count(status) {
+			refunding.Go(d.refund)
 		}
 	}}
 	returned := false
@@ -29,9 +36,13 @@ func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http
 		case recorder.reported, written:
 		case !returned:
 			status = http.StatusInternalServerError
-		case status == http.StatusOK && r.Context().Err() == nil:
+		case status != http.StatusOK, r.Context().Err() != nil:
+		case refunds:
 			g.warnOnce("the handler wrote no response, so Count assumes the status 200",
 				"if your framework responds later, as Echo does to an error, use DecideRequest and Refund")
+		default:
+			g.warnOnce("the handler wrote no response, so count_when assumes the status 200",
+				"if your framework responds later, as Echo does to an error, use DecideRequest and Observe")
 		}
 		recorder.note(status)
 	}()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/guarded"
 )
 
 // Decision says whether an HTTP request may be served.
@@ -21,8 +22,9 @@ type Decision struct {
 
 	guard   *Guard
 	request *http.Request
-	header  http.Header // the same fields as Headers, with the spelling used in responses
-	refund  func()      // nil: there is nothing to refund
+	header  http.Header      // the same fields as Headers, with the spelling used in responses
+	refund  func()           // nil: there is nothing to refund
+	observe func(status int) // nil: no status counts
 }
 
 // Apply adds the rate limit headers to a response, and returns Allowed. If that is false, it has written the whole response.
@@ -44,8 +46,21 @@ func (d *Decision) Refund() {
 	}
 }
 
+// Observe counts the response in the limits whose count_when has its status, and does nothing if there are none. Call it with the final status,
+// also for an error that your framework turns into a response later. Only the first call has an effect. It does not wait for a remote node, where
+// it needs the API token, and a failure is logged.
+func (d *Decision) Observe(status int) {
+	if d.observe != nil {
+		d.observe(status)
+	}
+}
+
 // Decide decides one request, and leaves the response to the caller. Applications should call the DecideRequest method of a client or a node instead.
 func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
+	return g.decideRequest(r, take.outcome)
+}
+
+func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
 	if err := g.Check(); err != nil {
 		return new(g.invalid(err))
 	}
@@ -82,7 +97,7 @@ func withCanonicalHeader(r *http.Request) *http.Request {
 }
 
 // decide is the implementation shared by the middleware and Decide. It adds the rate limit headers to header.
-func (g *Guard) decide(r *http.Request, header http.Header, take RefundableTake) Decision {
+func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) Decision {
 	if g.Skip != nil && g.Skip(r) {
 		return Decision{Allowed: true}
 	}
@@ -92,17 +107,17 @@ func (g *Guard) decide(r *http.Request, header http.Header, take RefundableTake)
 		return Decision{Problem: unidentified}
 	}
 	earlier := earlierFields(header)
-	refusedBy, refund, err := take(r, header, key, keys)
+	taken, err := take(r, header, key, keys)
 	mergeFields(header, earlier)
-	d := Decision{Allowed: true, refund: g.refundOnce(refund)}
+	d := Decision{Allowed: true, refund: g.refundOnce(taken.Refund), observe: observeOnce(taken.Observe)}
 	switch ended := r.Context().Err(); {
 	case ended != nil: // the client may still be connected, and must not get an empty 200
 		d.Refund()
 		d = Decision{Problem: unavailable, Err: ended}
 	case err != nil:
 		d = g.decisionFor(err, keys)
-	case refusedBy != "":
-		d = Decision{Problem: denied(header, refusedBy)}
+	case taken.DeniedBy != "":
+		d = Decision{Problem: denied(header, taken.DeniedBy)}
 	}
 	if d.Problem.Reason != "" {
 		header[api.HeaderReason] = []string{string(d.Problem.Reason)}
@@ -148,6 +163,14 @@ func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
 func (g *Guard) invalid(err error) Decision {
 	g.complain(err, "refused")
 	return Decision{Problem: api.Problem{Status: http.StatusInternalServerError, Detail: "the rate limit is misconfigured"}, Err: err, guard: g}
+}
+
+func observeOnce(observe func(status int)) func(status int) {
+	if observe == nil {
+		return nil
+	}
+	var once sync.Once
+	return func(status int) { once.Do(func() { observe(status) }) }
 }
 
 func (g *Guard) refundOnce(refund func() error) func() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/guarded"
 )
 
 // Guard limits requests. Handlers may share one.
@@ -56,6 +57,20 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 
 // RefundingHandler is Handler with support for Config.Count.
 func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Handler {
+	return g.handler(next, take.outcome)
+}
+
+func (take RefundableTake) outcome(r *http.Request, answer http.Header, key string, keys map[string]string) (guarded.Outcome, error) {
+	deniedBy, refund, err := take(r, answer, key, keys)
+	return guarded.Outcome{DeniedBy: deniedBy, Refund: refund}, err
+}
+
+func init() {
+	guarded.Handler = func(g any, next http.Handler, take guarded.Take) http.Handler { return g.(*Guard).handler(next, take) }
+	guarded.Decide = func(g any, r *http.Request, take guarded.Take) any { return g.(*Guard).decideRequest(r, take) }
+}
+
+func (g *Guard) handler(next http.Handler, take guarded.Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.TrustedProxies != nil {
 			r = forwarded.WithClient(r, g.TrustedProxies)
@@ -63,8 +78,8 @@ func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Ha
 		switch d := g.decide(r, w.Header(), take); {
 		case !d.Allowed:
 			g.reject(w, r, d.Problem)
-		case g.Count != nil && d.refund != nil:
-			g.serveAndRefund(next, w, r, d.refund)
+		case g.Count != nil && d.refund != nil, d.observe != nil:
+			g.serveAndCount(next, w, r, d)
 		default:
 			next.ServeHTTP(w, r)
 		}

@@ -48,7 +48,12 @@ limits:
   - {name: guesses, key: ip, capacity: 2, window: lifetime, when: {path: /failed/login}}
   - {name: route, key: ip, capacity: 1, window: lifetime, when: [{path: [/login, /mounted/full]}, {host: admin.example.com}]}
   - {name: private, key: ip, capacity: 3, window: lifetime, unless: {path: [/public, /mounted/exempt]}}
+  - {name: scans, key: ip, capacity: 2, refill_rate: 1/d, lockout: 1h, count_when: {status: [4xx, 500]}}
+  - {name: trap, key: ip, capacity: 1, refill_rate: 1/d, count_when: {path: /bans/trap}}
+  - {name: wrong, key: org, capacity: 2, refill_rate: 1/d, count_when: {path: /ban-org/login, status: 401}}
+  - {name: by-user, capacity: 2, refill_rate: 1/d, count_when: {status: 401}}
 groups:
+  bans: [scans, trap]
   site: [by-address, route]
   both: [by-address, roomy]
   routes: [route, private]
@@ -82,6 +87,7 @@ type step struct {
 	Want     []int
 	Parallel bool // the requests are sent at once, and the statuses sorted
 	Settle   bool // after each response, wait for its refund
+	Await    bool // first repeat the request until it has the first wanted status, as responses are observed in the background
 
 	// The remaining fields describe the last response.
 	Body    string              // a regular expression
@@ -163,6 +169,9 @@ func play(t *testing.T, a *app, s scenario, remote bool, n *process.Node) {
 	for i, step := range s.Steps {
 		if step.Headers["X-Org"] == "blocked" && !remote {
 			continue // an embedded node has no API to block with
+		}
+		if step.Await {
+			eventually(t, fmt.Sprint("status ", step.Want[0]), func() bool { return v.get(t, step.Path, step.Headers).status == step.Want[0] })
 		}
 		responses := make([]response, len(step.Want))
 		var wg sync.WaitGroup

@@ -8,6 +8,7 @@ const drain_js_1 = require("./drain.js");
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
+const observe_js_1 = require("./observe.js");
 const options_js_1 = require("./options.js");
 const queue_js_1 = require("./queue.js");
 const release_js_1 = require("./release.js");
@@ -20,6 +21,7 @@ const waiting_js_1 = require("./waiting.js");
 class Client {
     #cluster;
     #scheduler;
+    #observer;
     #undo = new WeakMap();
     #learned = new Map();
     #streams = new drain_js_1.OpenStreams();
@@ -47,6 +49,7 @@ class Client {
         this.#onError = (error) => {
             new Promise((resolve) => resolve(onError((error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
         };
+        this.#observer = new observe_js_1.Observer({ cluster: this.#cluster, backlog: this.#backlog, onError: this.#onError });
     }
     decideRequest(limit, request, options = {}) {
         return (0, decision_js_1.decideRequest)({ client: this, limit, learned: this.#learned }, request, options);
@@ -203,7 +206,7 @@ class Client {
                     this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
             });
         };
-        return { result, refund };
+        return { result, refund, observe: result.body.observe ? this.#observer.watch(call, result.body.observe) : undefined };
     }
     async #take(limit, call, options) {
         let result;

@@ -129,6 +129,12 @@ class Cluster {
             throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
+    async tell(call) {
+        const { transport } = this.#nodes.find(({ name }) => this.#health.available(name)) ?? this.#nodes[0];
+        const { status, headers, text } = await transport.send(call);
+        if (status !== 200)
+            throw new errors_js_1.RequestError(status, parseObject(text).detail ?? errors_js_1.noDetail, headers);
+    }
     preferredFirst(positions = [...this.#nodes.keys()]) {
         const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));
         return positions.toSorted((a, b) => last[a] - last[b]);

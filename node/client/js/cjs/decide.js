@@ -88,13 +88,15 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
             if (!taken)
                 return { headers: {} };
-            const { result, refund } = taken;
+            const { result, refund, observe } = taken;
             const needs = learned.get(subject)?.some((name) => name !== keyed);
             if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
                 return unidentified();
             if (!custom && !configured && !needs)
                 checkAddressKey(incoming, result);
             const verdict = verdictOf(result);
+            if (observe)
+                verdict.observe = observe;
             if (refunds && result.allowed && result.body.limit && !result.body.backup) {
                 let refunding;
                 verdict.refund = () => (refunding ??= refund());

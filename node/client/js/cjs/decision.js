@@ -17,7 +17,7 @@ async function decideRequest(context, request, options) {
         incoming.client = incoming.peer = (0, address_js_1.withoutPort)(peer.trim());
     if (options.trustedProxies)
         incoming.client = (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), proxyTest(options.trustedProxies));
-    const { headers, result, refusal: denial, refund = async () => { } } = await decide(request, undefined, incoming);
+    const { headers, result, refusal: denial, refund = async () => { }, observe = async () => { } } = await decide(request, undefined, incoming);
     if (denial?.status === 400 && !incoming.peer && typeof (options.key ?? options.keys) !== "function") {
         (0, options_js_1.warnOnce)("a request without a key was rejected; if the key is the client's address, set the option peer");
     }
@@ -32,6 +32,7 @@ async function decideRequest(context, request, options) {
         result,
         denial,
         refund,
+        observe,
         response: () => new Response(denied().body, { status: denied().status, headers }),
         send(res) {
             const { status, body } = denied();

@@ -12,7 +12,7 @@ function rateLimit(options) {
         const proceed = (error) => (res.status(200), next(error));
         decide(req, res, (0, incoming_js_1.fromExpress)(req))
             .then((verdict) => {
-            const { result, refusal, finish } = verdict;
+            const { result, refusal, finish, observe } = verdict;
             if (res.headersSent || req.socket.destroyed)
                 return;
             const custom = result?.reason && onDenied;
@@ -25,6 +25,8 @@ function rateLimit(options) {
                 return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
             if (finish)
                 (0, guard_js_1.whenCountable)(res, options.count, finish);
+            if (observe)
+                (0, guard_js_1.observeResponse)(res, res, observe);
             next();
         })
             .catch(next);

@@ -23,13 +23,15 @@ function rateLimit(options) {
         incoming.appHost = () => request.hostname;
         incoming.appPaths = () => [request.url, (0, describe_js_1.below)(request.url, request.server.prefix)];
         const verdict = await decide(request, reply, incoming);
-        const { result, refusal, finish } = verdict;
+        const { result, refusal, finish, observe } = verdict;
         if (raw.socket.destroyed)
             return void reply.hijack();
         const custom = result?.reason && onDenied;
         reply.headers((0, stack_js_1.mergeHeaders)(custom ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => reply.getHeader(name)));
         if (finish)
             (0, guard_js_1.whenCountable)(reply.raw, options.count, finish);
+        if (observe)
+            (0, guard_js_1.observeResponse)(reply.raw, reply, observe);
         if (!refusal)
             return;
         reply.code(refusal.status);

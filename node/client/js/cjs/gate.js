@@ -7,11 +7,15 @@ class Gate {
     #first;
     #last;
     #busyAt = -Infinity;
+    #slots;
+    constructor(slots = maxGated) {
+        this.#slots = slots;
+    }
     get draining() {
         return performance.now() - this.#busyAt < 1_000;
     }
     async pass(send) {
-        if (this.#running < maxGated)
+        if (this.#running < this.#slots)
             this.#running++;
         else
             await new Promise((resolve) => this.#enqueue({ start: () => resolve(undefined) }));

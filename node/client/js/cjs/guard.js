@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.guard = guard;
 exports.denialHeaders = denialHeaders;
 exports.whenCountable = whenCountable;
+exports.observeResponse = observeResponse;
 const client_js_1 = require("./client.js");
 const decide_js_1 = require("./decide.js");
 const options_js_1 = require("./options.js");
@@ -44,4 +45,24 @@ function whenCountable(res, count, finish) {
             void finish(res.statusCode);
         return returned;
     };
+}
+function observeResponse(res, reply, observe) {
+    const note = (status) => void (reply.getHeader("x-ratelimit-reason") || observe(status));
+    const { writeHead } = res;
+    res.writeHead = (...args) => {
+        const returned = writeHead.apply(res, args);
+        note(Number(args[0]));
+        return returned;
+    };
+    res.once("close", () => {
+        if (res.headersSent)
+            return;
+        let status = res.statusCode;
+        const set = (value) => {
+            status = value;
+            note(status);
+        };
+        Object.defineProperty(res, "statusCode", { configurable: true, get: () => status, set });
+        note(status);
+    });
 }

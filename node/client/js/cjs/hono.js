@@ -32,7 +32,7 @@ function rateLimit(options) {
             c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
         incoming.client = c.get("rateLimitClient") ?? (unconnected ? address_js_1.loopback : undefined);
         const verdict = await decide(c, undefined, incoming);
-        const { result, refusal, finish } = verdict;
+        const { result, refusal, finish, observe } = verdict;
         const status = (refusal?.status);
         if (refusal && !(result?.reason && onDenied))
             return c.body(refusal.body, status, verdict.headers);
@@ -48,12 +48,23 @@ function rateLimit(options) {
         }
         else {
             await next();
+            if (observe && !c.res.headers.has("x-ratelimit-reason"))
+                await inBackground(c, observe(c.res.status));
         }
         const headers = (0, stack_js_1.mergeHeaders)(refusal ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => c.res.headers.get(name));
         for (const name in headers)
             c.header(name, headers[name]);
         await finish?.(c.res.status);
     };
+}
+async function inBackground(c, work) {
+    try {
+        c.executionCtx.waitUntil(work);
+    }
+    catch {
+        if ((0, incoming_js_1.onWorkers)())
+            await work;
+    }
 }
 function peerOf({ env, req }) {
     if ((0, incoming_js_1.onWorkers)())

@@ -5,6 +5,7 @@ import { OpenStreams } from "./drain.js";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
 import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
+import { Observer } from "./observe.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
 import { pauseQueue, reportToQueue, Waiter } from "./queue.js";
 import { release, releaseJob } from "./release.js";
@@ -40,6 +41,7 @@ import { claimOf, deadlineOf, repeat, repeatInLine } from "./waiting.js";
 export class Client {
   #cluster;
   #scheduler;
+  #observer;
   /** @type {WeakMap<Result, () => void>} Refunds an allowed take that has a generated key. */
   #undo = new WeakMap();
   /** @type {import("./decide.js").Learned} */
@@ -66,6 +68,7 @@ export class Client {
     this.#onError = (/** @type {unknown} */ error) => { // a failure must not prevent a decision or a settlement
       new Promise((resolve) => resolve(onError(/** @type {Error} */ (error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
     };
+    this.#observer = new Observer({ cluster: this.#cluster, backlog: this.#backlog, onError: this.#onError });
   }
 
   /**
@@ -270,7 +273,7 @@ export class Client {
   }
 
   /**
-   * Returns a result, and how to undo it. That never throws.
+   * Returns a result, how to undo it and, if a status counts, how to observe the response. These never throw.
    * @param {string} limit @param {{path: string, description: string}} request @param {boolean} refundable
    */
   async [takeDescribed](limit, { path, description }, refundable) {
@@ -285,7 +288,7 @@ export class Client {
         else this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
       });
     };
-    return { result, refund };
+    return { result, refund, observe: result.body.observe ? this.#observer.watch(call, result.body.observe) : undefined };
   }
 
   /**

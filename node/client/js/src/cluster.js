@@ -156,6 +156,17 @@ export class Cluster {
     throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
   }
 
+  /**
+   * Sends a call once to the first node that is up, and throws unless it succeeds. It never marks the node as failed, so a flood of such
+   * calls cannot turn the limits off.
+   * @param {import("./transport.js").Call} call
+   */
+  async tell(call) {
+    const { transport } = this.#nodes.find(({ name }) => this.#health.available(name)) ?? this.#nodes[0];
+    const { status, headers, text } = await transport.send(call);
+    if (status !== 200) throw new RequestError(status, parseObject(text).detail ?? noDetail, headers);
+  }
+
   /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
   preferredFirst(positions = [...this.#nodes.keys()]) {
     const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));

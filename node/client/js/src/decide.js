@@ -36,6 +36,7 @@ import { isFake, takeDescribed } from "./symbols.js";
  * @property {Result} [result]
  * @property {{status: number, body: string}} [refusal]  The response to send instead of the application's.
  * @property {() => Promise<void>} [refund]  Undoes the take, if it has consumed anything. It counts once, and never throws.
+ * @property {(status: number) => Promise<void>} [observe]  Counts the response, if a limit counts its status. It counts once, and never throws.
  */
 
 const maxAttempts = 3; // the config may change while the middleware learns what the limits need
@@ -123,12 +124,13 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     try {
       const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
       if (!taken) return { headers: {} };
-      const { result, refund } = taken;
+      const { result, refund, observe } = taken;
       const needs = learned.get(subject)?.some((name) => name !== keyed);
       // Unless a node has reported conditions, every key is required, even during an outage.
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
       if (!custom && !configured && !needs) checkAddressKey(incoming, result);
       const verdict = verdictOf(result);
+      if (observe) verdict.observe = observe;
       if (refunds && result.allowed && result.body.limit && !result.body.backup) {
         /** @type {Promise<void> | undefined} */
         let refunding;

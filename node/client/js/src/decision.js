@@ -29,6 +29,8 @@ import { checkTrust } from "./trust.js";
  * @property {() => Response} response  Returns the denial as a Fetch response.
  * @property {(res: NodeResponse) => void} send  Sends the denial on a response of Node.js.
  * @property {() => Promise<void>} refund  Returns the tokens, which needs the API token. It counts once, and never throws.
+ * @property {(status: number) => Promise<void>} observe  Counts the response in the limits whose `count_when` has its status, if any. That
+ *   needs the API token. It counts once, never throws, and need not be awaited.
  */
 
 const known = [...ruleOptions, "peer", "trustedProxies"];
@@ -46,7 +48,7 @@ export async function decideRequest(context, request, options) {
   if (peer) incoming.client = incoming.peer = withoutPort(peer.trim());
   if (options.trustedProxies) incoming.client = clientBehind(incoming.peer, incoming.header("x-forwarded-for"), proxyTest(options.trustedProxies));
 
-  const { headers, result, refusal: denial, refund = async () => {} } = await decide(request, undefined, incoming);
+  const { headers, result, refusal: denial, refund = async () => {}, observe = async () => {} } = await decide(request, undefined, incoming);
   if (denial?.status === 400 && !incoming.peer && typeof (options.key ?? options.keys) !== "function") {
     warnOnce("a request without a key was rejected; if the key is the client's address, set the option peer");
   }
@@ -60,6 +62,7 @@ export async function decideRequest(context, request, options) {
     result,
     denial,
     refund,
+    observe,
     response: () => new Response(denied().body, { status: denied().status, headers }),
     send(res) {
       const { status, body } = denied();

@@ -1,4 +1,4 @@
-import { denialHeaders, guard, whenCountable } from "./guard.js";
+import { denialHeaders, guard, observeResponse, whenCountable } from "./guard.js";
 import { fromExpress } from "./incoming.js";
 import { optionalFunction } from "./options.js";
 import { mergeHeaders } from "./stack.js";
@@ -18,7 +18,7 @@ export function rateLimit(options) {
     const proceed = (error) => (res.status(200), next(error));
     decide(req, res, fromExpress(req))
       .then((verdict) => {
-        const { result, refusal, finish } = verdict;
+        const { result, refusal, finish, observe } = verdict;
         if (res.headersSent || req.socket.destroyed) return; // another handler has responded, or the client has left
         const custom = result?.reason && onDenied;
         const headers = mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => res.getHeader(name));
@@ -26,6 +26,7 @@ export function rateLimit(options) {
         if (result) res.locals.rateLimit = result;
         if (refusal) return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
         if (finish) whenCountable(res, options.count, finish);
+        if (observe) observeResponse(res, res, observe);
         next();
       })
       .catch(next);

@@ -1,6 +1,6 @@
 import { loopback } from "./address.js";
 import { below } from "./describe.js";
-import { denialHeaders, guard, whenCountable } from "./guard.js";
+import { denialHeaders, guard, observeResponse, whenCountable } from "./guard.js";
 import { fromNode } from "./incoming.js";
 import { optionalFunction } from "./options.js";
 import { mergeHeaders } from "./stack.js";
@@ -26,11 +26,12 @@ export function rateLimit(options) {
     incoming.appHost = () => request.hostname;
     incoming.appPaths = () => [request.url, below(request.url, request.server.prefix)];
     const verdict = await decide(request, reply, incoming);
-    const { result, refusal, finish } = verdict;
+    const { result, refusal, finish, observe } = verdict;
     if (raw.socket.destroyed) return void reply.hijack(); // the client has left, so skip the handler
     const custom = result?.reason && onDenied;
     reply.headers(mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => reply.getHeader(name)));
     if (finish) whenCountable(reply.raw, options.count, finish);
+    if (observe) observeResponse(reply.raw, reply, observe);
     if (!refusal) return;
     reply.code(refusal.status);
     if (!custom) return reply.send(Buffer.from(refusal.body)); // Fastify would add a charset to a string

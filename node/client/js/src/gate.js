@@ -10,6 +10,11 @@ export class Gate {
   /** @type {Waiting | undefined} */
   #last;
   #busyAt = -Infinity; // when a call last succeeded while others were waiting
+  #slots;
+
+  constructor(slots = maxGated) {
+    this.#slots = slots;
+  }
 
   /** Whether calls are delayed by a burst that the nodes are serving, and not by an outage. */
   get draining() {
@@ -18,7 +23,7 @@ export class Gate {
 
   /** Runs `send` when a slot is free. @template T @param {() => Promise<T>} send @returns {Promise<T>} */
   async pass(send) {
-    if (this.#running < maxGated) this.#running++;
+    if (this.#running < this.#slots) this.#running++;
     else await new Promise((resolve) => this.#enqueue({ start: () => resolve(undefined) }));
     try {
       const result = await send();

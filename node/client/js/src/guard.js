@@ -1,4 +1,4 @@
-// What the middleware of all frameworks adds to a decision: a client of its own, and refunds by the response's status.
+// What the middleware of all frameworks adds to a decision: a client of its own, and refunds and observations by the response's status.
 
 import { Client } from "./client.js";
 import { decider, ruleOptions } from "./decide.js";
@@ -76,4 +76,30 @@ export function whenCountable(res, count, finish) {
     if (!res.destroyed && !res.socket?.destroyed) void finish(res.statusCode);
     return returned;
   };
+}
+
+/**
+ * Observes the status of a response of Node.js, even if its client has left. It leaves out the denial of later middleware, so that bans cannot
+ * feed each other.
+ * @param {any} res @param {{getHeader(name: string): unknown}} reply  It has the response's headers. @param {(status: number) => unknown} observe
+ */
+export function observeResponse(res, reply, observe) {
+  const note = (/** @type {number} */ status) => void (reply.getHeader("x-ratelimit-reason") || observe(status));
+  const { writeHead } = res;
+  res.writeHead = (/** @type {unknown[]} */ ...args) => {
+    const returned = writeHead.apply(res, args);
+    note(Number(args[0]));
+    return returned;
+  };
+  // After the client has left, Node.js and the frameworks write no headers, so only the application's assignment reveals the status.
+  res.once("close", () => {
+    if (res.headersSent) return;
+    let status = res.statusCode;
+    const set = (/** @type {number} */ value) => {
+      status = value;
+      note(status);
+    };
+    Object.defineProperty(res, "statusCode", { configurable: true, get: () => status, set });
+    note(status);
+  });
 }

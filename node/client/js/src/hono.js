@@ -42,7 +42,7 @@ export function rateLimit(options) {
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
     const verdict = await decide(c, undefined, incoming);
-    const { result, refusal, finish } = verdict;
+    const { result, refusal, finish, observe } = verdict;
     const status = /** @type {429} */ (refusal?.status);
     if (refusal && !(result?.reason && onDenied)) return c.body(refusal.body, status, verdict.headers);
     if (raw?.socket?.destroyed) return c.body(null, 400); // the client has left, so skip the handler
@@ -53,12 +53,23 @@ export function rateLimit(options) {
       if (response || !c.finalized) c.res = response ?? c.body(null);
     } else {
       await next();
+      // The denial of later middleware is left out, so that bans cannot feed each other.
+      if (observe && !c.res.headers.has("x-ratelimit-reason")) await inBackground(c, observe(c.res.status));
     }
     // The headers are set afterwards, as the handler may return its own Response.
     const headers = mergeHeaders(refusal ? denialHeaders(verdict) : verdict.headers, (name) => c.res.headers.get(name));
     for (const name in headers) c.header(name, headers[name]);
     await finish?.(c.res.status); // Workers would cancel a call that outlasts the response
   };
+}
+
+/** Workers cancel work that outlasts the response, unless they are told of it. @param {Context} c @param {Promise<void>} work */
+async function inBackground(c, work) {
+  try {
+    c.executionCtx.waitUntil(work);
+  } catch {
+    if (onWorkers()) await work; // the application has not passed its context to Hono
+  }
 }
 
 /** Outside Cloudflare, any client could send CF-Connecting-IP. @param {Context} c @returns {string | undefined} */

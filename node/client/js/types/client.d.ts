@@ -141,7 +141,7 @@ export declare class Client {
      */
     close(): Promise<void>;
     /**
-     * Returns a result, and how to undo it. That never throws.
+     * Returns a result, how to undo it and, if a status counts, how to observe the response. These never throw.
      * @param {string} limit @param {{path: string, description: string}} request @param {boolean} refundable
      */
     [takeDescribed](limit: string, { path, description }: {
@@ -150,5 +150,6 @@ export declare class Client {
     }, refundable: boolean): Promise<{
         result: import("./result.js").Result;
         refund: () => Promise<void>;
+        observe: ((status: number) => Promise<void>) | undefined;
     }>;
 }

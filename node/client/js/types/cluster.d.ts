@@ -31,6 +31,12 @@ export declare class Cluster {
     gated<T>(send: () => Promise<T>): Promise<T>;
     /** Whether such calls are delayed by a burst that the nodes are serving. */
     get draining(): boolean;
+    /**
+     * Sends a call once to the first node that is up, and throws unless it succeeds. It never marks the node as failed, so a flood of such
+     * calls cannot turn the limits off.
+     * @param {import("./transport.js").Call} call
+     */
+    tell(call: import("./transport.js").Call): Promise<void>;
     /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
     preferredFirst(positions?: number[]): number[];
     /**

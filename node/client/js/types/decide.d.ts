@@ -59,6 +59,10 @@ export type Verdict = {
      * Undoes the take, if it has consumed anything. It counts once, and never throws.
      */
     refund?: () => Promise<void>;
+    /**
+     * Counts the response, if a limit counts its status. It counts once, and never throws.
+     */
+    observe?: (status: number) => Promise<void>;
 };
 export declare const ruleOptions: string[];
 /**

@@ -34,6 +34,11 @@ export type Decision = {
      * Returns the tokens, which needs the API token. It counts once, and never throws.
      */
     refund: () => Promise<void>;
+    /**
+     * Counts the response in the limits whose `count_when` has its status, if any. That
+     * needs the API token. It counts once, never throws, and need not be awaited.
+     */
+    observe: (status: number) => Promise<void>;
 };
 /**
  * @template {AnyRequest} R

@@ -36,3 +36,11 @@ export declare function denialHeaders({ headers }: Verdict): {
  * @param {any} res @param {unknown} count @param {(status: number) => Promise<void>} finish
  */
 export declare function whenCountable(res: any, count: unknown, finish: (status: number) => Promise<void>): undefined;
+/**
+ * Observes the status of a response of Node.js, even if its client has left. It leaves out the denial of later middleware, so that bans cannot
+ * feed each other.
+ * @param {any} res @param {{getHeader(name: string): unknown}} reply  It has the response's headers. @param {(status: number) => unknown} observe
+ */
+export declare function observeResponse(res: any, reply: {
+    getHeader(name: string): unknown;
+}, observe: (status: number) => unknown): void;

@@ -22,7 +22,7 @@ from ._liveness import SilentError
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
-from ._sync import cork, run_unpooled
+from ._sync import LazyPools, cork, run_unpooled
 from ._types import Amounts, Key, Queue, Result, Usage
 from ._wakeup import Hold
 
@@ -169,7 +169,7 @@ class AsyncClient:
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), max_waits)
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
         self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
@@ -308,6 +308,8 @@ class AsyncClient:
             await asyncio.gather(*pool.settling, return_exceptions=True)
             self._pools.pop(owner, None)
             await pool.lifetime.aclose()
+        if self._cluster.observer.pending:
+            await asyncio.to_thread(self._cluster.observer.wait)
         if self._cluster.backlog.busy:
             await asyncio.to_thread(self._cluster.backlog.wait)
 

@@ -37,6 +37,11 @@ class BaseDecision:
     def __bool__(self) -> bool:
         return self.allowed
 
+    def observe(self, status: int) -> None:
+        """Counts the response in the limits whose count_when has its status, if any. It counts once, and does not block."""
+        if isinstance(self._verdict, Pass):
+            self._guard.observe(self._verdict, status)
+
     def _refund(self) -> Steps[None]:
         if isinstance(self._verdict, Pass):
             yield from self._guard.refund(self._verdict)

@@ -16,6 +16,7 @@ from urllib.parse import urlencode, urlsplit
 from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._liveness import Liveness
 from ._local import Locals
+from ._observe import Observer
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
 from ._wakeup import Hold
@@ -220,6 +221,7 @@ class Cluster:
         token: str | None,
         timeout: float,
         run_blocking: Callable[[Steps[None]], None],
+        send_blocking: Callable[[Send], Response | Failure],
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
@@ -237,10 +239,11 @@ class Cluster:
         self._next_warning = 0.0
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
-        self._run_blocking = run_blocking
+        self._run_blocking, self._send_blocking = run_blocking, send_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
         self.locals = Locals(max_waits)
         self.backlog = Backlog(self.complain)
+        self.observer = Observer(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
         self.warned: set[str] = set()
         self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
@@ -248,6 +251,23 @@ class Cluster:
     def later(self, operation: Callable[[], Steps[None]], seconds: float = REMEMBERED_SECONDS) -> None:
         """Repeats an operation in the background while it raises UnavailableError."""
         self.backlog.add(lambda: self._run_blocking(operation()), seconds)
+
+    def observe(self, take: Call, status: int) -> None:
+        """Sends the status of the response to a take's request in the background, to the first node that is up.
+
+        It makes one attempt, as a second could count twice. It never marks a node as down, so a flood of 404s cannot turn the limits off.
+        """
+
+        def attempt(timeout: float) -> None:
+            node = min(self.nodes, key=lambda node: node.down)
+            target = f"{node.prefix}/v1/observe/{take.path}{'&' if '?' in take.path else '?'}status={status:d}"
+            outcome = self._send_blocking(Send(node.origin, "POST", target, {**self._headers, **take.headers}, timeout, fresh=False))
+            if isinstance(outcome, Failure):
+                raise UnavailableError(f"{node.origin}: {outcome.cause}")
+            if outcome.status != 200:
+                raise outcome.error()
+
+        self.observer.add(attempt)
 
     def send(self, call: Call) -> Steps[Response]:
         """Returns the first response that is not a failure of its node. A call with a key gets a second attempt, even on the same node."""

@@ -2,7 +2,8 @@
 
 import inspect
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Literal, cast
@@ -12,6 +13,7 @@ from uuid import UUID
 from . import _address, _calls
 from ._backlog import REMEMBERED_SECONDS
 from ._failover import Call, Cluster, Response, Steps, generate_key, log
+from ._observe import has_status
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
 from ._request import CLIENT, Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
@@ -50,6 +52,7 @@ class Pass:
     result: Result
     takes: list[Call] = field(default_factory=list)  # the take, until a refund removes it with the atomic list.pop
     taken: float = 0
+    watched: list[Call] | None = None  # likewise until it is observed; None if no status counts
 
 
 class Guard:
@@ -124,7 +127,7 @@ class Guard:
         if not result.allowed:
             return denial(result)
         refundable = response.status == 200 and not result.body.get("backup")
-        return Pass(result, [call] if refundable else [], time.monotonic())
+        return Pass(result, [call] if refundable else [], time.monotonic(), [call] if result.body.get("observe") else None)
 
     def _take(self, path: str, describe: Callable[[list[str]], str]) -> Steps[tuple[Call, Response]]:
         """Repeats a take while the node asks for more of the request."""
@@ -142,6 +145,17 @@ class Guard:
                 break
             needs = self._cluster.needs[self._subject] = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
         return call, response
+
+    def observe(self, passed: Pass, status: int, headers: Iterable[tuple[str, str]] = ()) -> None:
+        """Counts a response once, if a limit counts its status. It neither blocks nor raises.
+
+        `headers` reveal the denial of later middleware, which is left out so that bans cannot feed each other.
+        """
+        if not (passed.watched and has_status(passed.result.body["observe"], status)):
+            return
+        if not any(name.lower() == "x-ratelimit-reason" for name, _ in headers):
+            with suppress(IndexError):
+                self._cluster.observe(passed.watched.pop(), status)
 
     def finish(self, passed: Pass, status: int) -> Steps[None]:
         """Refunds a request unless the status of its response counts."""

@@ -79,20 +79,21 @@ class ASGIMiddleware:
 
     async def _serve(self, passed: Pass, scope: Message, receive: Receive, send: Send) -> None:
         """Calls the application. A refund precedes the response, so that the client's next request finds it."""
-        if not self._guard.counts:
+        if not (self._guard.counts or passed.watched):
             await self.app(scope, receive, send)
             return
         finished = False
 
-        async def finish(status: int) -> None:
+        async def finish(status: int, headers: Iterable[tuple[str, str]] = ()) -> None:
             nonlocal finished
             if not finished:
                 finished = True
+                self._guard.observe(passed, status, headers)
                 await self._client._run(self._guard.finish(passed, status))
 
         async def finish_and_send(message: Message) -> None:
             if message["type"] in RESPONSE_STARTS:
-                await finish(message.get("status", RESPONSE_STARTS[message["type"]]))
+                await finish(*status_and_headers(message))
             await send(message)
 
         try:
@@ -102,10 +103,18 @@ class ASGIMiddleware:
             raise
 
 
+def status_and_headers(start: Message) -> tuple[int, list[tuple[str, str]]]:
+    """Reads a message that begins a response."""
+    if "headers" in start:
+        start["headers"] = list(start["headers"] or ())  # it may be an iterator, which the server must still read
+    headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in start.get("headers", ())]
+    return start.get("status", RESPONSE_STARTS[start["type"]]), headers
+
+
 def _adding(headers: Mapping[str, str], send: Send) -> Send:
     async def send_with_headers(message: Message) -> None:
         if message["type"] in RESPONSE_STARTS and message["type"] != "websocket.close" and headers:
-            present = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in message.get("headers") or ()]
+            _, present = status_and_headers(message)
             message = {**message, "headers": _encode(merge_headers(present, headers))}
         await send(message)
 
@@ -168,18 +177,19 @@ class WSGIMiddleware:
 
     def _serve(self, passed: Pass, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         """Calls the application. A refund precedes the response, so that the client's next request finds it."""
-        if not self._guard.counts:
+        if not (self._guard.counts or passed.watched):
             return self.app(environ, start_response)
         finished = False
 
-        def finish(status: int) -> None:
+        def finish(status: int, headers: Iterable[tuple[str, str]] = ()) -> None:
             nonlocal finished
             if not finished:
                 finished = True
+                self._guard.observe(passed, status, headers)
                 self._client._run(self._guard.finish(passed, status))
 
         def finish_and_start(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
-            finish(int(status[:3]))
+            finish(int(status[:3]), headers)
             return start_response(status, headers, exc_info)
 
         try:

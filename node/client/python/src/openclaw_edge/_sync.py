@@ -168,6 +168,19 @@ def run_unpooled(tls: ssl.SSLContext | None, steps: Steps[None]) -> None:
     run(steps, send)
 
 
+class LazyPools:
+    """The connections for observations, which most clients never make."""
+
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        self._tls = tls
+        self._pools: dict[str, Pool] = {}
+
+    def send(self, send: Send) -> Response | Failure:
+        if send.origin not in self._pools:
+            weakref.finalize(self, self._pools.setdefault(send.origin, Pool(send.origin, self._tls)).close)
+        return self._pools[send.origin].send(send)
+
+
 class Client:
     """A blocking client. Create one for the process: threads can share it, and it keeps working after a fork.
 
@@ -189,7 +202,7 @@ class Client:
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), max_waits)
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
         self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
         self._wait_pools = {origin: Pool(origin, pool.tls, MAX_IDLE_WAITS) for origin, pool in self._pools.items()}
         for pool in (*self._pools.values(), *self._wait_pools.values()):
@@ -328,6 +341,7 @@ class Client:
         for local in self._cluster.locals.of_process():
             local.scheduler.end_held()
         _settle_open(self)
+        self._cluster.observer.wait()
         self._cluster.backlog.wait()
         for pool in (*self._pools.values(), *self._wait_pools.values()):
             pool.close()

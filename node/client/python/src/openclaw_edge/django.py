@@ -57,10 +57,13 @@ def rate_limit(
             return _add_headers(on_denied(request), verdict.limit_headers)
         return HttpResponse(verdict.body(), status=verdict.status, headers=verdict.headers)
 
+    def observe(passed: Pass, outcome: HttpResponse | Exception) -> None:
+        if passed.watched:
+            guard.observe(passed, _status_of(outcome), () if isinstance(outcome, Exception) else outcome.items())
+
     def after(passed: Pass, outcome: HttpResponse | Exception) -> HttpResponse:
         if isinstance(outcome, Exception):
-            status = next((code for kind, code in STATUS_OF_ERRORS.items() if isinstance(outcome, kind)), status_of(outcome))
-            client._run(guard.finish(passed, status))
+            client._run(guard.finish(passed, _status_of(outcome)))
             raise outcome
         if not (count == "failed" and _shows_form_errors(outcome)):
             client._run(guard.finish(passed, outcome.status_code))
@@ -76,6 +79,7 @@ def rate_limit(
                 outcome = view(request, *args, **kwargs)
             except Exception as error:
                 outcome = error
+            observe(passed, outcome)
             return after(passed, outcome)
 
         async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
@@ -85,11 +89,18 @@ def rate_limit(
                 outcome = await view(request, *args, **kwargs)
             except Exception as error:
                 outcome = error
+            observe(passed, outcome)  # before an await, at which Django cancels the view if its client has left
             return await sync_to_async(after)(passed, outcome)
 
         return cast(View, functools.wraps(view)(limited_async if asyncio.iscoroutinefunction(view) else limited))
 
     return decorate
+
+
+def _status_of(outcome: HttpResponse | Exception) -> int:
+    if isinstance(outcome, Exception):
+        return next((code for kind, code in STATUS_OF_ERRORS.items() if isinstance(outcome, kind)), status_of(outcome))
+    return int(outcome.status_code)
 
 
 def _shows_form_errors(response: HttpResponse) -> bool:

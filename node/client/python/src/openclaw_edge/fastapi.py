@@ -11,12 +11,14 @@ from fastapi.requests import HTTPConnection
 from . import _request
 from ._async import AsyncClient
 from ._guard import Guard, Pass, RequestKey, Rule
+from ._middleware import RESPONSE_STARTS, ASGIApplication, Message, Receive, Send, status_and_headers
 from ._problem import LEGACY, LISTS, Problem, merge_headers
 from ._types import Amounts, Result
 
 __all__ = ["Rejected", "problem_handler", "rate_limit"]
 
 POLICY_VIOLATION = 1008
+WATCHED = "openclaw_edge.watched"  # in the scope
 
 
 class Rejected(HTTPException):
@@ -52,6 +54,36 @@ class _Answered(Exception):
         return error.response
 
 
+class _Observing:
+    """Shows responses to the dependencies whose limits count by status.
+
+    A dependency cannot see the response, so the first one that needs to wraps the running application in this layer. That is too late
+    for the requests in progress, including its own.
+    """
+
+    def __init__(self, app: ASGIApplication) -> None:
+        self.app = app
+
+    @classmethod
+    def watch(cls, request: HTTPConnection, guard: Guard, passed: Pass) -> None:
+        if WATCHED in request.scope:
+            request.scope[WATCHED].append((guard, passed))
+        elif not isinstance(request.app.middleware_stack, cls):
+            request.app.middleware_stack = cls(request.app.middleware_stack)
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        watched: list[tuple[Guard, Pass]] = []
+        scope[WATCHED] = watched
+
+        async def observe_and_send(message: Message) -> None:
+            while watched and message["type"] in RESPONSE_STARTS:  # only the first counts: an accepted WebSocket is closed later
+                guard, passed = watched.pop()
+                guard.observe(passed, *status_and_headers(message))
+            await send(message)
+
+        await self.app(scope, receive, observe_and_send)
+
+
 def rate_limit(
     client: AsyncClient,
     limit: str,
@@ -68,7 +100,7 @@ def rate_limit(
 ) -> Callable[[HTTPConnection, Response], Awaitable[Result]]:
     """Returns a dependency whose value is the Result, which is also request.state.rate_limit.
 
-    It has the options of ASGIMiddleware except `count`, as a dependency does not see the response. Its functions get FastAPI's Request, or
+    It has the options of ASGIMiddleware except `count`. Its functions get FastAPI's Request, or
     the WebSocket. on_denied returns a Response.
     """
     if not isinstance(client, AsyncClient):
@@ -79,6 +111,8 @@ def rate_limit(
         verdict = await client._run(guard.check(_request.Request._from_asgi(request.scope), request))
         request.state.rate_limit = verdict.result
         if isinstance(verdict, Pass):
+            if verdict.watched:
+                _Observing.watch(request, guard, verdict)
             _add_headers(response, dict(verdict.result.headers))
             return verdict.result
         if not isinstance(request, Request):
