@@ -10,6 +10,7 @@ import (
 type jsonFormat struct {
 	markers                            []path // a line has this format if it has one of these
 	time, ip, method, host, uri, users []path
+	status                             []path
 	header                             func(j *jsonRecord, name string) Header
 }
 
@@ -24,6 +25,7 @@ var caddy = &jsonFormat{
 	host:    paths("request.host"),
 	uri:     paths("request.uri"),
 	users:   paths("user_id"),
+	status:  paths("status"),
 	header: func(j *jsonRecord, name string) Header {
 		value := j.nested("request", "headers", name)
 		if !value.Exists() {
@@ -41,6 +43,7 @@ var traefik = &jsonFormat{
 	host:    paths("RequestHost", "RequestAddr"),
 	uri:     paths("RequestPath"),
 	users:   paths("ClientUsername"),
+	status:  paths("DownstreamStatus"),
 	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.member("request_" + name)) },
 }
 
@@ -51,6 +54,7 @@ var envoy = &jsonFormat{
 	method:  paths("method"),
 	host:    paths(":authority", "authority"),
 	uri:     paths("x-envoy-origin-path", "path"),
+	status:  paths("response_code"),
 	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.member(strings.ToLower(name))) },
 }
 
@@ -60,6 +64,7 @@ var nginx = &jsonFormat{
 	method: paths("request_method", "request"),
 	host:   paths("host", "http_host"),
 	uri:    paths("request_uri", "request"),
+	status: paths("status"),
 	header: func(j *jsonRecord, name string) Header {
 		return jsonHeader(j.member("http_" + strings.ReplaceAll(strings.ToLower(name), "-", "_")))
 	},
@@ -136,7 +141,7 @@ func (j *jsonRecord) request() (request, error) {
 	method, target := j.attribute("method", f.method), j.attribute("uri", f.uri)
 	r := request{
 		time: at, address: scalar(j.attribute("ip", f.ip)), host: scalar(j.attribute("host", f.host)),
-		method: methodIn(scalar(method)), target: targetIn(scalar(target)),
+		method: methodIn(scalar(method)), target: targetIn(scalar(target)), status: scalar(j.attribute("status", f.status)),
 	}
 	isRequest := r.method != "" || r.target != ""
 	if !method.Exists() && !target.Exists() { // the log format has no method and no target

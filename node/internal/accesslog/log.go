@@ -33,8 +33,7 @@ type Log struct {
 	FirstLateBy time.Duration // how much older that line is than the newest line before it
 	FirstAhead  int           // the number of that newest line, whose timestamp may be the wrong one
 
-	lines  *lineReader
-	parser *parser
+	stream *Stream
 	ended  bool
 
 	newest     int64 // the latest time so far
@@ -45,12 +44,6 @@ type Log struct {
 	maxSize    int
 	ready      []Entry // sorted; Merge takes them from the front
 	expected   int     // capacity to allocate for the next new second: the size of the last released one
-}
-
-// SkippedLine is a line without a request. Its text is raw, and may contain secrets and control characters.
-type SkippedLine struct {
-	Number       int
-	Text, Reason string
 }
 
 // The type second holds the entries whose times fall in the same second, in line order.
@@ -65,7 +58,7 @@ func Open(name string, r io.Reader, cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return &Log{Name: name, lines: lines, parser: newParser(cfg), maxSize: maxWaiting}, nil
+	return &Log{Name: name, stream: &Stream{lines: lines, parser: newParser(cfg)}, maxSize: maxWaiting}, nil
 }
 
 // fill reads lines until l.ready is not empty, or the log has ended.
@@ -106,32 +99,29 @@ func (l *Log) release() {
 }
 
 func (l *Log) readLine() error {
-	line, err := l.lines.next()
-	if errors.Is(err, io.EOF) {
-		l.ended = true
-		return nil
-	}
-	l.Lines++
-	if errors.Is(err, errTooLong) {
-		l.skip("", err)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("%s, line %d: %w", l.Name, l.Lines, err)
-	}
-	if e, reason := l.parser.parse(line); reason != nil {
-		l.skip(line, reason)
-	} else {
+	e, err := l.stream.Next()
+	l.Lines = l.stream.number
+	if err == nil {
 		l.add(e)
+		return nil
+	}
+	var skipped *SkippedLine
+	switch {
+	case errors.Is(err, io.EOF):
+		l.ended = true
+	case errors.As(err, &skipped):
+		l.skip(skipped)
+	default:
+		return fmt.Errorf("%s, line %d: %w", l.Name, l.Lines, err)
 	}
 	return nil
 }
 
-func (l *Log) skip(line string, reason error) {
+func (l *Log) skip(line *SkippedLine) {
 	l.Skipped++
-	isBlank := strings.TrimSpace(line) == "" && !errors.Is(reason, errTooLong)
+	isBlank := strings.TrimSpace(line.Text) == "" && line.Reason != errTooLong.Error()
 	if !isBlank && len(l.Samples) < maxSamples {
-		l.Samples = append(l.Samples, SkippedLine{Number: l.Lines, Text: line, Reason: reason.Error()})
+		l.Samples = append(l.Samples, *line)
 	}
 }
 
@@ -159,6 +149,9 @@ func (l *Log) add(e Entry) {
 
 func sizeOf(e *Entry) int {
 	size := int(unsafe.Sizeof(*e)) + len(e.Method) + len(e.Host) + len(e.Target)
+	for _, hops := range e.ForwardedFor {
+		size += int(unsafe.Sizeof(hops)) + len(hops)
+	}
 	for _, h := range e.Headers {
 		size += int(unsafe.Sizeof(h))
 		for _, value := range h.Values {

@@ -6,6 +6,7 @@
 //	json.go    the JSON formats
 //	object.go  paths in a JSON object
 //	time.go    the notations of a time
+//	stream.go  one log, line by line
 //	log.go     one log, sorted within five minutes
 //	merge.go   several logs as one
 //
@@ -15,6 +16,7 @@ package accesslog
 import (
 	"errors"
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -48,6 +50,12 @@ type Entry struct {
 	Host    string
 	Target  string   // as in the request line
 	Headers []Header // in the order of Config.Headers
+	Status  int      // of the response, from 100 to 599
+
+	// Peer is the logged address, or the last one if a list is logged. ForwardedFor is the rest of such a list, or else the values of X-Forwarded-For.
+	// Unlike Client, they do not depend on Config.Trusted.
+	Peer         netip.Addr
+	ForwardedFor []string
 }
 
 // Header is what a line says about a request header. A header that is known to be absent has no values.
@@ -58,10 +66,14 @@ type Header struct {
 
 // Config says which attributes to read, and where they are. Each one that is read costs memory while its line waits to be sorted.
 type Config struct {
-	Method, Host, Target bool
-	Headers              []string // canonical names
+	Method, Host, Target       bool
+	Status, Peer, ForwardedFor bool
+	Headers                    []string // canonical names
 
-	// Fields maps time, ip, method, host, uri or the canonical name of a header to a dotted JSON path, or to RemoteUser.
+	// Format is the log_format string of nginx that wrote the log. If it is empty, the format is detected for each line.
+	Format string
+
+	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to RemoteUser.
 	Fields map[string]string
 
 	// Trusted are the proxies whose X-Forwarded-For names the client, if the log has that header.
@@ -79,6 +91,7 @@ type record interface {
 type request struct {
 	time                          int64
 	address, method, host, target string
+	status                        string
 }
 
 // parser turns lines into entries. It is not safe for concurrent use.
@@ -102,7 +115,11 @@ func (p *parser) parse(line string) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	e := Entry{Time: r.time, Client: p.client(r.address, rec)}
+	e := Entry{Time: r.time}
+	p.setAddresses(&e, r.address, rec)
+	if p.cfg.Status {
+		e.Status = parseStatus(r.status)
+	}
 	if p.cfg.Method {
 		e.Method = strings.Clone(r.method)
 	}
@@ -115,9 +132,7 @@ func (p *parser) parse(line string) (Entry, error) {
 	e.Headers = make([]Header, len(p.cfg.Headers))
 	for i, name := range p.cfg.Headers {
 		h := rec.header(name)
-		for j, value := range h.Values {
-			h.Values[j] = strings.Clone(value)
-		}
+		cloneEach(h.Values)
 		e.Headers[i] = h
 	}
 	return e, nil
@@ -143,20 +158,48 @@ func (p *parser) detect(line string) (record, error) {
 	return nil, errFormat
 }
 
-// client returns the client's address as a node would find it: the rightmost address that is not a trusted proxy. Some servers log a whole
-// X-Forwarded-For list as the address.
-func (p *parser) client(address string, rec record) netip.Addr {
+// setAddresses finds the client as a node would: it is the rightmost address that is not a trusted proxy. Some servers log a whole X-Forwarded-For list
+// as the address.
+func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	comma := strings.LastIndexByte(address, ',')
 	peer, ok := key.ParseAddr(strings.TrimSpace(address[comma+1:]))
-	switch {
-	case !ok:
-		return netip.Addr{}
-	case !forwarded.Trusts(p.cfg.Trusted, peer):
-		return peer
-	case comma >= 0:
-		return forwarded.Walk(peer, []string{address[:comma]}, p.cfg.Trusted)
+	if !ok {
+		return
 	}
-	return forwarded.Walk(peer, rec.header("X-Forwarded-For").Values, p.cfg.Trusted)
+	isProxy := forwarded.Trusts(p.cfg.Trusted, peer)
+	var hops []string
+	switch {
+	case comma >= 0:
+		hops = []string{address[:comma]}
+	case isProxy || p.cfg.ForwardedFor:
+		hops = rec.header("X-Forwarded-For").Values
+	}
+	e.Client = peer
+	if isProxy {
+		e.Client = forwarded.Walk(peer, hops, p.cfg.Trusted)
+	}
+	if p.cfg.Peer {
+		e.Peer = peer
+	}
+	if p.cfg.ForwardedFor {
+		cloneEach(hops)
+		e.ForwardedFor = hops
+	}
+}
+
+func cloneEach(values []string) {
+	for i, value := range values {
+		values[i] = strings.Clone(value)
+	}
+}
+
+// parseStatus returns an HTTP status, or 0 for any other text.
+func parseStatus(text string) int {
+	if len(text) != 3 || text[0] < '1' || text[0] > '5' {
+		return 0
+	}
+	status, _ := strconv.Atoi(text) // 0 on an error
+	return status
 }
 
 // hostOf returns the logged host. If there is none, it returns the host in the target, if that is an absolute URL.

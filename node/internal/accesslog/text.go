@@ -77,14 +77,15 @@ func (t *textRecord) request() (request, error) {
 	if !ok {
 		return request{}, errTime
 	}
-	line, _, _ := cutQuoted(t.rest)
+	line, rest, _ := cutQuoted(t.rest)
+	status, _, _ := strings.Cut(strings.TrimPrefix(rest, " "), " ")
 	method, target, ok := splitRequestLine(unescape(line))
 	if !ok {
 		return request{}, errNoRequest
 	}
 	return request{
 		time: at, address: t.mapped("ip", t.address), host: t.mapped("host", t.host),
-		method: t.mapped("method", method), target: t.mapped("uri", target),
+		method: t.mapped("method", method), target: t.mapped("uri", target), status: status,
 	}, nil
 }
 
