@@ -25,9 +25,9 @@ var caddy = &jsonFormat{
 	host:    paths("request.host"),
 	uri:     paths("request.uri"),
 	users:   paths("user_id"),
-	status:  paths("status"),
+	status:  paths("status", "response.status"),
 	header: func(j *jsonRecord, name string) Header {
-		value := j.nested("request", "headers", name)
+		value := j.anyCase("request", "headers", name)
 		if !value.Exists() {
 			return Header{Known: j.nested("request", "headers").IsObject()} // Caddy logs every header
 		}
@@ -44,7 +44,7 @@ var traefik = &jsonFormat{
 	uri:     paths("RequestPath"),
 	users:   paths("ClientUsername"),
 	status:  paths("DownstreamStatus"),
-	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.member("request_" + name)) },
+	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.anyCase("request_" + name)) },
 }
 
 var envoy = &jsonFormat{
@@ -55,7 +55,13 @@ var envoy = &jsonFormat{
 	host:    paths(":authority", "authority"),
 	uri:     paths("x-envoy-origin-path", "path"),
 	status:  paths("response_code"),
-	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.member(strings.ToLower(name))) },
+	header: func(j *jsonRecord, name string) Header {
+		value := j.anyCase(name)
+		if !value.Exists() { // Istio's spelling
+			value = j.anyCase(strings.ReplaceAll(strings.Replace(name, "X-Request-Id", "request_id", 1), "-", "_"))
+		}
+		return jsonHeader(value)
+	},
 }
 
 var nginx = &jsonFormat{
@@ -66,7 +72,7 @@ var nginx = &jsonFormat{
 	uri:    paths("request_uri", "request"),
 	status: paths("status"),
 	header: func(j *jsonRecord, name string) Header {
-		return jsonHeader(j.member("http_" + strings.ReplaceAll(strings.ToLower(name), "-", "_")))
+		return jsonHeader(j.anyCase(nginxVariable(name)))
 	},
 }
 

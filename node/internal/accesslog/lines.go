@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 
 	"golang.org/x/text/encoding/unicode"
 )
@@ -18,6 +19,8 @@ const (
 
 // otherArchives maps the magic bytes of unsupported compression formats to their names.
 var otherArchives = map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"}
+
+var jsonArray = regexp.MustCompile(`^\x{feff}?\s*\[\s*\{\s*"`)
 
 // lineReader reads the lines of a text that may be gzipped, and may be in UTF-16.
 type lineReader struct {
@@ -42,6 +45,9 @@ func newLineReader(r io.Reader) (*lineReader, error) {
 	if startsWith(in, "\xff\xfe") || startsWith(in, "\xfe\xff") {
 		decoder := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()
 		in = bufio.NewReaderSize(decoder.Reader(in), bufferSize)
+	}
+	if head, _ := in.Peek(64); jsonArray.Match(head) {
+		return nil, errArray
 	}
 	return &lineReader{in: in}, nil
 }

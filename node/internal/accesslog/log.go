@@ -54,11 +54,15 @@ type second struct {
 
 // Open returns a Log that reads from r, and detects its compression and encoding. name is used in error messages.
 func Open(name string, r io.Reader, cfg Config) (*Log, error) {
+	p, err := newParser(cfg)
+	if err != nil {
+		return nil, err
+	}
 	lines, err := newLineReader(r)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return &Log{Name: name, stream: &Stream{lines: lines, parser: newParser(cfg)}, maxSize: maxWaiting}, nil
+	return &Log{Name: name, stream: &Stream{lines: lines, parser: p}, maxSize: maxWaiting}, nil
 }
 
 // fill reads lines until l.ready is not empty, or the log has ended.

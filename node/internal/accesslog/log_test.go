@@ -82,11 +82,12 @@ func TestALineOverOneMegabyteIsSkipped(t *testing.T) {
 func TestUnreadableFilesAreExplained(t *testing.T) {
 	whole := gzipped(linesAt("a", 0, 1, 2))
 	for text, want := range map[string]string{
-		whole[:5]:                       "truncated",
-		whole[:len(whole)-20]:           "truncated",
-		whole[:len(whole)-4] + "size":   "damaged",
-		whole + "text after the stream": "damaged",
-		"\x28\xb5\x2f\xfdabc":           "compressed with zstd",
+		whole[:5]:                        "truncated",
+		whole[:len(whole)-20]:            "truncated",
+		whole[:len(whole)-4] + "size":    "damaged",
+		whole + "text after the stream":  "damaged",
+		"[\n  {\"msec\": 1906538400}\n]": "JSON array",
+		"\x28\xb5\x2f\xfdabc":            "compressed with zstd",
 	} {
 		log, err := Open("log", strings.NewReader(text), Config{})
 		if err == nil {

@@ -48,14 +48,35 @@ func (o *object) nested(names ...string) gjson.Result {
 		return o.values[i]
 	case i < 0 || !o.values[i].IsObject():
 		return gjson.Result{}
-	case o.child == nil:
+	}
+	return o.open(i).nested(names[1:]...)
+}
+
+// open returns the object that is the value of member i.
+func (o *object) open(i int) *object {
+	if o.child == nil {
 		o.child = &object{}
 	}
 	if o.childIndex != i {
 		o.childIndex = i
 		o.child.split(o.values[i])
 	}
-	return o.child.nested(names[1:]...)
+	return o.child
+}
+
+// anyCase is like nested, but falls back to a last name in another case, because servers differ in how they spell headers.
+func (o *object) anyCase(names ...string) gjson.Result {
+	i := slices.Index(o.names, names[0])
+	if i < 0 && len(names) == 1 {
+		i = slices.IndexFunc(o.names, func(name string) bool { return len(name) == len(names[0]) && strings.EqualFold(name, names[0]) })
+	}
+	if i >= 0 && len(names) > 1 && o.values[i].IsObject() {
+		return o.open(i).anyCase(names[1:]...)
+	}
+	if i < 0 || len(names) > 1 {
+		return gjson.Result{}
+	}
+	return o.values[i]
 }
 
 func (o *object) at(p path) gjson.Result {

@@ -3,6 +3,10 @@
 //	lines.go   a file's compression, encoding and lines
 //	parser.go  a line's request, in any format
 //	text.go    the common and combined formats
+//	haproxy.go HAProxy's format
+//	envoy.go   the text formats of Envoy and Istio
+//	format.go  a log_format of nginx
+//	words.go   the parts of text lines
 //	json.go    the JSON formats
 //	object.go  paths in a JSON object
 //	time.go    the notations of a time
@@ -15,6 +19,7 @@ package accesslog
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -27,7 +32,7 @@ import (
 
 // Formats names the supported formats, for messages.
 const Formats = "the common and combined formats of Apache and nginx, with an optional virtual host, " +
-	"and the JSON of Caddy, Traefik, Envoy Gateway and nginx's variable names"
+	"the defaults of HAProxy, Envoy and Istio, and the JSON of Caddy, Traefik, Envoy Gateway, Istio and nginx's variable names"
 
 // RemoteUser is the field that holds the authenticated user, in every format.
 const RemoteUser = "remote_user"
@@ -39,6 +44,9 @@ var (
 	errTime      = errors.New("no valid time")
 	errNoRequest = errors.New("no HTTP request")
 	errCR        = errors.New("it contains a carriage return; convert the line endings to LF or CRLF")
+	errArray     = errors.New("the log is a JSON array, but must have one object on each line; convert it with jq -c '.[]'")
+	errMismatch  = errors.New("it does not match --format")
+	errAmbiguous = errors.New("a field imitates the format's separators, so the line has several readings; quote and escape each field, or log JSON")
 	errTooLong   = errors.New("longer than 1 MB")
 )
 
@@ -52,7 +60,7 @@ type Entry struct {
 	Headers []Header // in the order of Config.Headers
 	Status  int      // of the response, from 100 to 599
 
-	// Peer is the logged address, or the last one if a list is logged. ForwardedFor is the rest of such a list, or else the values of X-Forwarded-For.
+	// Peer is the logged address, or the last one if a list is logged. ForwardedFor has the values of X-Forwarded-For, or else the rest of such a list.
 	// Unlike Client, they do not depend on Config.Trusted.
 	Peer         netip.Addr
 	ForwardedFor []string
@@ -73,7 +81,8 @@ type Config struct {
 	// Format is the log_format string of nginx that wrote the log. If it is empty, the format is detected for each line.
 	Format string
 
-	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to RemoteUser.
+	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to RemoteUser. With Format, it maps them
+	// to variables.
 	Fields map[string]string
 
 	// Trusted are the proxies whose X-Forwarded-For names the client, if the log has that header.
@@ -96,13 +105,25 @@ type request struct {
 
 // parser turns lines into entries. It is not safe for concurrent use.
 type parser struct {
-	cfg  Config
-	text textRecord
-	json jsonRecord
+	cfg     Config
+	text    textRecord
+	json    jsonRecord
+	haproxy haproxyRecord
+	envoy   envoyRecord
+	custom  *formatRecord // nil without Config.Format
 }
 
-func newParser(cfg Config) *parser {
-	return &parser{cfg: cfg, text: textRecord{fields: cfg.Fields}, json: newJSONRecord(cfg.Fields)}
+func newParser(cfg Config) (*parser, error) {
+	p := &parser{cfg: cfg, text: textRecord{fields: cfg.Fields}, json: newJSONRecord(cfg.Fields)}
+	if cfg.Format == "" {
+		return p, nil
+	}
+	f, err := compileFormat(cfg.Format, &cfg)
+	if err != nil {
+		return nil, fmt.Errorf("--format: %w", err)
+	}
+	p.custom = newFormatRecord(f)
+	return p, nil
 }
 
 // parse returns the entry of a line, which shares no memory with it. The error says why the line has no request.
@@ -121,7 +142,7 @@ func (p *parser) parse(line string) (Entry, error) {
 		e.Status = parseStatus(r.status)
 	}
 	if p.cfg.Method {
-		e.Method = strings.Clone(r.method)
+		e.Method = cloneMethod(r.method)
 	}
 	if p.cfg.Host {
 		e.Host = strings.Clone(hostOf(r))
@@ -143,19 +164,58 @@ func (p *parser) detect(line string) (record, error) {
 	if strings.HasPrefix(line, `{"log":"`) { // Docker's json-file driver
 		line = strings.TrimRight(gjson.Get(line, "log").Str, "\r\n")
 	}
+	if strings.Contains(line, "\r") { // servers escape CR within a line, so the file must use it as a line ending
+		return nil, errCR
+	}
+	if p.custom != nil {
+		return p.custom, p.custom.set(line)
+	}
 	unquoted, _, _ := strings.Cut(line, `"`)
 	brace := strings.IndexByte(unquoted, '{')
-	switch {
-	case strings.Contains(line, "\r"): // servers escape CR within a line, so the file must use it as a line ending
-		return nil, errCR
-	case brace >= 0 && p.json.set(line[brace:]):
+	if brace >= 0 && p.json.set(line[brace:]) {
 		return &p.json, nil
-	case p.text.set(line):
-		return &p.text, nil
-	case brace >= 0:
-		return nil, errJSON
 	}
-	return nil, errFormat
+	rec := p.detectText(line, len(unquoted))
+	switch {
+	case rec != nil:
+		return rec, nil
+	case brace < 0:
+		return nil, errFormat
+	case strings.HasSuffix(line, "},") || strings.HasSuffix(line, "}]"):
+		return nil, errArray
+	}
+	return nil, errJSON
+}
+
+// detectText returns the record of a text format, or nil. A client can put a line of one format into a field of another, so the format whose own fields
+// come first wins. Every format has its time before the index firstQuote.
+func (p *parser) detectText(line string, firstQuote int) record {
+	const maxBrackets = 8 // of prefixes; keeps the time linear
+	isCommon := p.text.set(line)
+	end := firstQuote
+	if isCommon {
+		end = min(end, p.text.userAt)
+	} else if before, _, found := strings.Cut(line[:end], " - "); found && endsWithAddress(before[strings.LastIndexByte(before, ' ')+1:]) {
+		end = len(before) // a user name has damaged a line of the common format
+	}
+	at := 0
+	for range maxBrackets {
+		i := strings.IndexByte(line[at:end], '[')
+		if i < 0 {
+			break
+		}
+		at += i + 1
+		if p.envoy.set(line[at:]) {
+			return &p.envoy
+		}
+		if p.haproxy.set(line[:at-1], line[at:]) {
+			return &p.haproxy
+		}
+	}
+	if isCommon {
+		return &p.text
+	}
+	return nil
 }
 
 // setAddresses finds the client as a node would: it is the rightmost address that is not a trusted proxy. Some servers log a whole X-Forwarded-For list
@@ -168,11 +228,8 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	}
 	isProxy := forwarded.Trusts(p.cfg.Trusted, peer)
 	var hops []string
-	switch {
-	case comma >= 0:
-		hops = []string{address[:comma]}
-	case isProxy || p.cfg.ForwardedFor:
-		hops = rec.header("X-Forwarded-For").Values
+	if isProxy || p.cfg.ForwardedFor {
+		hops = forwardedFor(address, rec)
 	}
 	e.Client = peer
 	if isProxy {
@@ -185,6 +242,29 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 		cloneEach(hops)
 		e.ForwardedFor = hops
 	}
+}
+
+// forwardedFor returns the hops before the peer. If the address is a list, the header is still preferred, because a Host that ends with a comma also
+// looks like the start of a list.
+func forwardedFor(address string, rec record) []string {
+	hops := rec.header("X-Forwarded-For").Values
+	if len(hops) > 0 && hops[0] != address {
+		return hops
+	}
+	if comma := strings.LastIndexByte(address, ','); comma >= 0 {
+		return []string{address[:comma]}
+	}
+	return nil
+}
+
+// cloneMethod copies a method, without allocating for the usual ones.
+func cloneMethod(method string) string {
+	for _, usual := range [...]string{"GET", "POST", "HEAD"} {
+		if method == usual {
+			return usual
+		}
+	}
+	return strings.Clone(method)
 }
 
 func cloneEach(values []string) {

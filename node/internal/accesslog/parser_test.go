@@ -43,6 +43,15 @@ func summary(e Entry) string {
 	return strings.Join(words, " ")
 }
 
+func mustParser(t testing.TB, cfg Config) *parser {
+	t.Helper()
+	p, err := newParser(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
 type lineCase struct {
 	line, want string
 	fields     map[string]string
@@ -75,8 +84,13 @@ var textCases = []lineCase{
 	{line: `192.0.2.1 - - ` + stamp + ` "" 400 5`, want: "no HTTP request"},
 	{line: `192.0.2.1 - - ` + stamp + ` "GET /cut`, want: "no HTTP request"},
 	{line: `192.0.2.1 - - [31/Jun/2030:12:00:00 +0200] "GET / HTTP/1.1" 200 5`, want: "no valid time"},
-	{line: `192.0.2.1:4711 [01/Jun/2030:12:00:00.127] in~ app/one 0/0/0/3/3 200 7 - - ---- 0/0 "GET / HTTP/1.1"`, want: "unknown format"},
+	{line: `192.0.2.1:4711 [01/Jun/2030:12:00:00.127] in app/one 0/0/3 7 -- 1/1/1/1/0 0/0`, want: "unknown format"},
 	{line: `[2030-06-01T10:00:00.310Z] "GET / HTTP/2" 204 - 1 0 2 1 "192.0.2.1"`, want: "unknown format"},
+	{line: `[pod/web-1/nginx] 192.0.2.1 - - ` + get, want: "0s 192.0.2.1 GET ? /a ? ?"},
+	{line: `2030-06-01T10:00:01.5Z 192.0.2.1 - - ` + get, want: "0s 192.0.2.1 GET ? /a ? ?"},
+	{line: `web-1  | a.example 192.0.2.1 - - ` + get, want: "0s 192.0.2.1 GET a.example /a ? ?"},
+	{line: `192.0.2.1 - - ` + get + ` "-" "-" 7 "router" "http://10.0.0.1" 1ms`, want: "0s 192.0.2.1 GET ? /a ? ?"},
+	{line: `[{"msec":1906538400}]`, want: errArray.Error()},
 }
 
 var jsonCases = []lineCase{
@@ -117,7 +131,7 @@ var jsonCases = []lineCase{
 
 func TestLinesAreReadAsLogged(t *testing.T) {
 	for _, c := range append(textCases, jsonCases...) {
-		e, err := newParser(everything(c.fields)).parse(c.line)
+		e, err := mustParser(t, everything(c.fields)).parse(c.line)
 		got := summary(e)
 		if err != nil {
 			got = err.Error()
@@ -138,9 +152,10 @@ func fuzzLines(f *testing.F, cases []lineCase) {
 	}
 	f.Fuzz(func(t *testing.T, before, line, field string) {
 		cfg := everything(map[string]string{"Authorization": field})
-		want, wantErr := newParser(cfg).parse(line)
-		used := newParser(cfg)
+		want, wantErr := mustParser(t, cfg).parse(line)
+		used := mustParser(t, cfg)
 		used.parse(before)
+		used.text.traefikKeeps = [2]bool{} // the one thing that a parser learns
 		got, err := used.parse(line)
 		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 			t.Errorf("got %v, %v after another line, but %v, %v alone", got, err, want, wantErr)

@@ -25,7 +25,11 @@ func (s *SkippedLine) Error() string { return s.Reason }
 
 // NewStream returns a Stream that reads from r. It reads nothing yet, and fails only if Config.Format is invalid.
 func NewStream(r io.Reader, cfg Config) (*Stream, error) {
-	return &Stream{lines: &lineReader{in: bufio.NewReaderSize(r, bufferSize)}, parser: newParser(cfg)}, nil
+	p, err := newParser(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Stream{lines: &lineReader{in: bufio.NewReaderSize(r, bufferSize)}, parser: p}, nil
 }
 
 // Next returns the request of the next line, or io.EOF. For a line without a request, the error is a *SkippedLine, and reading can continue.

@@ -1,6 +1,7 @@
 package accesslog
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +20,17 @@ type textRecord struct {
 
 	host, address, user, time string
 	rest                      string // the rest of the line, starting at the quote that opens the request
+	tail                      string // what follows the request; set by the method request
+	userAt                    int    // an index in the line from which a client may control the text
+
+	traefikKeeps [2]bool // a line of Traefik has had a Referer, a User-Agent
 }
+
+// Traefik appends these fields to the combined format, and escapes nothing.
+var (
+	traefikEnd = regexp.MustCompile(`^" \d+ "[^"]*" "[^"]*" \d+ms$`)
+	requestEnd = regexp.MustCompile(` HTTP/[\d.]+" (\d+|-) (\d+|-) "`)
+)
 
 // set splits a line, and reports whether it has this format.
 func (t *textRecord) set(line string) bool {
@@ -50,6 +61,9 @@ func (t *textRecord) setClient(text string) bool {
 	if ident == 0 || dashIsUser {
 		ident = len(words) - 2
 	}
+	if ident > 1 && isIdent(words[1]) && isAddress(words[0]) { // the rest is the user, whatever it looks like
+		ident = 1
+	}
 	if ident == 0 {
 		return false
 	}
@@ -58,13 +72,43 @@ func (t *textRecord) setClient(text string) bool {
 		first--
 	}
 	t.host, t.address, t.user = "", strings.Join(words[first:ident], ""), strings.Join(words[ident+1:], " ")
-	if first == 1 {
-		t.host = stated(words[0])
+	if slices.ContainsFunc(words[:first], func(word string) bool { return strings.Contains(word, `"`) }) { // quoted in another kind of line
+		return false
+	}
+	t.host = virtualHost(words[:first])
+	t.userAt = 0
+	for _, word := range words[:ident] {
+		t.userAt += len(word) + 1
 	}
 	if t.user == `""` { // Apache's empty user
 		t.user = ""
 	}
 	return true
+}
+
+// isIdent reports whether the word after an address is IDENT, and not a further address or the end of a prefix.
+func isIdent(word string) bool { return !strings.ContainsAny(word, ".,:|") }
+
+// virtualHost returns the host among the words before the address, or "" if they are only a prefix.
+func virtualHost(words []string) string {
+	if len(words) == 0 || !isHost(words[len(words)-1]) {
+		return ""
+	}
+	host := stated(words[len(words)-1])
+	if len(words) == 1 {
+		return host
+	}
+	if !strings.Contains(host, ".") {
+		return ""
+	}
+	rest := strings.Join(words, " ")
+	for more := true; more; {
+		rest, more = cutPrefix(rest)
+	}
+	if rest != host {
+		return ""
+	}
+	return host
 }
 
 func isAddress(text string) bool {
@@ -77,8 +121,11 @@ func (t *textRecord) request() (request, error) {
 	if !ok {
 		return request{}, errTime
 	}
-	line, rest, _ := cutQuoted(t.rest)
-	status, _, _ := strings.Cut(strings.TrimPrefix(rest, " "), " ")
+	line, err := t.cutRequest()
+	if err != nil {
+		return request{}, err
+	}
+	status, _ := cutWord(strings.TrimPrefix(t.tail, " "))
 	method, target, ok := splitRequestLine(unescape(line))
 	if !ok {
 		return request{}, errNoRequest
@@ -87,6 +134,37 @@ func (t *textRecord) request() (request, error) {
 		time: at, address: t.mapped("ip", t.address), host: t.mapped("host", t.host),
 		method: t.mapped("method", method), target: t.mapped("uri", target), status: status,
 	}, nil
+}
+
+// cutRequest returns the request line, and sets t.tail. If the server does not escape quotes, a user name or a target can imitate the end of a request.
+func (t *textRecord) cutRequest() (line string, err error) {
+	line, t.tail, _ = cutQuoted(t.rest)
+	if !strings.Contains(t.tail, " HTTP/") {
+		return line, nil
+	}
+	ends := requestEnd.FindAllStringIndex(t.tail, 2)
+	switch {
+	case ends == nil:
+		return line, nil
+	case len(ends) > 1 || strings.Contains(t.tail[:ends[0][0]], " "):
+		return "", errAmbiguous
+	}
+	end := ends[0][0] + strings.IndexByte(t.tail[ends[0][0]:], '"') // the first quote was part of the target
+	line = t.rest[1 : len(t.rest)-len(t.tail)+end]
+	t.tail = t.tail[end+1:]
+	return line, nil
+}
+
+// isTraefik reports whether the line ends with Traefik's fields.
+func (t *textRecord) isTraefik() bool {
+	if !strings.HasSuffix(t.tail, "ms") {
+		return false
+	}
+	at := len(t.tail)
+	for range 5 {
+		at = max(0, strings.LastIndexByte(t.tail[:at], '"'))
+	}
+	return traefikEnd.MatchString(t.tail[at:])
 }
 
 // mapped returns the line's user if Config.Fields maps the named attribute to RemoteUser. Otherwise it returns the parameter own, the attribute's usual
@@ -106,23 +184,30 @@ func (t *textRecord) header(name string) Header {
 	if position < 0 {
 		return Header{}
 	}
-	_, rest, _ := cutQuoted(t.rest)
-	for range 2 { // the status and the size
-		_, rest, _ = strings.Cut(strings.TrimPrefix(rest, " "), " ")
-	}
+	rest := skipWords(strings.TrimPrefix(t.tail, " "), 2) // the status and the size
 	referer, rest, _ := cutQuoted(rest)
 	agent, afterAgent, hasAgent := cutQuoted(strings.TrimPrefix(rest, " "))
 	hops, _, _ := cutQuoted(strings.TrimPrefix(afterAgent, " "))
-	lastHop := strings.TrimSpace(hops[strings.LastIndexByte(hops, ',')+1:])
 	switch {
 	case position == 0 && strings.HasPrefix(rest, ` "`): // a single quoted field could be anything
-		return headerOf(unescape(referer))
+		return t.combinedHeader(position, referer)
 	case position == 1 && hasAgent:
-		return headerOf(unescape(agent))
-	case position == 2 && isAddress(lastHop):
+		return t.combinedHeader(position, agent)
+	case position == 2 && hops != "" && endsWithAddress(hops) && !t.isTraefik():
 		return headerOf(unescape(hops))
 	}
 	return Header{}
+}
+
+// combinedHeader converts the Referer or the User-Agent. Traefik drops both by default, so its dash means absent only once the log has had a value.
+func (t *textRecord) combinedHeader(position int, value string) Header {
+	h := headerOf(unescape(value))
+	if t.traefikKeeps[position] || !t.isTraefik() {
+		return h
+	}
+	t.traefikKeeps[position] = h.Values != nil
+	h.Known = h.Values != nil
+	return h
 }
 
 // cutQuoted returns the content of the quoted field that text starts with, and what follows it. ok is false if there is none, or it is cut off.
@@ -130,15 +215,11 @@ func cutQuoted(text string) (field, rest string, ok bool) {
 	if !strings.HasPrefix(text, `"`) {
 		return "", "", false
 	}
-	for i := 1; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			return text[1:i], text[i+1:], true
-		}
+	end := 1 + unquotedLength(text[1:])
+	if end == len(text) {
+		return "", "", false
 	}
-	return "", "", false
+	return text[1:end], text[end+1:], true
 }
 
 // unescape decodes the escapes of Apache and nginx, such as \" and \x16. It keeps any other backslash.

@@ -27,12 +27,14 @@ func (p *timeParser) parse(text string) (nanos int64, ok bool) {
 		return p.nanos, text != ""
 	}
 	at, ok := p.parseAny(text)
-	if !ok || at.Year() < firstYear || at.Year() > lastYear {
+	if !ok || !isPlausible(at) {
 		return 0, false
 	}
 	p.text, p.nanos = text, at.UnixNano()
 	return p.nanos, true
 }
+
+func isPlausible(at time.Time) bool { return firstYear <= at.Year() && at.Year() <= lastYear }
 
 func (p *timeParser) parseAny(text string) (time.Time, bool) {
 	if !strings.Contains(text, ":") {
