@@ -94,7 +94,7 @@ var layers = map[string][]string{
 	"node/internal/token":        {"crdt", "node/api", "node/config", "node/internal/jwks", "node/internal/key", "persist/datafile"},
 	"node/internal/inbound":      {"node/internal/token", "node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/accesslog":    {"node/internal/forwarded", "node/internal/key"},
-	"node/internal/replay":       {"crdt", "gossip", "node/api", "node/caller", "node/config", "node/internal/accesslog", "node/internal/decision", "node/internal/inbound", "node/internal/key", "node/internal/match", "node/internal/private", "node/internal/store", "node/limiter", "node/refill"},
+	"node/internal/replay":       {"crdt", "gossip", "node/api", "node/caller", "node/config", "node/internal/accesslog", "node/internal/decision", "node/internal/forwarded", "node/internal/inbound", "node/internal/key", "node/internal/match", "node/internal/private", "node/internal/store", "node/limiter", "node/refill"},
 	"node/internal/stream":       {"gossip"},
 	"node/internal/webhook":      {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
 	"node/internal/waiting":      {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},

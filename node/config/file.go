@@ -54,6 +54,37 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	return limits, r.err()
 }
 
+// ReadPolicy is like Read, but returns only what decides requests: Limits and TrustedProxies. The secrets and files that other sections name need not
+// exist.
+func ReadPolicy(path string) (c Config, warnings []string, err error) {
+	c = Default()
+	text, err := ReadFile(path)
+	if err != nil {
+		return c, nil, fmt.Errorf("config: %w", err)
+	}
+	var f fileSchema
+	r := &reader{file: path}
+	r.read(text, &f)
+	if len(r.problems) > 0 && reflect.ValueOf(f).IsZero() {
+		return c, nil, r.err() // no YAML at all
+	}
+	r.level = int(f.Level.or(0))
+	r.policy(&f, &c)
+	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
+	return c, r.warnings, r.err()
+}
+
+// policy reads the trusted proxies, the limits and their groups.
+func (r *reader) policy(f *fileSchema, c *Config) {
+	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
+	r.names(f.Keys)
+	c.Limits = r.limits(f.Limits)
+	r.ignoreIfEmpty("groups", mistake.NoGroups{})
+	r.groups(f.Groups, c.Limits)
+	r.checkDeniedBy(f.Limits, c.Limits)
+	r.checkLockouts(f.Limits, c.Limits)
+}
+
 // ReadFile is a file's text as its author sees it, however an editor has saved it.
 func ReadFile(path string) (text []byte, err error) {
 	f, err := os.Open(path)
@@ -119,16 +150,10 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.Node = r.overridableLabel(f.Node, c.Node, "node")
 	c.Region = r.overridableLabel(f.Region, c.Region, "region")
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
-	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
 	c.LogDenials = f.LogDenials.or(false)
 	c.NoFastPath = !f.FastPath.or(true)
-	r.names(f.Keys)
-	c.Limits = r.limits(f.Limits)
-	r.ignoreIfEmpty("groups", mistake.NoGroups{})
-	r.groups(f.Groups, c.Limits)
-	r.checkDeniedBy(f.Limits, c.Limits)
-	r.checkLockouts(f.Limits, c.Limits)
+	r.policy(&f, &c)
 	c.JWT = r.jwt(&f, c.Limits)
 	r.api(&f, &c)
 	r.gossip(&f, &c)

@@ -19,14 +19,16 @@ type replayCmd struct {
 	Log    []string     `arg:"" help:"Access logs, which may be gzipped, or - for standard input."`
 	Config string       `required:"" placeholder:"FILE" help:"Config file with the limits to try."`
 	Limit  string       `placeholder:"GROUP" help:"Play only this limit, or the limits of this group together (default: each limit alone)."`
-	Field  cli.Repeated `placeholder:"NAME=FIELD" help:"Read time, ip, method, host, uri or a header from a dotted JSON path, or from remote_user. Repeat the flag for more fields."`
+	Format string       `placeholder:"FORMAT" help:"The log_format string of nginx that wrote the logs (default: detect the format)."`
+	Field  cli.Repeated `placeholder:"NAME=FIELD" help:"Read time, ip, method, host, uri, status or a header from a dotted JSON path, a variable of --format, or from remote_user. Repeat the flag for more fields."`
 	Top    int          `short:"n" default:"10" placeholder:"N" help:"Number of most denied keys to list for each limit (default ${default})."`
 }
 
 func (*replayCmd) Help() string {
 	return `The command plays the logged requests as one node would decide them, without strict, shadow or customers' plans. It calls no node
-and writes no file. It reads the common and combined formats, with an optional virtual host, and the JSON of Caddy, Traefik,
-Envoy Gateway and nginx's variable names. A request is unknown for a limit if the log lacks something that the limit needs.`
+and writes no file. It reads the common and combined formats, with an optional virtual host, the defaults of HAProxy and
+Envoy, and the JSON of Caddy, Traefik, Envoy Gateway, Istio and nginx's variable names.
+A request is unknown for a limit if the log lacks something that the limit needs.`
 }
 
 func (*replayCmd) Examples() string {
@@ -42,7 +44,7 @@ func (c *replayCmd) Run(s *session) error {
 	if c.Top < 0 {
 		return usageError{fmt.Errorf("-n %d: expected 0 or more", c.Top)}
 	}
-	cfg, warnings, err := config.Read(c.Config)
+	cfg, warnings, err := config.ReadPolicy(c.Config)
 	for _, w := range warnings {
 		fmt.Fprintln(s.errs, w)
 	}
@@ -57,7 +59,7 @@ func (c *replayCmd) Run(s *session) error {
 		}
 	}
 	stop := s.progress(files.status)
-	report, err := s.replay(cfg, replay.Options{Logs: files.logs, Limit: c.Limit, Top: c.Top, Fields: fields})
+	report, err := s.replay(cfg, replay.Options{Logs: files.logs, Limit: c.Limit, Top: c.Top, Format: c.Format, Fields: fields})
 	stop()
 	if err != nil {
 		return err
@@ -91,7 +93,7 @@ func parseFields(flags []string) (map[string]string, error) {
 			return nil, fmt.Errorf("--field %q: expected NAME=FIELD, such as ip=client.address or X-User-ID=remote_user", api.Redact(flag))
 		}
 		name = strings.ToLower(name)
-		if !slices.Contains([]string{"time", "ip", "method", "host", "uri"}, name) {
+		if !slices.Contains([]string{"time", "ip", "method", "host", "uri", "status"}, name) {
 			name = textproto.CanonicalMIMEHeaderKey(name)
 		}
 		if fields[name] != "" {

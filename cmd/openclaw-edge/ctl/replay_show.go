@@ -42,7 +42,11 @@ func (s *session) showReplayTables(r *replay.Report) {
 		if l.Keys == 0 {
 			continue
 		}
-		s.say("%d of %s denied", l.DeniedKeys, Plural(l.Keys, "key"))
+		if l.BannedKeys != nil {
+			s.say("%d of %s banned", *l.BannedKeys, Plural(l.Keys, "key"))
+		} else {
+			s.say("%d of %s denied", l.DeniedKeys, Plural(l.Keys, "key"))
+		}
 		var rows [][]string
 		for _, k := range l.Top {
 			rows = append(rows, []string{strconv.Itoa(k.Denied), shortened(name(k.Key))})
@@ -54,7 +58,12 @@ func (s *session) showReplayTables(r *replay.Report) {
 		s.say("")
 		table(s.out, "NEEDED|KEYS", histogram(l.Needed.Histogram))
 		s.say("\nNeeded capacity: p50 %d, p99 %d, max %d", l.Needed.P50, l.Needed.P99, l.Needed.Max)
-		s.say("Suggested: capacity %d, which would have denied nothing to at least 99%% of the keys", l.Needed.P99)
+		if l.Suggested > 0 {
+			s.say("Suggested: capacity %d, which would have denied nothing to at least 99%% of the keys", l.Suggested)
+		}
+	}
+	if g := r.Group; g != nil {
+		s.say("\nGroup %s: %d of %s denied", g.Name, g.Denied, Plural(g.Requests, "request"))
 	}
 	s.say("")
 }

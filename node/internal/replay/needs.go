@@ -32,7 +32,7 @@ func unmet(needs []need, e *accesslog.Entry) string {
 	return ""
 }
 
-// conditionNeeds returns the attributes that a limit's when and unless settings read, and adds them to wanted. A node applies a limit whose conditions
+// conditionNeeds returns the attributes that a limit's conditions read, and adds them to wanted. A node applies a limit whose conditions
 // it cannot evaluate. A replay counts such a request as unknown instead, because applying the limit would be a guess.
 func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	sources := map[string]key.Source{
@@ -54,7 +54,7 @@ func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need)
 }
 
 func readsForwardedFor(d *crdt.Definition) bool {
-	return slices.ContainsFunc(slices.Concat(d.When, d.Unless), func(c crdt.Condition) bool {
+	return slices.ContainsFunc(d.AllConditions(), func(c crdt.Condition) bool {
 		return slices.ContainsFunc(c.Headers, func(h crdt.HeaderCondition) bool { return h.Name == "x-forwarded-for" })
 	})
 }
@@ -68,6 +68,9 @@ func decisionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) 
 		return []need{never("the log lacks the amount of " + d.Amount)}
 	case d.MaxRate != crdt.Rate{}:
 		return []need{never("the log lacks the capacity and the rate that callers set")}
+	}
+	if d.CountWhen != nil && d.CountWhen.Statuses != nil {
+		wanted.Status = true
 	}
 	if d.Window != crdt.NoWindow {
 		needs = append(needs, need{func(e *accesslog.Entry) bool { return e.Time >= firstWindow }, "a node has no windows before the year 2000"})

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -23,16 +24,18 @@ type node struct {
 	view     *gossip.View
 	refill   *refill.Clock
 	limiters []*limiter.Limiter
+	proxies  []netip.Prefix
 
 	shard    int // the next shard to sweep
 	requests int // the number of requests since the last sweep
 }
 
-func newNode(now time.Time) *node {
+func newNode(now time.Time, proxies []netip.Prefix) *node {
 	n := &node{
-		now:    now,
-		view:   &gossip.View{Self: nodeName, Members: []gossip.Member{{Node: nodeName}}},
-		refill: refill.New(refill.Config{Lease: time.Second}),
+		now:     now,
+		proxies: proxies,
+		view:    &gossip.View{Self: nodeName, Members: []gossip.Member{{Node: nodeName}}},
+		refill:  refill.New(refill.Config{Lease: time.Second}),
 	}
 	n.refill.Tick(now, n.view)
 	return n
@@ -47,6 +50,7 @@ func (n *node) addLimiter(limits []crdt.Definition) (*limiter.Limiter, error) {
 	if err != nil {
 		return nil, err
 	}
+	private.SetProxies(l, n.proxies)
 	l.Tick(true)
 	l.Begin()
 	n.limiters = append(n.limiters, l)
@@ -87,7 +91,7 @@ func enforced(d crdt.Definition) crdt.Definition {
 // twin returns a limit with the same rate or window as d, but with unlimited capacity. A key's peak usage in the twin is the capacity that the key
 // needs.
 func twin(d *crdt.Definition) crdt.Definition {
-	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Sliding: d.Sliding, Zone: d.Zone, Key: d.Key}
+	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Sliding: d.Sliding, Zone: d.Zone, Key: d.Key, CountWhen: d.CountWhen}
 	t.SetInterval(d.Interval())
 	if d.Rate == (crdt.Rate{}) && d.Window == crdt.NoWindow && d.Sliding == 0 { // such a limit is never played, but must be valid
 		t.Window = crdt.Lifetime

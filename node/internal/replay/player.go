@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/accesslog"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/inbound"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
@@ -30,21 +31,26 @@ type player struct {
 
 	node        *node // nil until the first request provides the start time
 	twins       *limiter.Limiter
-	err         error // the error from starting the node
-	hasFraction bool  // at least one timestamp has a fraction of a second
+	err         error  // the error from starting the node
+	hasFraction bool   // at least one timestamp has a fraction of a second
+	fromProxies int    // requests whose client is a trusted proxy
+	hasValue    []bool // for each of wanted.Headers, whether a request has it
 
 	// The current request. The memory is reused.
-	http    http.Request
-	request decision.Request
-	source  inbound.Source
-	asks    []limiter.Ask
-	askers  []*tally // askers[i] is the tally for asks[i]
+	http     http.Request
+	request  decision.Request
+	source   inbound.Source
+	asks     []limiter.Ask
+	askers   []*tally      // askers[i] is the tally for asks[i]
+	unbanned []limiter.Ask // see countTwin
 }
 
 // group is the limits that a request has to pass together. A limit that is played alone is a group of one.
 type group struct {
 	members []*tally
 	limiter *limiter.Limiter
+
+	requests, denied int // each request counts once
 }
 
 // newPlayer returns a player for the named limit or group. If name is empty, it plays each limit on its own.
@@ -74,14 +80,19 @@ func newPlayer(limits []crdt.Definition, name string) (*player, error) {
 		size = 1
 	}
 	for members := range slices.Chunk(p.tallies, size) {
-		p.groups = append(p.groups, group{members: members})
+		g := group{members: members}
+		if name == "" || name == members[0].limit.Name {
+			p.addCompanions(&g)
+		}
+		p.groups = append(p.groups, g)
 	}
+	p.hasValue = make([]bool, len(p.wanted.Headers))
 	return p, nil
 }
 
 // start creates the limiters at the time of the first request.
 func (p *player) start(now time.Time) (err error) {
-	p.node = newNode(now)
+	p.node = newNode(now, p.wanted.Trusted)
 	var twins []crdt.Definition
 	for _, t := range p.tallies {
 		twins = append(twins, twin(t.limit))
@@ -96,10 +107,10 @@ func (p *player) start(now time.Time) (err error) {
 	for i := range p.groups {
 		g := &p.groups[i]
 		g.limiter = shared
-		if g.members[0].limit.Then == "" {
+		if g.members[0].limit.Then == "" && len(g.members) == 1 {
 			continue
 		}
-		// A spending chain needs its own limiter. Its quotas are also replayed one by one, and the two replays must not share buckets.
+		// A spending chain or a group needs its own limiter. Its limits may be also replayed one by one, and the two replays must not share buckets.
 		if g.limiter, err = p.node.addLimiter(p.limits); err != nil {
 			return err
 		}
@@ -118,6 +129,9 @@ func (p *player) play(e *accesslog.Entry) {
 	}
 	p.node.advance(now)
 	p.hasFraction = p.hasFraction || now.Nanosecond() != 0
+	if forwarded.Trusts(p.wanted.Trusted, e.Client) {
+		p.fromProxies++
+	}
 	p.bind(e)
 	subject := match.Request{Attributes: p.request.Attributes}
 	for i := range p.groups {
@@ -137,6 +151,7 @@ func (p *player) bind(e *accesslog.Entry) {
 	r.RemoteAddr = netip.AddrPortFrom(e.Client, 0).String()
 	for i, name := range p.wanted.Headers {
 		r.Header[name] = e.Headers[i].Values
+		p.hasValue[i] = p.hasValue[i] || len(e.Headers[i].Values) > 0
 	}
 	noProxies := []netip.Prefix{} // the entry's address is already the client's
 	p.source.Bind(&p.request, caller.DirectBehind(r, noProxies), inbound.Trust{}, true)
@@ -145,34 +160,52 @@ func (p *player) bind(e *accesslog.Entry) {
 // decide takes from all limits of a group that apply to the current request, or from none.
 func (p *player) decide(g *group, e *accesslog.Entry, subject *match.Request) {
 	p.asks, p.askers = p.asks[:0], p.askers[:0]
+	isDecided := false
 	for _, t := range g.members {
-		if reason := unmet(t.conditionNeeds, e); reason != "" {
-			t.unknown[reason]++
-			continue
+		before := t.requests
+		if t.skipped = p.prepare(g, t, e, subject); t.skipped != "" {
+			t.unknown[t.skipped]++
 		}
-		l := g.limiter.Find(t.limit.Name)
-		if !l.Rule.Applies(subject) {
-			continue
-		}
-		if reason := unmet(t.decisionNeeds, e); reason != "" {
-			t.unknown[reason]++
-			continue
-		}
-		k, err := p.source.Key(l)
-		if err != nil {
-			t.unknown[reasonNoKey]++
-			continue
-		}
-		t.requests++
-		p.ask(g, t, &k)
-		for _, other := range key.Others(&k) { // the other values of a repeated cookie
-			p.ask(g, t, &other)
-		}
+		isDecided = isDecided || t.requests > before
 	}
-	if len(p.asks) > 0 {
-		g.limiter.Draw(p.asks)
-		p.count()
+	if isDecided {
+		g.requests++
 	}
+	if len(p.asks) == 0 {
+		return
+	}
+	if !g.limiter.Draw(p.asks) {
+		g.denied++
+	}
+	p.count()
+	p.countBans(g, e)
+}
+
+// prepare adds the takes of one limit to the current request, if it applies. It returns why the request is unknown for the limit, or "".
+func (p *player) prepare(g *group, t *tally, e *accesslog.Entry, subject *match.Request) (reason string) {
+	if reason := unmet(t.conditionNeeds, e); reason != "" {
+		return reason
+	}
+	l := g.limiter.Find(t.limit.Name)
+	if !l.Rule.Applies(subject) {
+		return ""
+	}
+	if reason := unmet(t.decisionNeeds, e); reason != "" {
+		return reason
+	}
+	k, err := p.source.Key(l)
+	if err != nil {
+		return reasonNoKey
+	}
+	t.requests++
+	if e.Method == http.MethodOptions {
+		t.preflights++
+	}
+	p.ask(g, t, &k)
+	for _, other := range key.Others(&k) { // the other values of a repeated cookie
+		p.ask(g, t, &other)
+	}
+	return ""
 }
 
 // ask adds a take from the bucket of key k to the current request, unless the key is exempt.
@@ -189,6 +222,9 @@ func (p *player) count() {
 	var lastDenied *tally // a request with several keys is one denial
 	for i, t := range p.askers {
 		a := &p.asks[i]
+		if t.isCompanion {
+			continue
+		}
 		k := t.getOrCreate(a.Key)
 		k.needed = max(k.needed, p.needed(a))
 		if a.Allowed {
@@ -209,5 +245,8 @@ func (p *player) needed(a *limiter.Ask) int64 {
 	asks := []limiter.Ask{{Key: a.Key, Decision: limiter.Decision{Limit: l, Cost: 1}}}
 	p.twins.DrawHere(asks)
 	used := l.Capacity - asks[0].Level - a.Limit.Early // a node lets a take spend Limit.Early tokens of refill in advance
+	if l.CountWhen != nil {                            // the take has only read the bucket
+		used += crdt.Token
+	}
 	return (used + crdt.Token - 1).Whole()
 }

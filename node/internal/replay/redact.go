@@ -14,6 +14,8 @@ import (
 // maxShown is how many bytes of a skipped line are shown.
 const maxShown = 160
 
+var credentials = regexp.MustCompile(`(?i)authorization|cookie|token|key`)
+
 var query = regexp.MustCompile(`\?[^\s"]+`)
 
 // redactor makes skipped lines safe to print. Their format is unknown, so it cannot tell where a secret ends, and cuts the line where one may begin.
@@ -23,8 +25,9 @@ type redactor struct {
 }
 
 // newRedactor returns a redactor that hides the hashed key parts of all limits, and common credentials.
-func newRedactor(limits []crdt.Definition, fields map[string]string) (r redactor) {
+func newRedactor(limits []crdt.Definition, o Options) (r redactor) {
 	names := []string{"authorization", "cookie", "bearer"}
+	common := len(names)
 	for i := range limits {
 		for _, p := range keyParts(&limits[i]) {
 			if !p.Hash {
@@ -32,12 +35,15 @@ func newRedactor(limits []crdt.Definition, fields map[string]string) (r redactor
 			}
 			names = append(names, p.Field)
 			carrier := map[key.Source]string{key.Header: p.Field, key.Cookie: "Cookie", key.Query: "uri"}[p.Source]
-			field := fields[carrier]
+			field := o.Fields[carrier]
 			if field != "" {
 				names = append(names, strings.Split(field, ".")...)
 			}
 			r.hideAll = r.hideAll || field == accesslog.RemoteUser || slices.Contains([]string{"Referer", "User-Agent"}, carrier)
 		}
+	}
+	if o.Format != "" { // its fields have no names in the line
+		r.hideAll = r.hideAll || len(names) > common || credentials.MatchString(o.Format)
 	}
 	for i, name := range names {
 		names[i] = strings.ReplaceAll(regexp.QuoteMeta(strings.ToValidUTF8(name, "")), "-", "[-_]")

@@ -141,6 +141,10 @@ func wantReport(hits []hit, together bool) *Report {
 
 func compareReports(t *testing.T, what string, got, want *Report) {
 	t.Helper()
+	got.Group = nil // the reference has neither totals nor suggestions
+	for i := range got.Limits {
+		got.Limits[i].Suggested = 0
+	}
 	gotJSON, _ := json.Marshal(got)
 	wantJSON, _ := json.Marshal(want)
 	if string(gotJSON) != string(wantJSON) {

@@ -4,6 +4,7 @@
 //	replay.go    Run, and its options
 //	needs.go     the attributes that a limit reads, and whether a line has them
 //	player.go    the decision about one request
+//	bans.go      limits with count_when
 //	node.go      limiters on a virtual clock
 //	report.go    the result
 //	warnings.go  what may make the result misleading
@@ -27,7 +28,10 @@ type Options struct {
 	Limit string // a limit, or a group whose limits decide together; "": each limit alone
 	Top   int    // how many of the most denied keys to list for each limit
 
-	// Fields maps time, ip, method, host, uri or the canonical name of a header to a dotted JSON path, or to remote_user.
+	// Format is the log_format string of nginx that wrote the logs. If it is empty, the format is detected.
+	Format string
+
+	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to remote_user.
 	Fields map[string]string
 }
 
@@ -44,6 +48,8 @@ func Run(ctx context.Context, cfg config.Config, o Options) (*Report, error) {
 		return nil, err
 	}
 	p.wanted.Fields, p.wanted.Trusted = o.Fields, cfg.TrustedProxies
+	p.wanted.Format = o.Format
+	p.wanted.Method = true // to warn of preflights
 	var logs []*accesslog.Log
 	for _, in := range o.Logs {
 		log, err := accesslog.Open(in.Name, in.Reader, p.wanted)
@@ -58,18 +64,22 @@ func Run(ctx context.Context, cfg config.Config, o Options) (*Report, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	r := newReport(logs, newRedactor(cfg.Limits, o.Fields))
+	r := newReport(logs, newRedactor(cfg.Limits, o))
 	if r.Skipped == r.Lines {
 		return nil, noRequests(r)
 	}
 	for _, t := range p.tallies {
 		r.Limits = append(r.Limits, t.report(o.Top))
 	}
-	r.Warnings = warnings(logs, p)
+	if g := p.groups[0]; o.Limit != "" && o.Limit != g.members[0].limit.Name {
+		r.Group = &GroupReport{Name: o.Limit, Requests: g.requests, Denied: g.denied}
+	}
+	r.Warnings = warnings(logs, p, r)
 	return r, nil
 }
 
-const formatAdvice = "replay reads " + accesslog.Formats + "; for other JSON, name the fields with --field, such as --field time=timestamp"
+const formatAdvice = "replay reads " + accesslog.Formats + "; for other text, pass nginx's log_format with --format; " +
+	"for other JSON, name the fields with --field, such as --field time=timestamp"
 
 func noRequests(r *Report) error {
 	if len(r.SkippedLines) == 0 {
