@@ -72,12 +72,19 @@ func (r *reader) statuses(setting *lenient[oneOrMore[at[status]]], path string) 
 	return slices.Compact(all)
 }
 
-// checkDeniedBy checks the limits that each denied_by names. The groups have been read.
-func (r *reader) checkDeniedBy(list []limitSchema, limits []crdt.Definition) {
+// checkBans checks each count_when against the other limits. The groups have been read.
+func (r *reader) checkBans(list []limitSchema, limits []crdt.Definition) {
 	for i := range limits {
 		d, pos, path := &limits[i], list[i].CountWhen.pos(), fmt.Sprintf("limits[%d]", i)
 		if d.CountWhen == nil {
 			continue
+		}
+		hasStatusKey := func(other crdt.Definition) bool {
+			names, _ := other.KeyNames()
+			return slices.Contains(names, "status") && (other.Name == d.Name || sharedGroup(d, &other) != "")
+		}
+		if d.CountWhen.Statuses != nil && slices.ContainsFunc(limits, hasStatusKey) {
+			r.fail(pos, "%s.count_when.status: a key of this limit or its group is called status, like the parameter of /v1/observe; give that key another name under keys", path)
 		}
 		for _, name := range d.CountWhen.DeniedBy {
 			j := slices.IndexFunc(limits, func(other crdt.Definition) bool { return other.Name == name })

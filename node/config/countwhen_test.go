@@ -48,6 +48,13 @@ func TestMistakesInCountWhen(t *testing.T) {
 	}
 }
 
+func TestABanByStatusCannotHaveAKeyCalledStatus(t *testing.T) {
+	text := strings.Replace(withBan("capacity: 5, window: day, count_when: {status: 404}"), "key: ip", "key: {query: status}", 1)
+	if got := strings.Join(diagnostics(text), "\n"); !strings.Contains(got, "give that key another name") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestCountWhenIsReplicatedOnlyToNodesThatKnowIt(t *testing.T) {
 	for _, setting := range []string{"{status: 404}", "{denied_by: a, path: /a, ip: 10.0.0.0/8}", "{header: X-A}"} {
 		c, _, err := Parse("", []byte(withBan("capacity: 5, window: day, count_when: "+setting)))

@@ -81,7 +81,7 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 	c.Limits = r.limits(f.Limits)
 	r.ignoreIfEmpty("groups", mistake.NoGroups{})
 	r.groups(f.Groups, c.Limits)
-	r.checkDeniedBy(f.Limits, c.Limits)
+	r.checkBans(f.Limits, c.Limits)
 	r.checkLockouts(f.Limits, c.Limits)
 }
 
