@@ -67,7 +67,7 @@ func (n *Limiter) count(l *Limit, key string) bool {
 		}
 		return false
 	}
-	return n.chargeBan(l.For(key), key, 1)
+	return n.chargeBan(l.For(key), key, 1) > 0
 }
 
 // isProxy reports whether banning a bucket's address or network would ban a trusted proxy.
@@ -77,29 +77,29 @@ func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 }
 
 // chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its
-// Retry-After says. Without memory for the bucket, it uses no overflow bucket, which would ban other keys.
-func (n *Limiter) chargeBan(l *Limit, key string, tokens int64) (counted bool) {
+// Retry-After says. Without memory for the bucket, it uses no overflow bucket, which would ban other keys. It returns what it has added.
+func (n *Limiter) chargeBan(l *Limit, key string, tokens int64) (charged crdt.Milli) {
 	if lockedFor, _ := n.lockout(l, key); lockedFor > 0 {
-		return false
+		return 0
 	}
 	b := n.store.Open(l, key, store.Create)
 	if b.Bucket == nil {
 		b.Close()
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
-		return false
+		return 0
 	}
 	l = b.Limit
 	r := l.Reading()
 	level := b.LevelAt(&l.Definition, r)
-	counted = hasToken(l, level)
-	if counted {
+	if hasToken(l, level) {
+		charged = min(crdt.Milli(tokens)*crdt.Token, max(crdt.Token, level+l.Withheld))
 		b.Advance(&l.Definition, r)
-		b.Charge(&l.Definition, r, min(crdt.Milli(tokens)*crdt.Token, level+l.Withheld+l.Early), b.OwnSlot())
+		b.Charge(&l.Definition, r, charged, b.OwnSlot())
 		b.Count(store.Counted)
 	}
 	b.Close()
-	if counted && l.Locks != nil {
+	if charged > 0 && l.Locks != nil {
 		n.endWait(l, key)
 	}
-	return counted
+	return charged
 }

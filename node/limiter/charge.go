@@ -95,7 +95,7 @@ func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name)
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
 func (n *Limiter) AdjustAt(l *Limit, key string, more int64) { n.adjustAt(l, key, more) }
 
-// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and if so, how many whole tokens of it fit there.
+// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and how many whole tokens of it fit there, or into a ban.
 func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return 0, false
@@ -106,8 +106,7 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if l.CountWhen != nil && more > 0 {
-		n.chargeBan(l, key, more)
-		return 0, false
+		return n.chargeBan(l, key, more).Whole(), false
 	}
 	charged, ok := n.adjust(l, key, more)
 	if !ok && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead

@@ -301,6 +301,9 @@ func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 		return a.Cost
 	}
 	fitted, overflowed := private.Charge(r.Takes, a.Limit, a.Key, a.Cost)
+	if a.Limit.CountWhen != nil { // a ban has no debt, so taking back the whole cost would lift it
+		a.Cost = fitted
+	}
 	if overflowed && (fitted < a.Cost || !r.marksOverflow()) {
 		return 0
 	}

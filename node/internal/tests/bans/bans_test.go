@@ -331,3 +331,23 @@ limits:
 		o.ExpectLevel("at the end", "guesses", "ann", 6, 0)
 	})
 }
+
+func TestAChargeCausesNoDebt(t *testing.T) {
+	alone(t, `limits: [{name: trap, key: ip, capacity: 2, refill_rate: 1, count_when: {path: /trap}}]`, func(o *harness.Operator) {
+		o.Want("POST /v1/charge/trap/"+scanner+"?cost=9", `"used":2,"remaining":0,"debt":0,`)
+	})
+}
+
+func TestARetriedChargeLiftsNoBan(t *testing.T) {
+	harness.Story(t, 3, trap, func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(10 * time.Second)
+		for _, o := range nodes[:2] { // neither knows of the other attempt
+			o.OK("POST /v1/charge/trap/"+scanner+"?cost=1000&idempotency_key=a", "POST /v1/charge/trap/"+visitor+"?cost=1&idempotency_key=b")
+		}
+		time.Sleep(time.Minute)
+		for _, o := range nodes {
+			o.Want("GET /v1/buckets/trap/"+scanner, `"used":2,`)
+			o.Want("GET /v1/buckets/trap/"+visitor, `"used":1,`)
+		}
+	})
+}
