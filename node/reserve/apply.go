@@ -215,7 +215,8 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.AdjustAt(l, l.Stored(key), excess)
 		return
 	}
-	if r.adjustExactly(l, rec, more) {
+	chargesBan := more > 0 && l.CountWhen != nil // only AdjustAt keeps a ban free of debt
+	if !chargesBan && r.adjustExactly(l, rec, more) {
 		if name := (bucketName{rec.Limit, rec.Key}); rec.Void && more < 0 && r.checkSurplus(name) { // a reset may have cleared the take already
 			r.watchSurplus(name)
 		}

@@ -351,3 +351,15 @@ func TestARetriedChargeLiftsNoBan(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOlderReservationCausesNoDebt(t *testing.T) {
+	const yaml = `limits: [{name: trap, key: ip, capacity: 5, window: day}]`
+	alone(t, yaml, func(o *harness.Operator) {
+		_, id, _ := strings.Cut(o.Want("POST /v1/reserve/trap/"+scanner+"?cost=2", "^200 "), `"id":"`)
+		id, _, _ = strings.Cut(id, `"`)
+		o.Reload(2, strings.Replace(yaml, "day", "day, count_when: {status: 404}", 1))
+		harness.RestartAfter(0, o.Machine)
+		o.OK("POST /v1/settle/" + id + "?used=25")
+		o.Want("GET /v1/buckets/trap/"+scanner, `"used":5,`)
+	})
+}
