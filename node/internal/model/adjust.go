@@ -11,7 +11,7 @@ func (m *Model) Charge(r Request) {
 	for _, l := range m.Config.Resolve(r.Target) {
 		cost, _ := m.costOf(r, l)
 		switch {
-		case l.InFlight, l.exempts(r.Keys):
+		case l.InFlight, l.exempts(r.Keys), m.skipsBan(r, l, BanSkippedByCharge):
 		case l.Then != "":
 			m.chargeChain(l, r.Keys, cost)
 		default:
@@ -25,7 +25,7 @@ func (m *Model) Charge(r Request) {
 // capacity, in which case they count once. A credit that names amounts does not affect limits that count requests.
 func (m *Model) Credit(r Request, nodes int) {
 	for _, l := range m.Config.Resolve(r.Target) {
-		if l.InFlight {
+		if l.InFlight || m.skipsBan(r, l, BanSkippedByCredit) {
 			continue
 		}
 		size, _ := callerSize(r, l)
@@ -48,6 +48,10 @@ func (m *Model) Credit(r Request, nodes int) {
 // adjust adds tokens to a bucket's usage, up to the bound on debts. If tokens is negative, it gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
 	b.requested = true
+	if tokens > 0 && m.Config.Limit(b.Limit).IsBan() {
+		m.count(b, tokens, BanCountsCharge)
+		return
+	}
 	if tokens > 0 {
 		b = m.servedBy(b)
 	}

@@ -77,6 +77,7 @@ type Limit struct {
 
 	OnPartition  string // empty means quorum
 	When, Unless []Condition
+	CountWhen    *CountWhen
 	Lockout      time.Duration
 	LockoutMore  []time.Duration // the durations of the second and later lockouts
 }

@@ -65,6 +65,9 @@ type Verdict struct {
 
 	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp and Level are then sums.
 	Shares []Verdict
+
+	request  Request
+	position int // of the request, among those of the decision
 }
 
 // Denies reports whether the limit denies the request.
@@ -105,7 +108,7 @@ func (m *Model) Judge(requests ...Request) Decision {
 func (m *Model) Predict(requests ...Request) (d Decision) {
 	chains := map[int]Request{} // the requests of spending chains, by index in d.Verdicts
 	var earlier []Verdict
-	for _, r := range requests {
+	for position, r := range requests {
 		d.keyed = r.Keyed
 		limits := m.Config.Resolve(r.Target)
 		if !m.wellFormed(r, limits) {
@@ -120,6 +123,7 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 			}
 			for _, r := range r.byKey(l) {
 				v := m.judge(r, l, earlier)
+				v.request, v.position = r, position
 				if l.Then != "" {
 					chains[len(d.Verdicts)] = r
 				} else {
@@ -175,6 +179,9 @@ func (r Request) lacksKey(l Limit) bool {
 func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
+	if l.IsBan() {
+		cost = 0
+	}
 	b := m.getOrCreate(l, r.Keys, size)
 	v := Verdict{Limit: l, Report: r.Report, Bucket: m.Visible(b), Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
 	if size != nil {
@@ -243,7 +250,7 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 	case l.Counts == "", hasCost && len(m.Config.Resolve(r.Target)) == 1:
 		tokens = cost
 	case r.ProbeMissing, l.Shadow:
-	case hasCost && len(slices.DeleteFunc(slices.Clone(m.Config.Resolve(r.Target)), func(l Limit) bool { return l.Shadow })) == 1:
+	case hasCost && len(slices.DeleteFunc(slices.Clone(m.Config.Resolve(r.Target)), func(l Limit) bool { return l.Shadow || l.IsBan() })) == 1:
 		tokens = cost
 	default:
 		return 0, false
@@ -281,7 +288,7 @@ func (d *Decision) Left(v Verdict) int64 {
 func (v Verdict) Warning(level int64) (percent int64) {
 	capacity := v.Effective() * Token
 	for _, p := range v.Limit.WarnAt {
-		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow && !v.Exempt {
+		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow && !v.Exempt && !v.Limit.IsBan() {
 			percent = p
 		}
 	}
@@ -312,8 +319,14 @@ func (m *Model) Apply(node int, d Decision) {
 	if d.Outcome == Invalid {
 		return
 	}
+	defer m.countDecision(d)
+	for _, v := range d.Verdicts {
+		if own := d.alone(v); v.Limit.IsBan() && own.Outcome == RateLimited {
+			defer m.noteRetry(own.Verdicts, m.RetryAfter(own))
+		}
+	}
 	if d.Outcome == RateLimited {
-		defer m.noteRetry(d, m.RetryAfter(d))
+		defer m.noteRetry(slices.DeleteFunc(slices.Clone(d.Verdicts), func(v Verdict) bool { return v.Limit.IsBan() }), m.RetryAfter(d))
 	}
 	m.tallySliding(d)
 	m.reach(ChainSplit, len(d.Spent()) > 1)
@@ -343,7 +356,7 @@ func (m *Model) Apply(node int, d Decision) {
 			c.Rejected++
 		case v.Outcome != Allowed:
 			c.Shadow++
-		case taken:
+		case taken, d.Outcome == Allowed && v.Limit.IsBan() && !v.Exempt:
 			c.Allowed++
 		}
 		m.counts[counter{node, v.Limit.Name}] = c

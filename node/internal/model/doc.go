@@ -5,6 +5,7 @@
 //	windows.go       when windows end, and what carries over
 //	sliding.go       sliding windows
 //	conditions.go    when and unless
+//	bans.go          count_when
 //	keys.go          how keys are normalized, and which are exempt
 //	model.go         the state, and how it changes with time
 //	customers.go     plans, blocks, overrides and erasures

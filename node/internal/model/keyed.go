@@ -20,6 +20,8 @@ func (m *Model) Refund(key string) {
 	}
 	for _, p := range m.takes[i].Parts {
 		switch {
+		case p.Limit.IsBan():
+			m.reach(BanSkippedByRefund, m.Used(m.Lookup(p.Limit, p.keys)) > 0)
 		case p.cleared:
 		case m.WindowEnded(p):
 			m.reach(RefundedLate, p.Estimate > 0)

@@ -30,6 +30,7 @@ func (m *Model) Reset(r Request) {
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {
+				m.reach(BanReset, l.IsBan() && m.Used(b) > 0)
 				m.reach(SlidingReset, len(b.log) > 0)
 				b.Used, b.Margin, b.log = 0, 0, nil
 				if !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
@@ -133,9 +134,17 @@ func (v Verdict) locks() bool {
 // LockAfter returns the lockout of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
 func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
+	denied := d.deniedBy(v)
+	if v.Limit.IsBan() {
+		own := d.alone(v)
+		denied = denied && d.Outcome == RateLimited || v.Outcome == RateLimited && !own.Verdicts[0].Unsure
+		d = own
+	}
 	switch {
 	case !v.locks() || v.Locked || v.Report || v.Bucket.Overflow:
 		return lock // in particular, denials during a lockout do not extend it
+	case d.Outcome == Allowed && v.Limit.IsBan(): // only a request that counts ends the wait
+		return lock
 	case d.Outcome == Allowed:
 		return Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
 	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure:
@@ -149,7 +158,7 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	// limit's window.
 	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))
 	// max_buckets also bounds the number of lockouts.
-	canLock := d.deniedBy(v) && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom))
+	canLock := denied && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom))
 	sure := canLock && m.Now.After(lock.AtMost) && !mayBeSpared
 	var slack time.Duration
 	if m.Tolerates(WholeSeconds) {
@@ -163,8 +172,8 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 }
 
 // noteRetry records the bounds on the wait that a rate_limited denial has announced.
-func (m *Model) noteRetry(d Decision, wait Wait) {
-	for _, v := range d.Verdicts {
+func (m *Model) noteRetry(verdicts []Verdict, wait Wait) {
+	for _, v := range verdicts {
 		if wait.Least == Never || !v.locks() || v.Report || v.Bucket.Overflow {
 			continue
 		}

@@ -36,6 +36,31 @@ const (
 	SlidingEdited          Feature = "an edit begins, ends or changes a sliding window with usage"
 	SlidingStopped         Feature = "all nodes stop with takes in a sliding window"
 	SlidingRestored        Feature = "a sliding window with takes is restored into an empty cluster"
+
+	BanCountsAllowed      Feature = "a ban counts an allowed request"
+	BanCountsDenial       Feature = "a ban counts a denial"
+	BanCountsStatus       Feature = "a ban counts a reported status"
+	BanCountsCharge       Feature = "a ban counts a charge by its name"
+	BanCapsCharge         Feature = "a charge exceeds what a ban has left"
+	BanByTokenBucket      Feature = "a ban with a refill rate denies"
+	BanByQuota            Feature = "a ban with a fixed window denies"
+	BanBySlidingWindow    Feature = "a ban with a sliding window denies"
+	BanInShadow           Feature = "a ban in shadow mode would deny"
+	BanByAccount          Feature = "a ban denies at the capacity of a plan or an override"
+	BanDeniesReservation  Feature = "a ban denies a reservation"
+	BanLocked             Feature = "a ban denies during a lockout"
+	BanLocksBesideDenial  Feature = "a ban starts a lockout while another limit denies"
+	BanIgnoresWhileEmpty  Feature = "a ban without a token does not count"
+	BanIgnoresWhileLocked Feature = "a ban with a token does not count during a lockout"
+	BanLacksAttribute     Feature = "a request lacks an attribute that a ban reads"
+	BanSparesExempt       Feature = "a ban does not count an exempt address"
+	BanSparesProxy        Feature = "a ban does not count a trusted proxy"
+	BanSkippedByCharge    Feature = "a group's charge skips a ban with usage"
+	BanSkippedByCredit    Feature = "a group's credit skips a ban with usage"
+	BanSkippedByRefund    Feature = "a refund skips a ban with usage"
+	BanReset              Feature = "a ban with usage is reset"
+	BanAdded              Feature = "an edit adds count_when to a limit with usage"
+	BanRemoved            Feature = "an edit removes count_when from a limit with usage"
 )
 
 // Tally counts the situations and limitations that one generated test has reached. Copies of a Model share it.
@@ -61,6 +86,8 @@ func (m *Model) tallyEdit(cfg Config) {
 		if l == nil {
 			continue
 		}
+		m.reach(BanAdded, b.Used > 0 && l.IsBan() && !was.IsBan())
+		m.reach(BanRemoved, b.Used > 0 && !l.IsBan() && was.IsBan())
 		m.reach(LockoutShortened, l.Lockout > 0 && l.longestLockout() < min(locked, was.longestLockout()))
 		m.reach(WindowShortened, b.Used > 0 && was.Carries() && l.Carries() && l.Length() < was.Length())
 		m.reach(WindowEdited, b.Used > 0 && !was.UsesRefillClock() && !l.UsesRefillClock() && l.Window != was.Window)

@@ -73,7 +73,7 @@ func (w *world) compare(got response, want *model.Decision) {
 	if got.spent != nil && !maps.Equal(*got.spent, want.Spent()) {
 		w.failf("the response has spent %v, want %v\n%s", *got.spent, want.Spent(), explain(want))
 	}
-	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow })
+	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow || isQuietBan(v, got.outcome) })
 	for i, l := range got.levels {
 		mustDeny := i == 0 && got.outcome == model.RateLimited
 		matches := func(v model.Verdict) bool {
@@ -86,7 +86,8 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 	for limit, capacity := range got.policies {
 		matches := func(v model.Verdict) bool {
-			return v.Limit.Name == limit && v.Capacity != model.Unlimited && (v.Bucket.Unknown || v.Effective() == capacity)
+			isShown := v.Capacity != model.Unlimited && !isQuietBan(v, got.outcome)
+			return v.Limit.Name == limit && isShown && (v.Bucket.Unknown || v.Effective() == capacity)
 		}
 		if !slices.ContainsFunc(want.Verdicts, matches) {
 			w.failf("RateLimit-Policy has a capacity of %d for %s\n%s", capacity, limit, explain(want))
@@ -95,6 +96,11 @@ func (w *world) compare(got response, want *model.Decision) {
 	if got.warnings != nil {
 		w.compareWarnings(got.warnings, want)
 	}
+}
+
+// isQuietBan reports whether a verdict is that of a ban that allows the request. Responses do not reveal it.
+func isQuietBan(v model.Verdict, outcome model.Outcome) bool {
+	return v.Limit.IsBan() && (outcome == model.Allowed || v.Outcome == model.Allowed && !v.Unsure)
 }
 
 // compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which has a maximum.

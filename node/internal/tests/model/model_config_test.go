@@ -19,6 +19,7 @@ type generator struct {
 	callers []model.Keys
 	nodes   int
 	sliding bool // most limits are sliding windows
+	noCrash bool // crashNode does nothing
 }
 
 func pick[T any](g *generator, options ...T) T { return options[g.IntN(len(options))] }
@@ -237,6 +238,7 @@ func simplerConfigs(c model.Config) (all []model.Config) {
 	try := func(edit func(c *model.Config)) {
 		simpler := c.Clone()
 		edit(&simpler)
+		dropInvalidBans(&simpler)
 		all = append(all, simpler)
 	}
 	for i, l := range c.Limits {
@@ -347,7 +349,7 @@ func limitYAML(l model.Limit) string {
 	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
 	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
 	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true") + when(l.Then != "", ", then: "+l.Then)
-	text += slidingYAML(l.Sliding)
+	text += slidingYAML(l.Sliding) + countWhenYAML(l.CountWhen)
 	for _, s := range settings {
 		text += when(s.yaml(l) != "", ", "+s.name+": "+s.yaml(l))
 	}

@@ -108,6 +108,7 @@ func dropInapplicable(c *model.Config) {
 			}
 		}
 	}
+	dropInvalidBans(c)
 }
 
 func edit(w *world, g *generator) {

@@ -31,7 +31,9 @@ const (
 // envoyAttributes are the last entries of a describe rule. X-Region is left out, so that it is unknown.
 var envoyAttributes = []string{"method", "host", "path", "x-tier"}
 
-func isConditional(l model.Limit) bool { return l.When != nil || l.Unless != nil }
+func isConditional(l model.Limit) bool {
+	return l.When != nil || l.Unless != nil || l.IsBan() && l.CountWhen.Conditions != nil
+}
 
 // envoyCall is one descriptor, and the requests to the model that correspond to it.
 type envoyCall struct {

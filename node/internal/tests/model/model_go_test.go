@@ -28,7 +28,7 @@ func (w *world) nodeTake(c call) response {
 	got := response{outcome: model.RateLimited, levels: []level{{limit: d.Limit.Name, capacity: d.Limit.Effective().Whole(), remaining: d.Level.Whole()}}}
 	if d.Allowed {
 		got.outcome = model.Allowed
-		if !d.Limit.Shadow {
+		if !d.Limit.Shadow && d.Limit.CountWhen == nil {
 			got.warnings = map[string]int64{d.Limit.Name: int64(d.WarnsAt())}
 		}
 	}

@@ -211,7 +211,7 @@ func (w *world) atomicBatch(calls []call) {
 			break
 		}
 		entry := w.fromBody(take)
-		if l := w.model.Config.Limit(take.Limit); l != nil && !l.Shadow {
+		if l := w.model.Config.Limit(take.Limit); l != nil && !l.Shadow && !l.IsBan() {
 			got.levels = append(got.levels, entry.levels...)
 		}
 		for limit, percent := range entry.warnings {

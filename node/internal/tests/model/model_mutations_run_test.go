@@ -57,7 +57,9 @@ func playUntilFailure(t *testing.T, binary, step string) (string, error) {
 	histories := "Nodes"
 	switch {
 	case step == "":
-		histories = "(Chains|Nodes|SlidingWindows)"
+		histories = "(Bans|Chains|Nodes|SlidingWindows)"
+	case strings.HasPrefix(step, "ban: "):
+		histories = "Bans"
 	case strings.Contains(step, "chain"):
 		histories = "Chains"
 	case strings.Contains(step, "sliding"):

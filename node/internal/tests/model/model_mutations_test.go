@@ -27,6 +27,8 @@ const (
 	lockoutFile = "limiter/lockout.go"
 	resetFile   = "limiter/reset.go"
 	matchFile   = "internal/match/match.go"
+	banFile     = "limiter/ban.go"
+	countFile   = "internal/decision/count.go"
 	cellsDir    = "../crdt/internal/sliding/"
 	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
 )
@@ -120,6 +122,15 @@ var mutations = []mutation{
 	{"split the settlements of a chain by confirmed usage", "reserve/split.go", "room.Whole() < used {", "used < 0 {"},
 	{"wait for an override in a chain", "limiter/chainwait.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
 	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
+	// The prefix of these names makes playUntilFailure run TestBansMatchModel.
+	{"ban: start the lockout", banFile, "n.startLockout(a, a.ResetAfter)", ""},
+	{"ban: count nothing during a lockout", banFile, "n.lockout(l, key); lockedFor > 0", "n.lockout(l, key); lockedFor < 0"},
+	{"ban: cause no debt", banFile, "max(crdt.Token, level+l.Withheld)", "crdt.Milli(tokens)*crdt.Token"},
+	{"ban: spare trusted proxies", banFile, "if n.isProxy(l, key) {", "if false {"},
+	{"ban: skip a group's credit", countFile, "(req.Op == Charge || req.Op == Credit)", "req.Op == Charge"},
+	{"ban: count only the listed denials", countFile, " && slices.Contains(c.DeniedBy, a.Limit.Name)", ""},
+	{"ban: count only allowed requests", countFile, "r.Allowed && c.Statuses == nil", "c.Statuses == nil"},
+	{"ban: observe only matching requests", countFile, "!match.Counts(l.Rule, &subject) || ", ""},
 }
 
 func TestMutationsAreUpToDate(t *testing.T) {

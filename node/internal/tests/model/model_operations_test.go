@@ -271,7 +271,9 @@ func renew(w *world, g *generator) {
 	w.nameReservation(renewed.ID)
 }
 
-func someBuckets(_ string, limits []model.Limit) bool { return slices.ContainsFunc(limits, hasBuckets) }
+func someBuckets(target string, limits []model.Limit) bool {
+	return slices.ContainsFunc(limits, hasBuckets) && !onlyBans(target, limits)
+}
 
 func charge(w *world, g *generator) {
 	c, ok := w.callFor(g, someBuckets)

@@ -16,6 +16,7 @@ package model_test
 //	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_chains_test.go       histories with a spending chain
 //	model_sliding_test.go      histories with sliding windows
+//	model_bans_test.go         histories with count_when
 //	model_keyed_test.go        takes, refunds and resets with idempotency keys
 //	model_compare_test.go      comparison of decisions and metrics
 //	model_usage_test.go        comparison of buckets and usage
