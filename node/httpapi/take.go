@@ -25,7 +25,7 @@ func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
 		first = append(appendString([]byte(`"unused_key":`), c.unusedKey), ',')
 	}
 	var room [8]string
-	if statuses := decision.AppendStatuses(room[:0], &c.res); len(statuses) > 0 {
+	if statuses := decision.AppendStatuses(room[:0], &c.res); len(statuses) > 0 && c.req.Middleware {
 		first = appendObserve(append(make([]byte, 0, 128), first...), statuses)
 	}
 	return s.writeTake(w, first, &c.res), nil

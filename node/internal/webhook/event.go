@@ -34,7 +34,7 @@ var eventTypes = map[crdt.Marker]string{
 
 // hasEvents reports whether a limit has usage events, which is true of quotas whose window is a lifetime or lasts at least a day.
 func hasEvents(l *limit.Limit) bool {
-	return !l.InFlight && (l.Window == crdt.Lifetime || l.Previous() != nil)
+	return !l.InFlight && l.CountWhen == nil && (l.Window == crdt.Lifetime || l.Previous() != nil)
 }
 
 // appendThresholds appends the undelivered events of a bucket in the present window, in the order in which rising usage causes them.

@@ -50,6 +50,13 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func TestRemovingCountWhenIsAWarning(t *testing.T) {
+	ban := parse(t, strings.Replace(base, "window: 2s", "window: 2s, count_when: {status: 404}", 1))
+	if removed, added := Warnings(ban, parse(t, base)), Warnings(parse(t, base), ban); len(removed) != 1 || added != nil {
+		t.Errorf("removing it gives %q, and adding it %q", removed, added)
+	}
+}
+
 func parse(t *testing.T, text string) []crdt.Definition {
 	t.Helper()
 	c, _, err := config.Parse("edge.yaml", []byte(text))
