@@ -43,6 +43,7 @@ type flags struct {
 	Reserve reserveCmd `cmd:"" help:"Reserve an estimated cost, to be settled later." requires:"the API token, if the node has one"`
 	Settle  settleCmd  `cmd:"" help:"Settle a reservation with the actual usage." requires:"the API token, if the node has one"`
 	Renew   renewCmd   `cmd:"" help:"Extend the reservation of a long-running request." requires:"the API token, if the node has one"`
+	Observe observeCmd `cmd:"" help:"Report the responses in a live access log." requires:"the API token, if the node has one"`
 
 	Plan   planCmd   `cmd:"" group:"Manage customers" help:"Manage plans, blocks and overrides." requires:"the operator token"`
 	Usage  usageCmd  `cmd:"" help:"Show or export customer usage." requires:"the read token or the API token, if the node has one"`

@@ -109,7 +109,15 @@ func TestTheUnitIsOneForSystemd(t *testing.T) {
 	if err != nil {
 		t.Skip("systemd-analyze is not installed")
 	}
-	text := deployed(t, "openclaw-edge.service")
+	for file, name := range map[string]string{
+		"openclaw-edge.service":          "openclaw-edge.service",
+		"openclaw-edge-observe@.service": "openclaw-edge-observe@site.service",
+	} {
+		t.Run(name, func(t *testing.T) { analyzeUnit(t, analyze, name, deployed(t, file)) })
+	}
+}
+
+func analyzeUnit(t *testing.T, analyze, name, text string) {
 	command := regexp.MustCompile(`ExecStart=(\S+)`).FindStringSubmatch(text)
 	if command == nil {
 		t.Fatal("it starts nothing")
@@ -118,7 +126,7 @@ func TestTheUnitIsOneForSystemd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unit := filepath.Join(t.TempDir(), "openclaw-edge.service")
+	unit := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(unit, []byte(strings.Replace(text, command[1], self, 1)), 0o644); err != nil {
 		t.Fatal(err)
 	}
