@@ -57,13 +57,27 @@ func (c *observeCmd) Run(s *session) error {
 	return s.meant(err, c.Limit, s.limitNames)
 }
 
-// post sends a batch. An error is fatal if the node rejects the token, or does not know the name or the route.
+// post sends a batch. An error is fatal if the node rejects the token, or is ready and does not know the name or the route.
 func (c *observeCmd) post(s *session, batch []byte) (response []byte, isFatal bool, err error) {
-	_, response, err = s.do(request{
+	status, response, err := c.send(s, batch)
+	if status == http.StatusNotFound { // a node that is starting may still learn the limit from its peers
+		if _, _, err := s.call(http.MethodGet, "/readyz"); err != nil {
+			return nil, false, err
+		}
+		status, response, err = c.send(s, batch) // it may have become ready since, and it has counted nothing
+	}
+	fatal := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
+	return response, slices.Contains(fatal, status), err
+}
+
+// send makes one request. Unlike session.do, it also returns the status of a node's error.
+func (c *observeCmd) send(s *session, batch []byte) (status int, response []byte, err error) {
+	status, response, err = s.do(request{
 		method: http.MethodPost, path: "/v1/observe/" + url.PathEscape(c.Limit),
 		header: http.Header{"Content-Type": {"application/json"}}, body: bytes.NewReader(batch),
 	})
-	p, isProblem := errors.AsType[*problem](err)
-	fatal := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
-	return response, isProblem && slices.Contains(fatal, p.status), err
+	if p, ok := errors.AsType[*problem](err); ok {
+		status = p.status
+	}
+	return status, response, err
 }

@@ -12,10 +12,9 @@ import (
 const (
 	maxLine    = 1 << 20 // bytes, with the line ending
 	maxBacklog = 1 << 20 // bytes; the last line may exceed it
-)
 
-// slowRound is how long a round may take before the node counts as slow. Tests change it.
-var slowRound = time.Second
+	slowRound = time.Second // how long a round may take before the node counts as slow
+)
 
 // backlog holds the lines that the next round takes. When it is full, the reader waits for that round, so that a fast input loses nothing. But it
 // drops lines once a round is slow, until one is fast again, so that a slow node does not hold up the log's writer.
