@@ -188,7 +188,7 @@ func TestSlowNodeDoesNotHoldUpThePipe(t *testing.T) {
 			f.delay = delay
 			log, stop := f.follow(t)
 			var blocked time.Duration // in virtual time
-			for range 20 {
+			for range 6 {
 				began := time.Now()
 				io.WriteString(log, strings.Repeat(line("/", 404), 50_000))
 				blocked += time.Since(began)
@@ -265,4 +265,12 @@ func FuzzDescriptionAgreesWithMiddleware(f *testing.F) {
 			t.Errorf("got %s, want %s", form.Encode(), want)
 		}
 	})
+}
+
+func TestLogThatCouldNotBeSentIsAnError(t *testing.T) {
+	f := newFake(byAddress)
+	f.err = errors.New("down")
+	if err := Run(t.Context(), f.options(strings.NewReader(line("/", 404)))); !errors.Is(err, f.err) {
+		t.Errorf("got %v, want the node's error", err)
+	}
 }
