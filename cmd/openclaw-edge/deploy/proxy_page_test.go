@@ -23,7 +23,7 @@ func (w *proxiedAPI) manualBlocks(language string) []string {
 // pageRecipes returns the manual's recipes for HTML and for JSON, each as the edit that installs it.
 func (w *proxiedAPI) pageRecipes() (edits [][]string) {
 	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[w.program]
-	before := map[string]string{"nginx": "    auth_request /openclaw_check;", "caddy": "\t@asked not {", "haproxy": "    default_backend api"}[w.program]
+	before := map[string]string{"nginx": "    auth_request /openclaw_check;", "caddy": "\t\t@undecided vars openclaw undecided", "haproxy": "    default_backend api"}[w.program]
 	for _, recipe := range w.manualBlocks(language) {
 		edits = append(edits, []string{before, strings.ReplaceAll(recipe, "/var/www/errors", w.dir) + before})
 	}
