@@ -187,7 +187,7 @@ func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request
 		allow := strings.Join(slices.Sorted(maps.Keys(at.methods)), ", ")
 		w.Header().Set("Allow", allow)
 		return &api.Refusal{Status: http.StatusMethodNotAllowed, Detail: "method not allowed; " + at.pattern + " supports " + allow}
-	case at.prefix == "/v1/check/" && r.Header[proxyAuthorization] != nil && s.Gate.Accepts(m.who, r.Header.Get(proxyAuthorization)):
+	case m.who > s.Gate.Free && at.prefix == "/v1/check/" && s.Gate.Accepts(m.who, r.Header.Get(proxyAuthorization)):
 		return nil
 	}
 	return s.authorize(m.who, w, r)
