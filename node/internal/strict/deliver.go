@@ -23,6 +23,7 @@ const (
 func (s *Service) deliver(b *batch, requests []*request) {
 	ctx, cancel := context.WithDeadline(s.life, requests[0].at.Add(Deadline))
 	defer cancel()
+	b.operations = make([][]byte, 0, len(requests))
 	for _, r := range requests {
 		b.operations = append(b.operations, r.operations...)
 		b.writes = append(b.writes, r.writes...)

@@ -49,8 +49,8 @@ func (d *denials) clear() {
 	d.by = nil
 }
 
-// repeatOrSubmit is like submit for a take, but tries the cache first. If it finds a denial, it stores that result in op, and returns nil and true.
-func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (result []byte, repeated bool) {
+// repeatOrSubmit stores the result of a take in op: a cached denial if there is one, and otherwise the leader's decision.
+func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (decided, repeated bool) {
 	version := s.versionOf(op)
 	cacheKey := encoded
 	if hasKey(op) { // the idempotency key differs for each request, so leave it out
@@ -63,31 +63,33 @@ func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began ti
 	}
 	if last != nil && last.refreshed == nil && decodeResult(last.result, op) {
 		s.Limiter.Repeat(op.Asks, time.Since(last.at))
-		return nil, true
+		return true, true
 	}
 	sent := time.Now()
-	result = s.submit(op, encoded, began)
-	s.remember(op, cacheKey, &denial{result: result, limits: version}, sent)
+	result := s.submit(op, encoded, began)
+	decided = s.remember(op, cacheKey, denial{result: result, limits: version}, sent)
 	if asksAgain {
 		close(last.refreshed)
 	}
-	return result, false
+	return decided, false
 }
 
 func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
 	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges(), s.denials.refunds.Load()}
 }
 
-// remember decodes d.result into op. If the result is a denial, it sets the times of d and caches it. Otherwise it removes the operation's cached
-// denial.
-func (s *Service) remember(op *limiter.Operation, encoded []byte, d *denial, sent time.Time) {
-	if !decodeResult(d.result, op) || op.Allowed || op.Repeat != limiter.First {
+// remember decodes d.result into op, and reports whether it is a decision. If it is a denial, remember sets the times of d and caches it. Otherwise it
+// removes the operation's cached denial.
+func (s *Service) remember(op *limiter.Operation, encoded []byte, d denial, sent time.Time) (decided bool) {
+	decided = decodeResult(d.result, op)
+	if !decided || op.Allowed || op.Repeat != limiter.First {
 		s.denials.replace(encoded, nil)
-		return
+		return decided
 	}
 	d.at = time.Now()
 	d.emptyUntil = sent.Add(emptyFor(op.Asks, s.Round+time.Since(sent)))
-	s.denials.replace(encoded, d)
+	s.denials.replace(encoded, new(d))
+	return true
 }
 
 // repeatAll sets the results of several takes from the cache, and reports whether it did. All of them must have been denied within the last gossip

@@ -66,11 +66,15 @@ func (s *Service) lead(ctx context.Context) {
 			tick.Reset(0)
 		}
 		l.waiting = slices.DeleteFunc(l.waiting, l.tryBatch)
+		var advanced <-chan struct{} // nil unless a batch may be waiting for an entry, so that other entries do not wake the loop
+		if len(l.waiting) > 0 {
+			advanced = s.applied.advanced
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-routeCtx.Done():
-		case <-s.applied.advanced:
+		case <-advanced:
 		case b := <-s.inbox:
 			l.waiting = append(l.waiting, b)
 		case <-tick.C:

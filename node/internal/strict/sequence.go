@@ -75,9 +75,10 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 		return false
 	}
 	for i, result := range results[len(results)-len(ops):] {
-		decided[i] = decodeResult(result, ops[i])
-		if !local {
-			s.remember(ops[i], encoded[i], &denial{result: result, limits: versions[i]}, sent)
+		if local {
+			decided[i] = decodeResult(result, ops[i])
+		} else {
+			decided[i] = s.remember(ops[i], encoded[i], denial{result: result, limits: versions[i]}, sent)
 		}
 	}
 	return true

@@ -61,10 +61,10 @@ func (s *Service) floor() uint64 {
 func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
-	var result []byte
+	var decided bool
 	if s.mayRepeatDenial(op) {
 		var repeated bool
-		result, repeated = s.repeatOrSubmit(op, encoded, began)
+		decided, repeated = s.repeatOrSubmit(op, encoded, began)
 		if repeated {
 			s.metrics.count("repeated", began)
 			return true
@@ -73,9 +73,8 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 		if mayFreeTokens(op) {
 			s.denials.clear()
 		}
-		result = s.submit(op, encoded, began)
+		decided = decodeResult(s.submit(op, encoded, began), op)
 	}
-	decided := decodeResult(result, op)
 	s.countResult(decided, began)
 	// Usage without an idempotency key may exist only in this node's memory, so write it to disk.
 	if !decided && op.Kind == limiter.OpShare && len(op.Asks) > 0 {
