@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -14,8 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node"
@@ -47,6 +44,7 @@ func run(f *flags) error {
 		return err
 	}
 	limitMemory(log)
+	limitHeapGrowth()
 	if c.HTTPSocket != "" {
 		if err := stopPreempting(); err != nil {
 			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)
@@ -59,17 +57,6 @@ func run(f *flags) error {
 		return err
 	}
 	return withFreePorts(n.Run(ctx), &c)
-}
-
-// memoryShare of what a container or a unit may use is the heap's. The rest is for stacks, and for what Go has not given back yet.
-const memoryShare = 0.9
-
-// limitMemory has Go collect garbage more often near the limit of the container or unit, instead of being killed there. GOMEMLIMIT comes first.
-func limitMemory(log *slog.Logger) {
-	limit, err := memlimit.Set(memlimit.WithRatio(memoryShare))
-	if err == nil && limit < math.MaxInt64 {
-		log.Debug("memory limit", "bytes", limit)
-	}
 }
 
 // greet tells a newcomer what to do next, with the addresses really bound.
