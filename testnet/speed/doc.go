@@ -8,6 +8,8 @@
 //	BenchmarkProxied         nginx and a node together, with the shipped files, beside limit_req. Needs the same programs
 //	BenchmarkDuringSnapshot  latencies while a million buckets are saved, beside those of the same node when it rests
 //	BenchmarkIdle            CPU time of idle clusters, beside another build. Needs its path in OPENCLAW_BASELINE
+//	BenchmarkMemory          peak resident memory of three nodes with a million keys. -keys 250000 shortens it
+//	BenchmarkHeapGrowth      CPU time of three nodes with those keys, beside nodes with GOGC=100 or the build in OPENCLAW_BASELINE
 //	BenchmarkRedisPort       takes over the Redis protocol, beside a script in Redis. Needs redis-server
 //	BenchmarkStrict          a strict limit on three nodes, beside a Redis primary with two replicas and WAIT 1. Needs redis-server
 package speed
