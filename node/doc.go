@@ -7,8 +7,9 @@
 //   - [Node.Run] runs the node until its context is canceled. New starts nothing, and buckets refill only while Run is running.
 //     Quotas, concurrency limits and strict limits are unavailable before that. On a node without gossip, calls wait until Run has loaded
 //     the saved usage, for up to 5 s, so a program can use the node right after "go n.Run(ctx)".
+//   - [Node.Start] calls Run in a goroutine, and returns when the node has started, or with the error that prevented it.
 //   - [Node.Ready] reports whether the node has caught up with its cluster and is ready for traffic.
-//   - [Node.Middleware] limits the requests to an HTTP handler.
+//   - [Node.Middleware] limits the requests to an HTTP handler. [Node.DecideRequest] and [Node.Admit] leave the response to the caller.
 //   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.
 //   - [Node.Wait] is Decide after a fair wait in a queue, and [Node.Pause] holds that queue.
 //   - Take ([limiter.Limiter.Take]) takes tokens from a single limit, and is slightly faster than Decide.
@@ -22,7 +23,7 @@
 //   - [Node.Cluster] lists the members of the cluster, and [Node.Forget] removes an unreachable one.
 //
 // Call them all on the Node, as in n.Take("uploads", "alice", 1). Those with a name in parentheses are promoted from an embedded field,
-// and are documented there. All but Run are safe for concurrent use.
+// and are documented there. All but Run and Start are safe for concurrent use.
 //
 // All calls accept the same keys. For a limit with a composite key, name the values in [Request.Keys], or join them with |, after writing
 // % as %25 and | as %7C.

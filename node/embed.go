@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -27,6 +28,26 @@ import (
 // This file supports a node that is embedded in the process of an application server; see config.Config.Embedded. That server owns the ports, the signal
 // handlers and the metrics registry.
 
+// Start calls Run in a new goroutine, and waits until the node has opened its data directory and its ports. It returns the error of a node that
+// cannot start. Otherwise, stopped receives the result of Run. A node in a cluster may not be [Node.Ready] yet.
+func (n *Node) Start(ctx context.Context) (stopped <-chan error, err error) {
+	started, ended := make(chan struct{}), make(chan error, 1)
+	callback := n.cfg.Started
+	n.cfg.Started = func(a config.Addresses) {
+		if callback != nil {
+			callback(a)
+		}
+		close(started)
+	}
+	go func() { ended <- n.Run(ctx) }()
+	select {
+	case <-started:
+		return ended, nil
+	case err := <-ended:
+		return nil, cmp.Or(err, ctx.Err())
+	}
+}
+
 // Middleware returns HTTP middleware that limits requests like the middleware of node/client, with the same keys, headers and responses, but decides
 // them in this process. It panics if cfg is invalid, so that the mistake shows when the server is set up.
 func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Handler {
@@ -47,6 +68,22 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 	m.EmptyKeys = true
 	return guarded.Decide(m.Guard, r, m.take).(*middleware.Decision)
 }
+
+// Admit is a cheaper DecideRequest, for a server that finds the client's address itself. A valid client replaces cfg.TrustedProxies and the node's
+// trusted_proxies. Admit adds the rate limit headers to header, which is the response's, and leaves Decision.Headers nil. The result cannot be
+// refunded, and cfg.Count is ignored.
+func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg middleware.Config) middleware.Decision {
+	cfg.OnFailure, cfg.Logger, cfg.Count = cmp.Or(cfg.OnFailure, middleware.FailClosed), cmp.Or(cfg.Logger, n.log), nil
+	if client.IsValid() {
+		r = forwarded.WithAddress(r, client)
+		cfg.TrustedProxies = nil
+	}
+	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg)}
+	m.EmptyKeys = true
+	return admit(m.Guard, r, header, m.take)
+}
+
+var admit = guarded.Admit.(func(*middleware.Guard, *http.Request, http.Header, guarded.Take) middleware.Decision)
 
 // embeddedMiddleware performs the takes of a middleware.Guard on a node in the same process.
 type embeddedMiddleware struct {
@@ -156,16 +193,16 @@ func (n *Node) Metrics() prometheus.Collector { return n.counts }
 // follow applies changes of the config file until ctx is done. An embedded node calls it instead of Node.serve, because it has no listeners or signal
 // handlers.
 func (n *Node) follow(ctx context.Context) error {
+	reload, err := newReloader(n)
+	if err != nil {
+		return err
+	}
 	if n.cfg.Started != nil {
 		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})
 	}
 	if n.cfg.File == "" {
 		<-ctx.Done()
 		return nil
-	}
-	reload, err := newReloader(n)
-	if err != nil {
-		return err
 	}
 	return reload.watcher()(ctx)
 }

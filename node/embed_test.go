@@ -3,9 +3,12 @@ package node
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.uber.org/goleak"
 
+	"github.com/openclaw/edge/node/api"
 	remote "github.com/openclaw/edge/node/client"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -254,7 +258,23 @@ func BenchmarkInTheSameProcess(b *testing.B) {
 		r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		b.ReportAllocs()
 		for b.Loop() {
+			clear(w.Header()) // or the middleware would merge the headers of the last response
 			h.ServeHTTP(w, r)
+		}
+	})
+	b.Run("Admit", func(b *testing.B) {
+		r, header, client := httptest.NewRequest("GET", "/", nil), http.Header{}, netip.MustParseAddr("203.0.113.7")
+		b.ReportAllocs()
+		for b.Loop() {
+			clear(header)
+			n.Admit(header, r, client, middleware.Config{Limit: "api"})
+		}
+	})
+	b.Run("DecideRequest", func(b *testing.B) {
+		r := httptest.NewRequest("GET", "/", nil)
+		b.ReportAllocs()
+		for b.Loop() {
+			n.DecideRequest(r, "api", middleware.Config{})
 		}
 	})
 }
@@ -300,5 +320,89 @@ func TestADecisionObservesAStatusOnce(t *testing.T) {
 		}
 		d.Observe(status)
 		d.Observe(status)
+	}
+}
+
+func TestMetricsSuitAPedanticRegistry(t *testing.T) {
+	c := embedded(t, "version: 1\nlimits: [{name: exact, capacity: 2, window: day, strict: true}, {name: uploads, capacity: 2, refill_rate: 1/h}]\n")
+	c.DataDir = nodetest.Disk(t)
+	n, _, _ := nodetest.Start(t, c, New)
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(n.Metrics())
+	if _, err := registry.Gather(); err != nil {
+		t.Error(err)
+	}
+	if !registry.Unregister(n.Metrics()) {
+		t.Error("the collector cannot be unregistered")
+	}
+}
+
+func TestAdmitLimitsTheGivenAddress(t *testing.T) {
+	n, _, _ := nodetest.Start(t, embedded(t, "version: 1\nlimits: [{name: ip, key: ip, capacity: 1, refill_rate: 1/h}, {name: keyless, capacity: 1, refill_rate: 1/h}]\n"), New)
+	for _, cfg := range []middleware.Config{{Limit: "ip", ConfiguredKeys: true}, {Limit: "keyless", TrustedProxies: []netip.Prefix{}}} {
+		for _, step := range []struct {
+			client string
+			want   int
+		}{{"203.0.113.7", 200}, {"::ffff:203.0.113.7", 429}, {"2001:db8::1", 200}, {"2001:db8::2", 429}} {
+			w := httptest.NewRecorder()
+			d := n.Admit(w.Header(), httptest.NewRequest(http.MethodGet, "/", nil), netip.MustParseAddr(step.client), cfg)
+			d.Apply(w)
+			if fields := map[string][]string(w.Header()); w.Code != step.want || len(fields[api.HeaderRateLimit]) != 1 {
+				t.Errorf("%s, %s: %d %v, want %d", cfg.Limit, step.client, w.Code, fields, step.want)
+			}
+		}
+	}
+}
+
+func TestStartReturnsTheErrorOfABusyPort(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = busy.Close() }()
+	withAPI, withGossip := embedded(t, twoUploads), embedded(t, twoUploads)
+	withAPI.ServeAPI, withAPI.HTTP = true, busy.Addr().String()
+	withGossip.Gossip = busy.Addr().String()
+	for _, c := range []config.Config{withAPI, withGossip} {
+		n, err := New(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "in use") {
+			t.Errorf("gossip %q: %v", c.Gossip, err)
+		}
+	}
+}
+
+func TestServeAPIOpensOnePortAndLeavesSystemdAlone(t *testing.T) {
+	systemd := fixture.NotifySocket(t)
+	var at config.Addresses
+	c := embedded(t, twoUploads)
+	c.ServeAPI, c.HTTP, c.Started = true, "127.0.0.1:0", func(a config.Addresses) { at = a }
+	n, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	stopped, err := n.Start(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.Get("http://" + at.HTTP + "/healthz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	if resp.StatusCode != http.StatusOK || at != (config.Addresses{HTTP: at.HTTP}) {
+		t.Errorf("status %d at %+v", resp.StatusCode, at)
+	}
+	stop()
+	if err := <-stopped; err != nil {
+		t.Error(err)
+	}
+	_ = systemd.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+	if _, err := systemd.Read(make([]byte, 64)); err == nil {
+		t.Error("the node has notified systemd")
 	}
 }

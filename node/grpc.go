@@ -55,6 +55,9 @@ const (
 // listenGRPC binds the door. It returns nil if that cannot be and need not.
 func (s *server) listenGRPC() (*grpcDoor, error) {
 	cfg := &s.node.cfg
+	if cfg.NoListen {
+		return nil, nil
+	}
 	l, err := s.bind(cfg.GRPC, listen.GRPC, "address with --grpc")
 	switch {
 	case err != nil && grpcDispensable(cfg, err):

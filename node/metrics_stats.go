@@ -11,8 +11,14 @@ import (
 // other, and so that a limit or a peer that is gone leaves no series behind.
 type statsCollector struct{ node *Node }
 
+// statsDescs holds every result of desc.
+var statsDescs []*prometheus.Desc
+
+// desc declares a metric of statsCollector. Call it only to initialize a package variable.
 func desc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("openclaw_"+name, help, labels, nil)
+	d := prometheus.NewDesc("openclaw_"+name, help, labels, nil)
+	statsDescs = append(statsDescs, d)
+	return d
 }
 
 var (
@@ -56,8 +62,15 @@ var (
 	descRepaired = desc("replication_repairs_total", "Differences between nodes that anti-entropy found and repaired.")
 )
 
-// Describe sends nothing: the series depend on the limits in force, which a reload changes.
-func (statsCollector) Describe(chan<- *prometheus.Desc) {}
+// Describe sends all descriptors. A pedantic registry fails the whole scrape if Node.Metrics collects a metric that it has not described.
+func (c statsCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range statsDescs {
+		out <- d
+	}
+	describe := func(d *prometheus.Desc, _ float64, _ ...string) { out <- d }
+	c.node.Ratings.Collect(describe, describe) // these two always collect all their metrics
+	c.node.Reservations.Collect(describe, describe)
+}
 
 func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	s := c.node.Stats()

@@ -37,7 +37,7 @@ func (k *keeper) awaitLast(done <-chan error) error {
 				return fmt.Errorf("%s: %s, with no progress for %v", incomplete, k.lastSoFar(s.Finishing), lastIdle)
 			}
 			k.n.log.Info("writing the final snapshot: " + k.lastSoFar(s.Finishing))
-			notifyStillStopping()
+			k.n.notifyStillStopping()
 		}
 	}
 }

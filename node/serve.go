@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/node/access"
@@ -83,7 +84,8 @@ func (s *server) shown() api.Stats {
 }
 
 // serve binds the HTTP, gRPC and metrics listeners, writes addresses.json, watches the file, and
-// returns when ctx is done and all of that has stopped, or when a listener failed.
+// returns when ctx is done and all of that has stopped, or when a listener failed. An embedded node with ServeAPI leaves
+// metrics, gRPC, signals and systemd to its program.
 //
 //	goroutine        owns                  leaves
 //	api, metrics     a listener each       on Shutdown, each within stopTimeout, one after the other
@@ -95,7 +97,7 @@ func (s *server) shown() api.Stats {
 //	watch            the file, SIGHUP      with ctx
 //	watchdog         systemd's timer       with ctx; absent without systemd
 func (n *Node) serve(ctx context.Context) error {
-	if n.cfg.NoListen {
+	if n.cfg.NoListen && !n.cfg.ServeAPI {
 		return n.follow(ctx)
 	}
 	s, err := newServer(n)
@@ -124,6 +126,16 @@ func (s *server) bind(address string, share listen.Share, help string) (net.List
 	return l, nil
 }
 
+// bindMetrics listens on the metrics port. For an embedded node, it returns nil.
+func (s *server) bindMetrics() (net.Listener, error) {
+	cfg := &s.node.cfg
+	if cfg.NoListen {
+		return nil, nil
+	}
+	host, _, _ := net.SplitHostPort(cfg.HTTP) // it has been bound, so it is HOST:PORT
+	return s.bind(net.JoinHostPort(host, strconv.Itoa(cfg.MetricsPort)), listen.Metrics, "port with --metrics-port (0: any free one)")
+}
+
 // bindSocket listens on the API's Unix socket. Without one, it returns nil.
 func (s *server) bindSocket() (l net.Listener, err error) {
 	if cfg := &s.node.cfg; cfg.HTTPSocket != "" {
@@ -142,8 +154,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(cfg.HTTP) // it has been bound, so it is HOST:PORT
-	metrics, err := s.bind(net.JoinHostPort(host, strconv.Itoa(cfg.MetricsPort)), listen.Metrics, "port with --metrics-port (0: any free one)")
+	metrics, err := s.bindMetrics()
 	if err != nil {
 		return err
 	}
@@ -155,7 +166,10 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	bound := config.Addresses{HTTP: api.Addr().String(), Metrics: metrics.Addr().String(), Gossip: s.node.gossipAddr()}
+	bound := config.Addresses{HTTP: api.Addr().String(), Gossip: s.node.gossipAddr()}
+	if metrics != nil {
+		bound.Metrics = metrics.Addr().String()
+	}
 	if grpc != nil {
 		bound.GRPC = grpc.listener.Addr().String()
 	}
@@ -180,7 +194,10 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { grpc.watch(ctx); return nil })
 	}
 	servers := []*http.Server{s.httpServer(s), s.httpServer(s.metrics.handler())}
-	listeners := map[net.Listener]*http.Server{s.fastPath(api, s.certs): servers[0], s.certs.listener(metrics): servers[1]}
+	listeners := map[net.Listener]*http.Server{s.fastPath(api, s.certs): servers[0]}
+	if metrics != nil {
+		listeners[s.certs.listener(metrics)] = servers[1]
+	}
 	if socket != nil {
 		listeners[s.fastPath(socket, nil)] = servers[0]
 	}
@@ -194,7 +211,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	}
 	g.Go(func() error {
 		<-ctx.Done()
-		notifyStopping()
+		s.node.notifySystemd(daemon.SdNotifyStopping)
 		forget()
 		for _, srv := range servers {
 			shutdown(srv)
@@ -209,8 +226,8 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	if cfg.Started != nil {
 		cfg.Started(bound)
 	}
-	notifyReady()
-	g.Go(func() error { return watchdog(ctx, func() { s.node.Ready() }) })
+	s.node.notifySystemd(daemon.SdNotifyReady)
+	g.Go(func() error { return s.node.watchdog(ctx) })
 	return nil
 }
 

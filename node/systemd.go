@@ -11,17 +11,21 @@ import (
 // systemd's Type=notify. Without a NOTIFY_SOCKET all of this does nothing; its errors are
 // systemd's to notice.
 
-func notifyReady()    { daemon.SdNotify(false, daemon.SdNotifyReady) }
-func notifyStopping() { daemon.SdNotify(false, daemon.SdNotifyStopping) }
+// notifySystemd sends a state, unless the node only adds its API to another program, whose unit it is.
+func (n *Node) notifySystemd(state string) {
+	if !n.cfg.NoListen || !n.cfg.ServeAPI {
+		_, _ = daemon.SdNotify(false, state)
+	}
+}
 
 // notifyStillStopping asks for half a minute more: systemd kills only a stop that is silent for longer.
-func notifyStillStopping() {
-	daemon.SdNotify(false, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n%s", (30*time.Second).Microseconds(), daemon.SdNotifyWatchdog))
+func (n *Node) notifyStillStopping() {
+	n.notifySystemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n%s", (30 * time.Second).Microseconds(), daemon.SdNotifyWatchdog))
 }
 
 // watchdog tells systemd that the node lives, twice as often as it asks, each time after
-// probe has returned: a probe that hangs on a lock gets the process restarted.
-func watchdog(ctx context.Context, probe func()) error {
+// Ready has returned: a call that hangs on a lock gets the process restarted.
+func (n *Node) watchdog(ctx context.Context) error {
 	interval, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || interval == 0 {
 		return nil
@@ -33,8 +37,8 @@ func watchdog(ctx context.Context, probe func()) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			probe()
-			daemon.SdNotify(false, daemon.SdNotifyWatchdog)
+			n.Ready()
+			n.notifySystemd(daemon.SdNotifyWatchdog)
 		}
 	}
 }

@@ -106,6 +106,7 @@ type Config struct {
 	Stores    *Stores      // tests: in the place of those that Persist names
 	KVClient  *http.Client // tests: calls KV, in the place of sockets
 	NoListen  bool         // no listeners but gossip's, and no signals: see Embedded
+	ServeAPI  bool         // with NoListen: the API and the status page are served at HTTP all the same
 
 	// WallAhead is for testnets: how far this node's wall clock is ahead of the machine's.
 	// Everything that peers, stores and the next start are told of the time goes by it.
@@ -134,6 +135,7 @@ func Default() Config {
 //	Gossip     HOST:PORT for other nodes, with Join and a Node that no other one has; "": it is alone
 //	NoVote     for a short-lived process in a cluster of permanent nodes
 //	DataDir    for counts that survive a restart; other nodes remember them, too
+//	ServeAPI   for the HTTP API, the status page and the command line, at the address HTTP
 //	Logger     nil: slog.Default()
 //
 // A change of File still takes effect.

@@ -29,9 +29,11 @@ type Decision struct {
 
 // Apply adds the rate limit headers to a response, and returns Allowed. If that is false, it has written the whole response.
 func (d *Decision) Apply(w http.ResponseWriter) bool {
-	earlier := earlierFields(w.Header())
-	maps.Copy(w.Header(), d.header)
-	mergeFields(w.Header(), earlier)
+	if d.header != nil {
+		earlier := earlierFields(w.Header())
+		maps.Copy(w.Header(), d.header)
+		mergeFields(w.Header(), earlier)
+	}
 	if !d.Allowed {
 		d.guard.reject(w, d.request, d.Problem)
 	}
@@ -74,6 +76,16 @@ func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
 		d.Headers[strings.ToLower(name)] = strings.Join(values, ", ")
 	}
 	return &d
+}
+
+// admit is like decideRequest, but adds the rate limit headers to the response's header.
+func (g *Guard) admit(r *http.Request, header http.Header, take guarded.Take) Decision {
+	if err := g.Check(); err != nil {
+		return g.invalid(err)
+	}
+	d := g.decide(r, header, take)
+	d.guard, d.request = g, r
+	return d
 }
 
 // withCanonicalHeader returns r, or a copy of it with canonical header names. A request that net/http has not parsed, such as one built from gRPC

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -68,6 +67,7 @@ func (take RefundableTake) outcome(r *http.Request, answer http.Header, key stri
 func init() {
 	guarded.Handler = func(g any, next http.Handler, take guarded.Take) http.Handler { return g.(*Guard).handler(next, take) }
 	guarded.Decide = func(g any, r *http.Request, take guarded.Take) any { return g.(*Guard).decideRequest(r, take) }
+	guarded.Admit = (*Guard).admit
 }
 
 func (g *Guard) handler(next http.Handler, take guarded.Take) http.Handler {
@@ -164,7 +164,10 @@ func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	if key == "" {
 		return "", nil
 	}
-	return string(api.AppendKey(nil, key)), nil
+	if escaped := api.AppendKey(make([]byte, 0, keyRoom), key); string(escaped) != key {
+		return string(escaped), nil
+	}
+	return key, nil
 }
 
 // complain logs a failed rate limit check, at most every ten seconds. fate says whether requests are admitted or refused as a result.
@@ -184,18 +187,17 @@ func isDue(said *atomic.Int64) bool {
 // addressKey returns the default key: the client's IPv4 address, or the /64 prefix of its IPv6 address.
 func (g *Guard) addressKey(r *http.Request) string {
 	client := forwarded.Client(r, g.TrustedProxies)
-	if replaced, _ := api.ParseAddr(r.RemoteAddr); g.TrustedProxies == nil && client.IsValid() && client == replaced && !hasPort(r.RemoteAddr) {
-		return r.RemoteAddr // set by other middleware; a limit that is keyed by address applies its own ipv6_prefix
-	}
-	if ok := client.IsValid(); !ok {
-		if client, ok = forwarded.Peer(r); !ok {
+	if !client.IsValid() {
+		peer, ok := forwarded.Peer(r)
+		if !ok {
 			return r.RemoteAddr
 		}
+		client = peer
+	} else if g.TrustedProxies == nil && client == forwarded.Replaced(r) {
+		return r.RemoteAddr // set by other middleware; a limit that is keyed by address applies its own ipv6_prefix
 	}
-	return string(api.AppendNet(nil, client, api.Subscriber))
+	return string(api.AppendNet(make([]byte, 0, keyRoom), client, api.Subscriber))
 }
 
-func hasPort(address string) bool {
-	_, err := netip.ParseAddrPort(address)
-	return err == nil
-}
+// keyRoom is the size of the stack buffers in which keys are built. It holds any address.
+const keyRoom = 64

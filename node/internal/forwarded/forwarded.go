@@ -81,17 +81,25 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 // Client returns the client's address if the application has determined it: by passing its trusted proxies, or through earlier middleware that called
 // WithClient or replaced RemoteAddr with an address without a port. Otherwise it returns the zero Addr.
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
-	peer, ok := Peer(r)
-	if ok && trusted != nil {
-		return Walk(peer, r.Header["X-Forwarded-For"], trusted)
+	if trusted != nil {
+		if peer, ok := Peer(r); ok {
+			return Walk(peer, r.Header["X-Forwarded-For"], trusted)
+		}
 	}
 	if earlier, found := r.Context().Value(clientKey{}).(netip.Addr); found {
 		return earlier
 	}
-	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil {
-		if replaced, ok := key.ParseAddr(r.RemoteAddr); ok {
-			return replaced
-		}
+	return Replaced(r)
+}
+
+// Replaced returns the address in RemoteAddr if it has no port, which means that earlier middleware has put it there. Otherwise it returns the
+// zero Addr, without parsing.
+func Replaced(r *http.Request) netip.Addr {
+	if strings.Count(r.RemoteAddr, ":") == 1 || strings.Contains(r.RemoteAddr, "]:") {
+		return netip.Addr{}
+	}
+	if replaced, ok := key.ParseAddr(r.RemoteAddr); ok {
+		return replaced
 	}
 	return netip.Addr{}
 }
@@ -100,7 +108,12 @@ type clientKey struct{}
 
 // WithClient returns a copy of r that stores the client's address in its context, so that later middleware needs no proxy settings of its own.
 func WithClient(r *http.Request, trusted []netip.Prefix) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), clientKey{}, Client(r, trusted)))
+	return WithAddress(r, Client(r, trusted))
+}
+
+// WithAddress is like WithClient, for an address that the application has determined.
+func WithAddress(r *http.Request, client netip.Addr) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), clientKey{}, client.Unmap().WithZone("")))
 }
 
 // FromProxy reports whether a request seems to come from a proxy of the application's own: a local or private peer that sends X-Forwarded-For.

@@ -18,4 +18,5 @@ type Outcome struct {
 var (
 	Handler func(guard any, next http.Handler, take Take) http.Handler
 	Decide  func(guard any, r *http.Request, take Take) (decision any)
+	Admit   any // func(*middleware.Guard, *http.Request, http.Header, Take) middleware.Decision; a result of type any would be allocated
 )
