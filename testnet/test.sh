@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Runs everything that has to pass before a change is merged. .github/CONTRIBUTING.md says how long that takes.
 #
-#   bash testnet/test.sh [packages|processes|simulator|race|lint]
+#   bash testnet/test.sh [packages|processes|simulator|race|lint|caddy]
 #
 # With a stage, it runs only that one. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
 # A test that lacks a tool, or root for its network namespaces, is skipped and listed at the end. With TESTNET_NO_SKIPS=1, that is a failure.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-stages='packages|processes|simulator|race|lint'
+stages='packages|processes|simulator|race|lint|caddy'
 stage=${1:-all}
 known="^(all|$stages)\$"
 if (($# > 1)) || ! [[ $stage =~ $known ]]; then
@@ -81,6 +81,12 @@ chart_and_linters() {
 	return $failed
 }
 
+# The Caddy module is a Go module of its own. Compiling Caddy keeps two cores busy for minutes, so no test with a timeout may run beside it.
+# The hosted workflow vets it, which analyzes all of Caddy again.
+test_caddy() {
+	(cd cmd/caddy && run caddy ./...) || status=1
+}
+
 test_packages() {
 	local packages
 	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
@@ -126,6 +132,9 @@ test_all() {
 	step race
 	test_races
 
+	step caddy
+	test_caddy
+
 	step simulator
 	await simulator
 	await simulator_race
@@ -149,6 +158,7 @@ packages) test_packages ;;
 processes) test_processes ;;
 simulator) simulator || status=1 ;;
 lint) chart_and_linters || status=1 ;;
+caddy) test_caddy ;;
 race)
 	test_races
 	simulator_race || status=1

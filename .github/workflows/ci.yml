@@ -26,7 +26,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [packages, processes, simulator, race, lint]
+        stage: [packages, processes, simulator, race, lint, caddy]
     # The test script installs Debian 12's packages as root. Its partition and image tests create network namespaces and containers.
     container:
       image: golang:1.26-bookworm
@@ -62,4 +62,4 @@ jobs:
         env:
           GOOS: darwin
           GOARCH: arm64
-        run: for module in . testnet/chart testnet/envoy testnet/recipes; do go -C "$module" vet ./...; done
+        run: for module in . cmd/caddy testnet/chart testnet/envoy testnet/recipes; do go -C "$module" vet ./...; done
