@@ -16,7 +16,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// BenchmarkProxiedRequest compares the CPU time of a proxied request, in interleaved rounds. Each iteration is one round: use -benchtime 10x.
+// BenchmarkProxiedRequest compares the CPU time of a proxied request, in interleaved rounds. Each iteration is one round: use -benchtime 21x.
 func BenchmarkProxiedRequest(b *testing.B) {
 	const limits = "version: 1\nlimits: [{name: per-ip, key: ip, capacity: 1000, refill_rate: 1/m}]\n"
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
@@ -51,9 +51,9 @@ func BenchmarkProxiedRequest(b *testing.B) {
 	}
 }
 
-// costOfRequest sends requests from 10,000 addresses over 32 connections, and returns the CPU seconds that Caddy and the other processes use for one.
+// costOfRequest sends requests from 2,500 addresses over 32 connections, and returns the CPU seconds that Caddy and the other processes use for one.
 func costOfRequest(c *instance, isLimited bool, others ...int) float64 {
-	const connections, requests = 32, 10_000
+	const connections, requests = 32, 2500
 	transport := &http.Transport{MaxIdleConnsPerHost: connections}
 	defer transport.CloseIdleConnections()
 	pids := append(others, c.pid)

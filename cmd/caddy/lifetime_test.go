@@ -73,13 +73,19 @@ func TestAFailedReloadChangesNothing(t *testing.T) {
 		"http is repeated":                    caddyfile(edge("http $API"), limited),
 		"without a gossip address":            caddyfile(edge("join $GOSSIP"), limited),
 		"restart Caddy":                       caddyfile(edge("region other"), limited),
-		"address already in use":              caddyfile(edge("")+"log {\noutput file $DIR/failed.log\n}", limited) + "http://" + busy + " {\nrespond ok\n}",
 	} {
 		contains(t, c.reload(text).body, want)
 		left--
 		if got := c.get("/").left(); got != left {
 			t.Fatalf("after %q: %d tokens are left, want %d", want, got, left)
 		}
+	}
+	failsLate := caddyfile(edge("")+"log {\noutput file $DIR/failed.log\n}", limited) + "http://" + busy + " {\nrespond ok\n}"
+	for range 8 { // Caddy starts the node's app before the failing one only at times
+		contains(t, c.reload(failsLate).body, "address already in use")
+	}
+	if got := c.get("/").left(); got != left-1 {
+		t.Errorf("%d tokens are left, want %d", got, left-1)
 	}
 	c.write("edge.yaml", strings.Replace(quota, "version: 1", "version: 2", 1))
 	eventually(t, "the node's log in the output of the old config", func() bool { return strings.Contains(c.log.String(), "config: reloaded") })
@@ -182,11 +188,11 @@ func reloadUnderLoad(c *instance, text string) (served, lost int) {
 
 func TestALoneCaddyCanBeOperated(t *testing.T) {
 	t.Parallel()
-	c := newInstance(t, quota).run(caddyfile(edge("node lone"), "metrics /metrics\nopenclaw_limit /api site"))
+	c := newInstance(t, quota).run(caddyfile(edge(""), "metrics /metrics\nopenclaw_limit /api site"))
 	c.expect("/api", nil, 200)
 	contains(t, c.expect("/metrics", nil, 200).body, `openclaw_token_bucket_takes_total{bucket="site",result="allowed"} 1`)
 	contains(t, send(t, http.MethodGet, "http://"+c.api+"/", "", "Accept", "text/html").header.Get("Content-Type"), "text/html")
-	contains(t, c.cli("cluster"), "lone")
+	contains(t, c.cli("bucket", "site", "127.0.0.1"), "999")
 	c.cli("plan", "block", "ip=203.0.113.7", "abuse")
 	c.expect("/api", from("203.0.113.7"), 403)
 }
