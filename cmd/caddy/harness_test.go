@@ -54,7 +54,8 @@ func newInstance(t testing.TB, limits string) *instance {
 		if c.child != nil {
 			c.child.Kill()
 		}
-		if log := c.log.String(); t.Failed() {
+		if t.Failed() {
+			log := c.log.String()
 			t.Logf("the end of Caddy's log:\n%s", log[max(0, len(log)-3000):])
 		}
 	})
