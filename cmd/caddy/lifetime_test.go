@@ -70,6 +70,7 @@ func TestAFailedReloadChangesNothing(t *testing.T) {
 		"wrong argument count":                caddyfile(edge(""), "openclaw_limit site jobs"),
 		"unknown option":                      caddyfile(edge(""), "openclaw_limit site {\nfail_close\n}"),
 		"use openclaw_user_limit":             caddyfile(edge(""), "openclaw_limit site {\nkey {http.auth.user.id}\n}"),
+		"has no placeholder":                  caddyfile(edge(""), "openclaw_limit site {\nkey ip\n}"),
 		"http is repeated":                    caddyfile(edge("http $API"), limited),
 		"without a gossip address":            caddyfile(edge("join $GOSSIP"), limited),
 		"restart Caddy":                       caddyfile(edge("region other"), limited),
@@ -80,6 +81,8 @@ func TestAFailedReloadChangesNothing(t *testing.T) {
 			t.Fatalf("after %q: %d tokens are left, want %d", want, got, left)
 		}
 	}
+	contains(t, c.reload(caddyfile(edge("region other"), limited)).body, "restart Caddy")
+	contains(t, send(t, http.MethodGet, "http://"+c.admin+"/metrics", "").body, "openclaw_token_bucket_takes_total")
 	failsLate := caddyfile(edge("")+"log {\noutput file $DIR/failed.log\n}", limited) + "http://" + busy + " {\nrespond ok\n}"
 	for range 8 { // Caddy starts the node's app before the failing one only at times
 		contains(t, c.reload(failsLate).body, "address already in use")
@@ -114,9 +117,10 @@ func TestALimitThatIsRemovedLaterDoesNotFailOpen(t *testing.T) {
 	c.expect("/closed", nil, 503)
 }
 
-// Caddy starts its apps in random order, so this takes several starts.
+// Caddy starts its apps in random order, so this takes several starts. Until the node has joined, it would deny quotas.
 func TestTheFirstRequestWaitsForTheNode(t *testing.T) {
 	t.Parallel()
+	peer := process.Start(t, process.Options{Node: "ordinary", Config: quota})
 	c := newInstance(t, quota)
 	for used := 1; used <= 4; used++ {
 		first := make(chan response, 1)
@@ -128,7 +132,7 @@ func TestTheFirstRequestWaitsForTheNode(t *testing.T) {
 				}
 			}
 		}()
-		c.run(caddyfile(edge(""), limited))
+		c.run(caddyfile(edge("node caddy\ngossip $GOSSIP\njoin "+peer.Gossip), limited))
 		if r := <-first; r.left() != 1000000-used {
 			t.Fatalf("start %d: status %d, with %d tokens left", used, r.status, r.left())
 		}

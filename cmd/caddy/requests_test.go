@@ -47,6 +47,17 @@ func TestConditionsSeeTheRequestBeforeARewrite(t *testing.T) {
 	c.expect("/login", nil, 200, 429)
 }
 
+func TestARequestCountsOnce(t *testing.T) {
+	t.Parallel()
+	c := newInstance(t, requestLimits)
+	c.write("page.html", `{{httpInclude "/part.html"}}{{httpInclude "/part.html"}}{{httpInclude "/part.html"}}`)
+	c.write("part.html", "part")
+	c.run(caddyfile(edge(""), "openclaw_limit two\nhandle {\nopenclaw_limit two\nroot * $DIR\ntemplates\nfile_server\n}\nhandle_errors {\nopenclaw_limit two\nrespond 404\n}"))
+	c.expect("/page.html", from("203.0.113.1"), 200, 200, 429)
+	c.expect("/missing", from("203.0.113.2"), 404, 404, 429)
+	c.expect("/part.html", append(from("203.0.113.3"), "Caddy-Templates-Include", "1"), 200, 200, 429)
+}
+
 func TestBasicAuth(t *testing.T) {
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)

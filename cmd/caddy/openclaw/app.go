@@ -86,7 +86,10 @@ func (App) CaddyModule() caddy.ModuleInfo {
 // already be serving requests.
 func (a *App) Provision(ctx caddy.Context) error {
 	a.log = ctx.Slogger()
-	if err := a.expand(); err != nil {
+	expandErr := a.expand()
+	a.host = cmp.Or(running.Load(), newHost(a.Settings))
+	// Each config has a new registry. The admin endpoint keeps serving it even if the reload fails, so register before any return.
+	if err := cmp.Or(ctx.GetMetricsRegistry().Register(a.host), expandErr); err != nil {
 		return err
 	}
 	cfg, warnings, err := a.read()
@@ -97,11 +100,10 @@ func (a *App) Provision(ctx caddy.Context) error {
 		return err
 	}
 	a.cfg = cfg
-	a.host = cmp.Or(running.Load(), newHost(a.Settings))
 	if !reflect.DeepEqual(a.Settings, a.host.settings) {
 		return errors.New("a reload cannot change the options of " + appName + "; restart Caddy to apply them")
 	}
-	return ctx.GetMetricsRegistry().Register(a.host) // each config has a new registry
+	return nil
 }
 
 // expand replaces global placeholders, such as {env.NAME} and {system.hostname}.
@@ -154,7 +156,7 @@ func (a *App) checkLimit(name string) error {
 	n := a.host.node.Load()
 	for deadline := time.Now().Add(applyWithin); n != nil && len(n.InForce().Named(name)) == 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("the running node does not have %q yet; raise version in %s, and see the log for why the file was not applied", name, a.Config)
+			return fmt.Errorf("the running node does not have %q; see its log for why %s was not applied: its version may be unchanged, or the cluster may have a newer file", name, a.Config)
 		}
 	}
 	return nil

@@ -2,8 +2,10 @@ package openclaw
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 
 	"github.com/caddyserver/caddy/v2"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
@@ -22,6 +24,7 @@ type Handler struct {
 
 	host *host
 	cfg  middleware.Config
+	mark string // the request variable which says that a handler with this limit and key has decided the request
 }
 
 // CaddyModule implements caddy.Module.
@@ -35,7 +38,11 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 	if err != nil {
 		return err
 	}
+	if h.Key != "" && !strings.Contains(h.Key, "{http.") {
+		return fmt.Errorf("the key %q has no placeholder for the request, so all clients would share one bucket; omit it to use the limit's own key", h.Key)
+	}
 	app := loaded.(*App)
+	h.mark = "openclaw_limit " + h.Limit + " " + h.Key
 	h.host = app.host
 	h.cfg = middleware.Config{Limit: h.Limit, ConfiguredKeys: h.Key == "", OnFailure: middleware.FailOpenOnOutage}
 	if h.FailClosed {
@@ -49,6 +56,10 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 
 // ServeHTTP implements caddyhttp.MiddlewareHandler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler) error {
+	if isInternal(r) || caddyhttp.GetVar(r.Context(), h.mark) != nil {
+		return next.ServeHTTP(w, r)
+	}
+	caddyhttp.SetVar(r.Context(), h.mark, true)
 	n := h.host.await(r.Context())
 	if n == nil {
 		return caddyhttp.Error(http.StatusServiceUnavailable, errors.New("the rate limiter has not started"))
@@ -68,6 +79,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 	}
 	d.Problem.Write(canonicalWriter{w})
 	return nil
+}
+
+// isInternal reports whether r is a template's httpInclude. A client can send the header too, but its request has a connection.
+func isInternal(r *http.Request) bool {
+	return r.Header["Caddy-Templates-Include"] != nil && r.Context().Value(http.LocalAddrContextKey) == nil && r.RequestURI == ""
 }
 
 func replacerOf(r *http.Request) *caddy.Replacer {

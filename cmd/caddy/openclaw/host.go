@@ -17,8 +17,10 @@ import (
 // running is the host whose node runs, or nil.
 var running atomic.Pointer[host]
 
-// restartAfter is the pause before each attempt to replace a node that has stopped.
-const restartAfter = time.Second
+const (
+	restartAfter = time.Second     // the pause before each attempt to replace a node that has stopped
+	readyWithin  = 5 * time.Second // how long the first requests wait for a node to become ready
+)
 
 // host keeps a node running from the first config's Start to the last config's Cleanup. Caddy loads and unloads one config at a time, so only the
 // atomic fields and settled are used concurrently.
@@ -91,8 +93,18 @@ func (h *host) start(ctx context.Context, cfg config.Config) (stopped <-chan err
 	if stopped, err = n.Start(ctx); err != nil {
 		return nil, err
 	}
+	awaitReady(ctx, n)
 	h.node.Store(n)
 	return stopped, nil
+}
+
+// awaitReady gives a node a moment to reach its cluster, because it denies quotas until then. No load balancer does that for it.
+func awaitReady(ctx context.Context, n *node.Node) {
+	for deadline := time.Now().Add(readyWithin); ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if isReady, _ := n.Ready(); isReady {
+			return
+		}
+	}
 }
 
 // supervise replaces a node that stops, as after the cluster has forgotten it. Until then, the stopped node decides from memory, without refilling.
