@@ -70,6 +70,15 @@ python() (
 	exit $failed
 )
 
+# The Caddy module is checked in its own stage, because that analyzes all of Caddy.
+if [[ ${1-} == caddy ]]; then
+	readability=$PWD/testnet/readability.yml
+	cd cmd/caddy
+	check 'golangci-lint of the Caddy module' golangci
+	check 'readability of the Caddy module' golangci --config "$readability"
+	exit $status
+fi
+
 check gofmt formatted
 check 'vet of the chart tests' go -C testnet/chart vet ./...
 check 'vet of the Go recipes' go -C testnet/recipes vet ./...

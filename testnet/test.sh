@@ -82,9 +82,9 @@ chart_and_linters() {
 }
 
 # The Caddy module is a Go module of its own. Compiling Caddy keeps two cores busy for minutes, so no test with a timeout may run beside it.
-# The hosted workflow vets it, which analyzes all of Caddy again.
 test_caddy() {
 	(cd cmd/caddy && run caddy ./...) || status=1
+	bash testnet/lint.sh caddy || status=1
 }
 
 test_packages() {

@@ -34,14 +34,16 @@ func guards(other, d *crdt.Definition) bool {
 	coversWhen := other.When == nil || reflect.DeepEqual(other.When, d.When)
 	coversUnless := other.Unless == nil || reflect.DeepEqual(other.Unless, d.Unless)
 	coversExempt := other.Exempt == nil || slices.Equal(other.Exempt, d.Exempt)
-	return isOrdinary && isAlike && coversWhen && coversUnless && coversExempt
+	covers := coversWhen && coversUnless && coversExempt
+	return isOrdinary && isAlike && covers
 }
 
 // isTighter reports whether the requests that a limit allows can never use up d. It errs towards false.
 func isTighter(tight, d *crdt.Definition) bool {
 	capacity, period := d.Capacity.Tokens(), periodOf(d)
 	if d.Rate == (crdt.Rate{}) {
-		isAligned := d.Sliding == 0 && tight.Sliding == 0 && tight.Zone == d.Zone && (tight.Interval() == d.Interval() || dividesDay(tight, period))
+		areFixed := d.Sliding == 0 && tight.Sliding == 0
+		isAligned := areFixed && tight.Zone == d.Zone && (tight.Interval() == d.Interval() || dividesDay(tight, period))
 		return mostWithin(tight, period, isAligned) < capacity
 	}
 	rate := tight.Rate.PerSecond()

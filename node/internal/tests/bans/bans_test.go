@@ -296,7 +296,7 @@ limits:
 	alone(t, yaml, func(o *harness.Operator) {
 		described := func(route, description string) string {
 			w := send(o, route, "", "", "X-RateLimit-Request", description)
-			return fmt.Sprint(w.Code, " ", w.Header()["X-RateLimit-Needs"], w.Body)
+			return fmt.Sprint(w.Code, " ", map[string][]string(w.Header())["X-RateLimit-Needs"], w.Body)
 		}
 		for _, test := range []struct{ route, description, want string }{
 			{"/v1/take/site/ann", "keys=auto", "428 [header.x-user-id, path]"},
