@@ -118,7 +118,10 @@ func (w *world) throughMiddleware(c call, build func(middleware.Config) func(htt
 		cfg.Size = func(*http.Request) (int64, string) { return c.size() }
 	}
 	passed, rec := false, httptest.NewRecorder()
-	build(cfg)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true })).ServeHTTP(rec, c.incomingRequest())
+	build(cfg)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		passed = true
+		w.WriteHeader(http.StatusOK)
+	})).ServeHTTP(rec, c.incomingRequest())
 	if passed && log.Len() > 0 {
 		return response{outcome: model.Invalid}
 	}
