@@ -17,7 +17,7 @@ func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the releases")
 	}
-	guide := readFile(t, "../../cmd/openclaw-edge/docs/operations/upgrade.md")
+	guide := readFile(t, "../../cmd/openclaw-edge/UPGRADING.md")
 	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*`).FindString(guide)
 	rows := regexp.MustCompile("(?m)^\\| (?:`(\\w+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)
 

@@ -22,7 +22,7 @@ func TestRollbackGuideSaysToRemoveTheWebhook(t *testing.T) {
 			t.Errorf("%s checks a config with %q: %v %s", thirdRelease, webhook, err, out)
 		}
 	}
-	if _, steps, _ := strings.Cut(readFile(t, "../../cmd/openclaw-edge/docs/operations/upgrade.md"), "## Roll back"); !strings.Contains(steps, "`webhook:`") {
+	if _, steps, _ := strings.Cut(readFile(t, "../../cmd/openclaw-edge/UPGRADING.md"), "## Roll back"); !strings.Contains(steps, "`webhook:`") {
 		t.Error("the steps of a rollback do not mention webhook")
 	}
 }
