@@ -28,7 +28,7 @@ type family struct {
 var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_ denials_", ""},
 	{"Reservations", "reservations_ idempotency_", ""},
-	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../guides/strict-limits.md)."},
+	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../concepts.md#strict-limits)."},
 	{"Waiting", "wait", "A duration series appears after the first wait that has its labels."},
 	{"Ratings", "ratings_", ""},
 	{"Customer data", "customer_ data_", ""},
@@ -48,7 +48,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 // labelValues explains the labels that have a fixed set of values, by family and label. TestDrill checks it against running nodes.
 var labelValues = map[string]string{
 	"token_bucket_takes_total result":   "`allowed`; `rejected` (denied); `backup` (allowed by a backup bucket); `overflow` (allowed by a shared overflow bucket); `shadow` (would have been denied, but the limit is in shadow mode)",
-	"denials_total reason":              "`rate_limited`; `blocked`; `exceeds_capacity`; `undecided`; `no_key` (see [the reasons](../operations/denials.md#list-the-denials))",
+	"denials_total reason":              "`rate_limited`; `blocked`; `exceeds_capacity`; `undecided`; `no_key` (see [the reasons](../operations/troubleshooting.md#find-out-who-is-denied))",
 	"token_bucket_evicted_total reason": "`full` (full and idle for its `ttl`); `memory` (evicted early to stay within `max_buckets`)",
 	"reservations_held state":           "`open`; `settled`; `freed` (expired without a settlement); `waiting` (settled on this node before the reservation arrived)",
 	"reservations_fill_ratio bound":     "`node` (all reservations); `key` (unsettled ones of the key that has the most); `waiting` (settlements whose reservation has not arrived)",

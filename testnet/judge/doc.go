@@ -3,7 +3,7 @@
 //	every take, refill clocks, final buckets ───────────▶ Observed ──▶ Of ──▶ Verdict: breaches of the laws, by name
 //	events, what metrics show, what agrees after a heal     └─────▶ Tallies, ShownAfter, Heals: what pages and reports show
 //
-// The laws are the guarantees of the manual (reference/guarantees-and-limitations.md):
+// The laws are the guarantees of the manual (concepts.md):
 //
 //	bounded     no bucket is ever overdrawn beyond (nodes−1)·(capacity + rate·delay), and what cuts and crashes add
 //	authorised  all sides of the network together never refill more than the time that passed

@@ -18,7 +18,7 @@ type Action struct {
 	level         slog.Level
 }
 
-// The actions. The manual lists them in operations/audit-log.md.
+// The actions. The manual lists them in reference/formats.md.
 var (
 	TopUp    = Action{"topup", "top-up granted", slog.LevelInfo}
 	Revoke   = Action{"revoke", "top-up revoked", slog.LevelInfo}

@@ -39,9 +39,9 @@ const (
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
 )
 
-// Citations has the ID under which the documents describe each limitation. An ID with L is inherent, and is in
-// reference/guarantees-and-limitations.md. One with D is a defect, and is in reference/known-defects.md
-// or under "Limits" in a DESIGN.md: fixing it removes the tolerance.
+// Citations has the ID under which the documents describe each limitation. It is in the manual's caveats.md or
+// reference/http-api.md, or under "Limits" in a DESIGN.md. An ID with L is inherent. One with D is a defect:
+// fixing it removes the tolerance.
 var Citations = map[Limitation]string{
 	RefillTicks:        "L5",
 	WholeSeconds:       "L6",

@@ -107,21 +107,19 @@ func TestTolerancesCiteTheManual(t *testing.T) {
 		}
 		return string(text)
 	}
-	limitations := read("cmd/openclaw-edge/docs/reference/guarantees-and-limitations.md")
-	defects := read("cmd/openclaw-edge/docs/reference/known-defects.md")
-	// The rare defects are in the sections that the page links to.
-	for _, link := range regexp.MustCompile(`\(\.\./\.\./\.\./\.\./([\w/]+/DESIGN\.md)#limits\)`).FindAllStringSubmatch(defects, -1) {
+	caveats := read("cmd/openclaw-edge/docs/caveats.md")
+	entries := caveats + read("cmd/openclaw-edge/docs/reference/http-api.md")
+	// The rare cases are in the sections that the caveats link to.
+	for _, link := range regexp.MustCompile(`\(\.\./\.\./\.\./([\w/]+/DESIGN\.md)#limits\)`).FindAllStringSubmatch(caveats, -1) {
 		_, section, _ := strings.Cut(read(link[1]), "\n## Limits\n")
 		section, _, _ = strings.Cut(section, "\n## ")
-		defects += section
+		entries += section
 	}
 	for name, id := range model.Citations {
-		where, text, entry := "guarantees-and-limitations.md", limitations, "- **"+id+". "
-		if strings.HasPrefix(id, "D") {
-			where, text, entry = "known-defects.md and the sections that it links to", defects, "| "+id+" |"
-		}
-		if n := strings.Count(text, "\n"+entry); n != 1 {
-			t.Errorf("%d entries with the ID %s in %s; if that is fixed, remove the tolerance %s", n, id, where, name)
+		items := strings.Count(entries, "\n- **"+id+". ")
+		rows := strings.Count(entries, "\n| "+id+" |")
+		if n := items + rows; n != 1 {
+			t.Errorf("%d entries with the ID %s in http-api.md, caveats.md and the sections that it links to; if that is fixed, remove the tolerance %s", n, id, name)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (u *rule) wronglyDenied() float64 {
 	return float64(u.lawful.denied) / float64(u.lawful.denied+u.lawful.total)
 }
 
-// With -v, this test prints the table in performance.md.
+// With -v, this test prints the table in testnet/speed/README.md.
 func TestABurstyTraceAgainstAnExactLog(t *testing.T) {
 	harness.Story(t, 1, traceLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		t := nodes[0].T
