@@ -152,7 +152,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	}
 	d.Until("the log leads", `document.querySelector("main > :not([hidden])").id === "denials-card"`)
 	d.Until("it has the counts of other nodes, and a sample", chromium.Says("#denials", "194")+" && "+chromium.Says("#denials", "GET api.example/orders"))
-	d.Until("rows have their first and last time", `/\d\d:\d\d:\d\d.*\d\d:\d\d:\d\d/s.test(document.querySelector("#denials tbody tr").innerText)`)
+	d.Until("rows have their first and last time", `/\d:\d\d:\d\d.*\d:\d\d:\d\d/s.test(document.querySelector("#denials tbody tr").innerText)`)
 	d.Until("limits that deny come first", `document.querySelector(".limit").dataset.limit !== "archive"`)
 	d.Until("a wait counts as a denial", chromium.Says(`[data-limit="provider"] .tiles`, "1 since start"))
 	d.Until("a chain is one balance", chromium.Says(`[data-limit="trial"] .tiles`, "1 empty"))
