@@ -51,7 +51,7 @@ tests:
       - {series: 'openclaw_jwt_tokens_total{job="edge",instance="n4",result="valid"}', values: '0x120'}
       - {series: 'openclaw_jwt_foreign_tokens_total{job="edge",instance="n4"}', values: '0x24 1x95'}
     alert_rule_test:
-      - {eval_time: 10m35s, alertname: OpenClawJWTMismatch}
+      - {eval_time: 10m20s, alertname: OpenClawJWTMismatch}
       - eval_time: 10m50s
         alertname: OpenClawJWTMismatch
         exp_alerts:

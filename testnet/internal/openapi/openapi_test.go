@@ -30,6 +30,7 @@ limits:
   - {name: pool, key: org, capacity: 1, in_flight: true}
   - {name: sized, capacity: 100, refill_rate: 100, sized_by: caller}
   - {name: by-ip, key: ip, capacity: 100, refill_rate: 1, exempt: [10.0.0.0/8], shadow: true}
+  - {name: missing, key: org, capacity: 5, window: day, count_when: {status: 404}}
   - {name: login, capacity: 1, refill_rate: 1/7d, lockout: 30m}
   - {name: metered, capacity: unlimited, window: second}
 groups: {api: [burst, daily], llm: [daily, pool]}
@@ -67,6 +68,8 @@ var exchanges = []struct {
 	{"POST /v1/refund/burst/c?cost=1", "", 204},
 	{"POST /v1/refund/api?org=c&tokens=1", "", 204},
 	{"POST /v1/credit/api?org=c&tokens=1", "", 200},
+	{"POST /v1/observe/missing/c?status=404", "", 200},
+	{"POST /v1/observe/missing", `{"responses":[{"status":404,"request":"header.x-org=c"}]}`, 200},
 	{"POST /v1/take/login/c", "", 200},
 	{"POST /v1/take/login/c", "", 429},
 	{"GET /v1/buckets/login/c", "", 200},
