@@ -274,8 +274,8 @@ func (d *drill) metricsExist() {
 		"openclaw_redis_requests_total":       true,                                                            // only with --redis
 		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
 	for name := range declaredFamilies(d.t) {
-		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_")
-		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit or jwt, or after a wait
+		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_") || name == "openclaw_token_bucket_counted_total"
+		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit, jwt or count_when, or after a wait
 			for _, suffix := range []string{"", "_count", "_sum", "_bucket"} {
 				exported[name+suffix] = true
 			}
