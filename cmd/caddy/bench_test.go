@@ -56,7 +56,7 @@ func costOfRequest(c *instance, isLimited bool, others ...int) float64 {
 	const connections, requests = 32, 2500
 	transport := &http.Transport{MaxIdleConnsPerHost: connections}
 	defer transport.CloseIdleConnections()
-	pids := append(others, c.pid)
+	pids := append([]int{c.pid}, others...)
 	before := cpuSeconds(c.t, pids)
 	var clients sync.WaitGroup
 	for first := range connections {
