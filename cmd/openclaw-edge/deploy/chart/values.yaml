@@ -41,7 +41,7 @@ checks:
   majority: true # refuse a change of replicas that would lose the majority of config.gossip.voters
 
 resources:
-  requests: {cpu: 100m, memory: 256Mi} # enough for 400,000 buckets; request 550 MB per million
+  requests: {cpu: 100m, memory: 256Mi} # enough for 450,000 buckets; request 550 MB per million
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:
