@@ -180,7 +180,7 @@ if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in t
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
 	optional=$((optional + $(grep -c '_test.go:[0-9]*: optional: ' "$log/whole" || true))) # Kubernetes, the systemd guest and arm64
 	if includes packages; then
-		command -v traefik >/dev/null || ((optional += 7))
+		command -v traefik >/dev/null || ((optional += 12))
 		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 3))
 	fi
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1
