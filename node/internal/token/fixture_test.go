@@ -24,6 +24,7 @@ type fixture struct {
 	issuer *issuer.Server
 	key    issuer.Key // the key that the issuer publishes initially
 	file   string
+	mu     sync.Mutex                // guards others
 	others map[string]*issuer.Server // by URL
 	log    program.Output
 	stop   func()
@@ -47,7 +48,10 @@ func withIssuer(t *testing.T, test func(f *fixture)) {
 // RoundTrip sends a request to the server of its URL, or else to the issuer.
 func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	cmp.Or(f.others[r.URL.String()], f.issuer).ServeHTTP(w, r)
+	f.mu.Lock()
+	server := cmp.Or(f.others[r.URL.String()], f.issuer)
+	f.mu.Unlock()
+	server.ServeHTTP(w, r)
 	return w.Result(), r.Context().Err()
 }
 
@@ -84,6 +88,8 @@ func (f *fixture) expect(what, token string, want Result) {
 
 // serve makes a URL respond with body, or with 503 if it is nil.
 func (f *fixture) serve(url string, body []byte) *issuer.Server {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.others[url] == nil {
 		f.others[url] = new(issuer.Server)
 	}
