@@ -148,14 +148,17 @@ func TestTheDeathOfNonVotersChangesNothing(t *testing.T) {
 func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		first, dead, added := f.Machines[0], f.Machines[2], f.Add("r")
-		for i := range 8 {
+		const keys = 500 // some are in every shard, and the rounds leave time to sweep all shards
+		for i := range 10 {
 			app := f.startNonVoters(1)[0]
 			switch i {
 			case 1:
 				f.kill(dead)
 				f.start(added)
 			case 2:
-				f.mustTake(first, "brief", "ann", 1, true)
+				for k := range keys {
+					f.mustTake(first, "brief", fmt.Sprint("user-", k), 1, true)
+				}
 			}
 			f.sleep(4 * time.Second)
 			f.kill(app)
@@ -164,8 +167,8 @@ func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 			f.t.Errorf("the voters are %v", got)
 		}
 		for _, l := range first.Node.Stats().Limits {
-			if l.Name == "brief" && l.EvictedFull != 1 {
-				f.t.Errorf("%d buckets were evicted, want 1", l.EvictedFull)
+			if l.Name == "brief" && l.EvictedFull != keys {
+				f.t.Errorf("%d buckets were evicted, want %d", l.EvictedFull, keys)
 			}
 		}
 	})
