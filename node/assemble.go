@@ -16,15 +16,15 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/accountlog"
-	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/denials"
-	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/internal/history"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/strict"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/strict/accountlog"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/rating"
@@ -120,7 +120,7 @@ func newNode(cfg config.Config) *Node {
 	n.level.Store(int64(cfg.CompatibilityLevel))
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
-	n.tokens = token.New(n.log)
+	n.tokens = jwt.New(n.log)
 	n.tokens.Configure(cfg.JWT)
 	n.program = &audit.Caller{Log: n.audit, Via: "go", Credential: "none"}
 	n.disk.wake = make(chan struct{}, 1)

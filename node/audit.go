@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 )
 

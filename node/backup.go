@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/accountlog"
-	"github.com/openclaw/edge/node/internal/backup"
+	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 )

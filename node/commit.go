@@ -9,7 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
 	"github.com/openclaw/edge/persist/datafile"
 )

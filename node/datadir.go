@@ -14,7 +14,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/persist/datafile"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/openclaw/edge/node/internal/denials"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 func (n *Node) newDenials() *denials.Service {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // evictsSince is the gossip version from which a member that was removed automatically keeps its data.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
 // forgotten moves this node's saved state aside after the cluster has removed the node, so that its next start joins as a new node.

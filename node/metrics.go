@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/memory"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/listen"
 )

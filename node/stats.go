@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/refill"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // Config holds the dependencies of an Agreement. It must not change after the first use.

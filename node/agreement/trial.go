@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // quietReviews is how many reviews, which happen once per reviewEvery, a node with a file on trial waits for reachable peers to send their limits. The

@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 func TestBarePlansWaitForCustomersThatArriveAfterAPeersLimits(t *testing.T) {

@@ -3,7 +3,7 @@ package api
 import (
 	"net/netip"
 
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // A place is a part of a limit's key setting, such as header=Authorization,hash, query=user,lower or ip=48. These functions parse it on every

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/param"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/param"
 )
 
 // A take may describe the HTTP request that it is for, so that the node can evaluate conditions and find keys. The client sends only the

@@ -5,7 +5,7 @@ package api
 import (
 	"net/netip"
 
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // MaxKey is how many bytes the key of a bucket has at most.

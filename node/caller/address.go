@@ -3,7 +3,7 @@ package caller
 import (
 	"net/netip"
 
-	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 )
 
 // Proxies lists the networks of the proxies that are trusted to report the client's address in X-Forwarded-For.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/match"
 )
 
 // A browser sends a cookie several times if it was set for several domains or paths. Applications differ in which value they read, so the request is

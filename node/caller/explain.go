@@ -12,9 +12,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/match"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -42,7 +42,7 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 	}
 	var all []Explanation
 	var names []string
-	tokens := token.New(slog.New(slog.DiscardHandler))
+	tokens := jwt.New(slog.New(slog.DiscardHandler))
 	tokens.Configure(cfg.JWT)
 	r = new(*r)
 	subject := match.Request{Attributes: Subject(r, cfg.TrustedProxies, tokens)}
@@ -94,7 +94,7 @@ func explainCount(rule *match.Rule, c *crdt.CountWhen, subject *match.Request) s
 // explainToken describes the result of verifying the request's JWT. If a missing signing key may be the cause of a failure, it fetches the issuer's
 // keys and verifies the token again.
 func (r *Request) explainToken() string {
-	if result := r.token().Result; result != token.UnknownKey && result != token.BadSignature {
+	if result := r.token().Result; result != jwt.UnknownKey && result != jwt.BadSignature {
 		return r.token().String()
 	}
 	problems := r.tokens.Refresh(context.Background())

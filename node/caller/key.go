@@ -10,8 +10,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // Spec is a limit's key setting: where a request carries each part of the key.

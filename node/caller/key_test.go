@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/nodetest"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/jwt"
 )
 
 // Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
@@ -22,8 +22,8 @@ type Request struct {
 
 	// State for evaluating conditions and claims. Subject initializes it.
 	trusted    Proxies
-	tokens     *token.Verifier
-	verified   token.Token
+	tokens     *jwt.Verifier
+	verified   jwt.Token
 	isVerified bool
 }
 

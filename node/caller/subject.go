@@ -4,16 +4,16 @@ import (
 	"net/netip"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/match"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/match"
 )
 
-// Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *token.Verifier, or nil. Subject is
+// Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *jwt.Verifier, or nil. Subject is
 // for use within this module.
 func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
 	r.trusted, r.isVerified = trusted, false
-	r.tokens, _ = tokens.(*token.Verifier)
+	r.tokens, _ = tokens.(*jwt.Verifier)
 	return subject{r}
 }
 
@@ -40,20 +40,20 @@ func (s subject) Claim(name string) (values []string, known bool) {
 }
 
 // RepeatsToken implements match.Claims.
-func (s subject) RepeatsToken() bool { return s.token().Result == token.Repeated }
+func (s subject) RepeatsToken() bool { return s.token().Result == jwt.Repeated }
 
 // token returns the request's JWT. The result is cached, so the token is verified once even if several limits read it.
-func (r *Request) token() token.Token {
+func (r *Request) token() jwt.Token {
 	if r.isVerified {
 		return r.verified
 	}
-	r.isVerified, r.verified = true, token.Token{}
+	r.isVerified, r.verified = true, jwt.Token{}
 	carrier, ok := r.tokens.Carrier()
 	var room [2]string
 	var values []string
 	switch {
 	case !ok:
-		r.verified.Result = token.Absent
+		r.verified.Result = jwt.Absent
 	case carrier.Header == "Authorization" && r.withToken:
 		values, ok = r.Header(forwarded.ClientAuthorization)
 	case carrier.Header == forwarded.ClientAuthorization && !r.withToken:
@@ -63,7 +63,7 @@ func (r *Request) token() token.Token {
 		}
 		values, ok = r.Header(carrier.Header)
 		hasCopy := len(values) > 0 && values[0] != ""
-		if !hasCopy || r.verified.Result == token.Valid || r.verified.Result == token.Repeated {
+		if !hasCopy || r.verified.Result == jwt.Valid || r.verified.Result == jwt.Repeated {
 			return r.verified
 		}
 	case carrier.Header != "":
@@ -92,7 +92,7 @@ func (r *Request) claim(name string) (string, error) {
 	switch _, hasSection := r.tokens.Carrier(); {
 	case !hasSection:
 		return "", api.Refuse("the limit is keyed by the claim %s, but this node has no jwt section", name)
-	case t.Result == token.Valid:
+	case t.Result == jwt.Valid:
 		return "", api.Refuse("the limit is keyed by the claim %s, which is missing from the token, or is not a single value", name)
 	}
 	return "", api.Refuse("the limit is keyed by the claim %s, but %v", name, t.Result)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 )
 
 // Fake stands in for the nodes in an application's tests. Set it as Config.Transport, and no connection is made. It counts nothing: it allows every

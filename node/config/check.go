@@ -11,8 +11,8 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.

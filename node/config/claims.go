@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // checkClaims checks the limits that use claims. cfg is nil without a jwt section.

@@ -29,7 +29,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // Config is everything that flags, environment and file say about a node. Start from

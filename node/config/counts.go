@@ -12,8 +12,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // This file reads the limit settings counts, in_flight, sized_by, exempt and warn_at.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 const listOrphans = "List them with `openclaw-edge plan list --orphaned`"

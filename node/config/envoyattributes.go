@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // envoyHeaders reads the optional headers of a rule.

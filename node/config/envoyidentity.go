@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // envoyIdentity warns about limits whose claims or address conditions need an entry that the rule does not declare.

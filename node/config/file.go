@@ -14,7 +14,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 const maxFile = 1 << 20 // a thousand limits have some 200 kB

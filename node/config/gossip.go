@@ -13,7 +13,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // What a file says of gossip, and who may reach it.

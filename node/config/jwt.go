@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/jwks"
+	"github.com/openclaw/edge/node/internal/request/jwks"
 )
 
 // JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions. Without any source of keys or

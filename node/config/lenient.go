@@ -5,7 +5,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // The first release accepted any value for counts, in_flight and the entries of a plan, as it did not implement them. Its configs must

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // plans reads the plans section, which replaces the capacities and rates of limits for some customers. It returns each plan entry as an additional

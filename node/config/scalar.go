@@ -15,7 +15,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ratetext"
+	"github.com/openclaw/edge/node/internal/settings/ratetext"
 )
 
 // at is a scalar value in the config file, with its position.

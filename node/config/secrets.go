@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // Secret is a string that is hidden in logs and errors.

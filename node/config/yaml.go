@@ -19,7 +19,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // A strict reading of YAML into a struct: every mistake is reported, each with line, column

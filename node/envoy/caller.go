@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
 // callerOf describes the sender of a request for the audit log. For POST /json, the HTTP API has already put the caller into ctx.

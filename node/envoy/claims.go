@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -17,9 +17,9 @@ import (
 
 // tokenState is shared by the descriptors of a request, which tend to repeat its token.
 type tokenState struct {
-	verifier *token.Verifier
+	verifier *jwt.Verifier
 	values   []string // the header or cookie values of the last token that was verified
-	token    token.Token
+	token    jwt.Token
 }
 
 // Client implements match.Client. Envoy has applied its own trusted proxies.
@@ -39,14 +39,14 @@ func (p *part) tokenEntry() string {
 	return cmp.Or(carrier.Header, "Authorization")
 }
 
-func (p *part) token() token.Token {
+func (p *part) token() jwt.Token {
 	carrier, ok := p.tokens.verifier.Carrier()
 	values, known := p.Header(p.tokenEntry())
 	switch {
 	case !ok:
-		return token.Token{Result: token.Absent}
+		return jwt.Token{Result: jwt.Absent}
 	case !known:
-		return token.Token{}
+		return jwt.Token{}
 	}
 	if carrier.Cookie != "" {
 		values = slices.Compact(api.AppendCookieValues(nil, values, carrier.Cookie))
@@ -82,11 +82,11 @@ func (p *part) Claim(name string) (values []string, known bool) {
 		}
 	}
 	t := p.token()
-	return t.Values(name), t.IsKnown() || isAbsent && t.Result == token.Unknown
+	return t.Values(name), t.IsKnown() || isAbsent && t.Result == jwt.Unknown
 }
 
 // RepeatsToken implements match.Claims.
-func (p *part) RepeatsToken() bool { return p.token().Result == token.Repeated }
+func (p *part) RepeatsToken() bool { return p.token().Result == jwt.Repeated }
 
 // claimKey returns the key for a limit that has a claim in its key. No other entry stands in for a claim, because it could be the raw token.
 // Envoy would fail open on an error, so all requests without the claim share one bucket.

@@ -21,10 +21,10 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -145,7 +145,7 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 		p.result, p.limits = &takes[i], set.Named(p.rule.Limit)
 		if slices.ContainsFunc(p.limits, usesClaims) {
 			if tokens == nil {
-				verifier, _ := e.Tokens.(*token.Verifier)
+				verifier, _ := e.Tokens.(*jwt.Verifier)
 				tokens = &tokenState{verifier: verifier}
 			}
 			p.tokens = tokens

@@ -9,7 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
 // reloadFile is POST /-/reload?force=true.

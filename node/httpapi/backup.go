@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/backup"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // backup handles GET /-/backup.

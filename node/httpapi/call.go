@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/internal/request/inbound"
 )
 
 // A call names a limit, or a group of them, and a key. There are two ways to do that:

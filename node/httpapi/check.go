@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/headers"
+	"github.com/openclaw/edge/node/internal/decision/headers"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/hotkeys"
-	"github.com/openclaw/edge/node/internal/private"
-	"github.com/openclaw/edge/node/internal/view"
+	"github.com/openclaw/edge/node/internal/decision/view"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/page"
 )

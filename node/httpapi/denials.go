@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/denials"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -6,15 +6,15 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/inbound"
-	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/inbound"
+	"github.com/openclaw/edge/node/internal/request/jwt"
 )
 
 var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
 func (s *API) trust() inbound.Trust {
-	tokens, _ := s.Tokens.(*token.Verifier)
+	tokens, _ := s.Tokens.(*jwt.Verifier)
 	return inbound.Trust{Proxies: s.TrustedProxies, Tokens: tokens}
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
 // This file has the HTTP endpoints of envoyproxy/ratelimit, for callers and probes that were set up for that service.

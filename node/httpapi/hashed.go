@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/account/plancsv"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/plancsv"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // For a hashed key, a value of 32 hex digits is ambiguous: it may be a secret or the hash of one. If neither reading matches a known customer, as at a

@@ -9,9 +9,9 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/plancsv"
-	"github.com/openclaw/edge/node/internal/ratetext"
+	"github.com/openclaw/edge/node/internal/account/plancsv"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/settings/ratetext"
 )
 
 // maxImport is the size of the largest import, in bytes.

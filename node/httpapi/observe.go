@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/inbound"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/observed"
+	"github.com/openclaw/edge/node/internal/request/inbound"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/observed"
 )
 
 const observeHelp = `expected ?status=404, or the body {"responses":[{"status":404,"request":"peer=203.0.113.7&path=%2Flogin"}]}`

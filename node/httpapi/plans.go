@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/audit"
-	"github.com/openclaw/edge/node/internal/ledger"
-	"github.com/openclaw/edge/node/internal/ratetext"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/settings/ratetext"
 	"github.com/openclaw/edge/node/limit"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
-	"github.com/openclaw/edge/node/internal/audit"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/rating"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/headers"
-	"github.com/openclaw/edge/node/internal/view"
+	"github.com/openclaw/edge/node/internal/decision/headers"
+	"github.com/openclaw/edge/node/internal/decision/view"
 	"github.com/openclaw/edge/node/limiter"
 )
 

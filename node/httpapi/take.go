@@ -10,7 +10,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/headers"
+	"github.com/openclaw/edge/node/internal/decision/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 

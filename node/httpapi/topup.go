@@ -7,9 +7,9 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/view"
+	"github.com/openclaw/edge/node/internal/decision/view"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
 // topUp handles POST /v1/topup/{limit}/{key}?tokens=50, which adds tokens to the key's quota until its window ends.

@@ -4,7 +4,7 @@ package items
 import (
 	"sync"
 
-	"github.com/openclaw/edge/node/internal/bitset"
+	"github.com/openclaw/edge/node/internal/support/bitset"
 )
 
 // Table holds items by index. Its lock also guards the items themselves, and is never held across I/O or a channel operation.

@@ -2,7 +2,7 @@ package limit
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/plan"
 )
 

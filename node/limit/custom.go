@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // A customer with an override or a top-up gets a custom variant of the Limit. Customers with the same capacity, rate and top-ups share one variant.

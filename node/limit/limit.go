@@ -27,8 +27,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/match"
 )
 
 // Limit is an active limit: a definition plus the state derived from it. It is immutable, and a reload replaces it with a new Limit. A take may

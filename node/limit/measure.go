@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // MustGiveBack returns the error for a take from a concurrency limit. Such a limit needs a reservation, because a take never reports when the call

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 func TestTheExemptCheckDoesNotAllocate(t *testing.T) {

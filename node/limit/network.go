@@ -7,7 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // ParseNetwork parses a network in CIDR notation, and masks its host bits. An IPv4 network that is embedded in IPv6 is converted to IPv4, because

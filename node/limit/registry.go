@@ -9,8 +9,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/match"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/timeofday"

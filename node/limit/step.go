@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/refill"
 )
 

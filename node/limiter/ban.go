@@ -6,10 +6,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A ban is a limit with count_when. Deciding and counting are separate steps for it: a take only reads its bucket, and package decision counts the

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // An open estimate holds room in a whole spending chain, but does not decide which quota pays for other usage. So usage is split by what confirmed

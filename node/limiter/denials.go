@@ -2,7 +2,7 @@ package limiter
 
 import (
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/denials"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 )
 
 // LogDenials adds the result of a take or a reservation to the denial log: one denial if it was denied, and one for each limit in shadow mode

@@ -2,7 +2,7 @@ package limiter
 
 import (
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/denials"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 )
 

@@ -3,10 +3,10 @@ package limiter
 import (
 	"time"
 
-	"github.com/openclaw/edge/node/internal/denials"
-	"github.com/openclaw/edge/node/internal/private"
-	"github.com/openclaw/edge/node/internal/startup"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
 func init() {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The Limiter carries the node's compatibility level, because it is the one part that all front ends share.

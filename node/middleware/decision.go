@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/guarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/support/guarded"
 )
 
 // Decision says whether an HTTP request may be served.

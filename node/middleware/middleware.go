@@ -18,7 +18,7 @@ import (
 	"strconv"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 )
 
 // Fallback selects what happens to a request when no decision is available, as in an outage.

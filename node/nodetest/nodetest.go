@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/testhook"
+	"github.com/openclaw/edge/node/internal/support/testhook"
 )
 
 // Disk is a directory for the data of simulated nodes, which write in seconds what others write in hours. It is in

@@ -1,10 +1,10 @@
-// Package observe gives the command "openclaw-edge observe" access to node/internal/observe. It is for use within this module.
+// Package observe gives the command "openclaw-edge observe" access to node/internal/accesslog/observe. It is for use within this module.
 package observe
 
 import (
 	"context"
 
-	"github.com/openclaw/edge/node/internal/observe"
+	"github.com/openclaw/edge/node/internal/accesslog/observe"
 )
 
 // Options is the argument of Run.

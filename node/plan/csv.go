@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/plancsv"
+	"github.com/openclaw/edge/node/internal/account/plancsv"
 )
 
 // WriteCSV writes customers, as GET /-/plans lists them, in the format that POST /-/plans imports.

@@ -1,5 +1,5 @@
 // Package plan stores operators' settings for customers: plans, blocks, overrides, top-ups and erasures. It knows only the names of plans.
-// Their capacities and rates are defined in the set of limits. Package node/internal/ledger defines the records and how they merge.
+// Their capacities and rates are defined in the set of limits. Package node/internal/account/ledger defines the records and how they merge.
 //
 //	customers.go   the table of accounts
 //	lookup.go      reading one account
@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/bitset"
-	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/support/bitset"
 	"github.com/openclaw/edge/node/items"
 )
 

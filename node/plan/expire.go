@@ -5,8 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
 type erasure struct {

@@ -1,6 +1,6 @@
 package plan
 
-import "github.com/openclaw/edge/node/internal/ledger"
+import "github.com/openclaw/edge/node/internal/account/ledger"
 
 // grantLists maps each limit and key to the head of a linked list of its grants, so that listing one bucket's grants does not scan all grants.
 type grantLists map[[2]string]*grant

@@ -2,7 +2,7 @@ package plan
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // Len is how many records a node has.

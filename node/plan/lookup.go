@@ -2,7 +2,7 @@ package plan
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // Standing summarizes a customer's account for rate limit decisions.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // networkIndex finds the blocked addresses and networks for one key name, such as ip. It has every blocked value that is an address or a network,

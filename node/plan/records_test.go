@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/dropped"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/replica/replicatest"
 	"github.com/openclaw/edge/testnet/seeds"

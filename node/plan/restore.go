@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // Restore is like Load, but for a batch from a backup, whose erasure tombstones have readings of a different refill clock. The parameters theirs and

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // An account that was created before its key was configured to be hashed has a secret, such as an API key, in its name. An erasure discards a plan or

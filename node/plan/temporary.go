@@ -4,7 +4,7 @@ import (
 	"container/heap"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
 // A block with an expiry ends without a write, because lookups compare its expiry with the wall clock. Tick then invalidates the lookups

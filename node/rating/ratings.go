@@ -12,7 +12,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/items"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"

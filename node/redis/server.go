@@ -25,7 +25,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )

@@ -1,4 +1,4 @@
-// Package replay gives the command "openclaw-edge replay" access to node/internal/replay. It is for use within this module.
+// Package replay gives the command "openclaw-edge replay" access to node/internal/accesslog/replay. It is for use within this module.
 //
 // It is not part of package node, which would link a whole node into openclawctl.
 package replay
@@ -7,7 +7,7 @@ import (
 	"context"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/replay"
+	"github.com/openclaw/edge/node/internal/accesslog/replay"
 )
 
 // The arguments and the result of Run.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/seeds"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
 // A record is normally forgotten when its retention period ends by the wall clock. For strict limits, the horizon is used instead of the wall clock.

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
 // A record is late if a node first sees it after its retention has ended. If other nodes were running at that time, they have already applied it, and

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
 // A settlement that arrives before its reservation gets status 202, and waits in a placeholder record. If the caller repeats the settlement and the

@@ -103,7 +103,7 @@ var (
 // goNames returns the names that lines of go.txt declare, such as node, node.New and node.Node.Take.
 func goNames(t *testing.T, lines []string) (names []string) {
 	for _, line := range lines {
-		m := goName.FindStringSubmatch(line)
+		m := goName.FindStringSubmatch(withoutInternalDirs(line))
 		if m == nil {
 			t.Fatalf("no name in %q", line)
 		}

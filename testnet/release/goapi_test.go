@@ -32,7 +32,7 @@ func TestGoProgramsStillCompile(t *testing.T) {
 	accepted := strings.Split(readFile(t, "accepted.txt"), "\n")
 	forEachRelease(t, func(t *testing.T, r surface) {
 		for _, line := range r.read(t, "go") {
-			if !provided(line.head) && !slices.Contains(accepted, line.head) {
+			if !provided(withoutInternalDirs(line.head)) && !slices.Contains(accepted, line.head) {
 				t.Errorf("removed or changed: %s", line.head)
 			}
 		}
@@ -121,7 +121,12 @@ func (l *apiLister) addPackage(p *types.Package) {
 	}
 }
 
-func short(p *types.Package) string { return strings.TrimPrefix(p.Path(), module) }
+func short(p *types.Package) string { return withoutInternalDirs(strings.TrimPrefix(p.Path(), module)) }
+
+var internalDirs = regexp.MustCompile(`[\w/-]+/internal/(?:\w+/)*`)
+
+// withoutInternalDirs shortens the path of each internal package in line to internal/NAME. Programs cannot import such a package, so it may move.
+func withoutInternalDirs(line string) string { return internalDirs.ReplaceAllString(line, "internal/") }
 
 func internal(path string) bool { return strings.Contains(path+"/", "/internal/") }
 

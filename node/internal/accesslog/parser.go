@@ -26,8 +26,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/openclaw/edge/node/internal/forwarded"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // Formats names the supported formats, for messages.

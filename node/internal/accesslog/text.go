@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // textRecord is a line in the common or the combined log format. Extra fields at the end are ignored, except for X-Forwarded-For, which nginx's

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
-	"github.com/openclaw/edge/node/internal/ledger"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 )
 

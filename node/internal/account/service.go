@@ -21,8 +21,8 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/reserve"

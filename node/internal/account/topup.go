@@ -11,10 +11,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/counter"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/ledger"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/store/counter"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"

@@ -3,7 +3,7 @@ package decision
 import (
 	"slices"
 
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 

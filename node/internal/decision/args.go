@@ -9,7 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/ratetext"
+	"github.com/openclaw/edge/node/internal/settings/ratetext"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/audit"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/request/match"
 	"github.com/openclaw/edge/node/limiter"
 )
 

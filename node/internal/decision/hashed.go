@@ -3,7 +3,7 @@ package decision
 import (
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 

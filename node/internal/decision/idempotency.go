@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 )
 

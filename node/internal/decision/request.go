@@ -3,9 +3,9 @@ package decision
 import (
 	"time"
 
-	"github.com/openclaw/edge/node/internal/audit"
-	"github.com/openclaw/edge/node/internal/denials"
-	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/numbered"
+	"github.com/openclaw/edge/node/internal/durable/numbered"
 	"github.com/openclaw/edge/persist/datafile"
 )
 

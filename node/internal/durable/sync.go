@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/openclaw/edge/node/internal/numbered"
+	"github.com/openclaw/edge/node/internal/durable/numbered"
 )
 
 // A sync that succeeds covers every record that was written before it began, even if earlier syncs failed. Repeating fsync would not achieve

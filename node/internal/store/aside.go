@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/counter"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/store/counter"
 )
 
 // A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so that its usage comes back if the config edit is reverted.

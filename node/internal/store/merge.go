@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
 // mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its plan or newer limits may not have arrived. Refilling at

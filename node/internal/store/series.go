@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/counter"
+	"github.com/openclaw/edge/node/internal/store/counter"
 	"github.com/openclaw/edge/node/limit"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/strict/group"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // machine is the state machine of the log. It implements group.Machine.

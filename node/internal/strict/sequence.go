@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 

@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/strict/group"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/reserve"
 )
 

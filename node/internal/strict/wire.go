@@ -7,9 +7,9 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/group"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Every message is a sequence of varints and byte strings (package codec):

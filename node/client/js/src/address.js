@@ -1,4 +1,4 @@
-// IP addresses, and the client behind trusted proxies. node/internal/forwarded explains the rule.
+// IP addresses, and the client behind trusted proxies. node/internal/request/forwarded explains the rule.
 
 export const loopback = "127.0.0.1";
 const maxHops = 32;

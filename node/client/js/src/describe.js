@@ -95,7 +95,7 @@ function cookieValues(headers, name) {
 
 /**
  * Returns the undecoded pairs that an application may read as a query parameter or cookie, or "" if they are spelled
- * plainly. It follows node/internal/param in Go.
+ * plainly. It follows node/internal/request/param in Go.
  * @param {Incoming} request @param {string} attribute
  */
 function rawPairs({ target, header }, attribute) {

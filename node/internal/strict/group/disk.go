@@ -6,8 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
 const (

@@ -28,11 +28,11 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/raftlog"
-	"github.com/openclaw/edge/node/internal/stream"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/legacy"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
+	"github.com/openclaw/edge/node/internal/strict/stream"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/reserve"

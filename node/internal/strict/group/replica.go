@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
 var errCannotApply = errors.New("it cannot apply an entry of their log")

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
 const (

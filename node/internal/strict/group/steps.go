@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	edgeclient "github.com/openclaw/edge/node/client"
-	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
 )

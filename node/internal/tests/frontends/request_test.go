@@ -9,7 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	edgeclient "github.com/openclaw/edge/node/client"
-	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/seeds"

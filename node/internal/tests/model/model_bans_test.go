@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
-	"github.com/openclaw/edge/node/internal/observed"
+	"github.com/openclaw/edge/node/internal/request/observed"
+	"github.com/openclaw/edge/node/internal/tests/model"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 

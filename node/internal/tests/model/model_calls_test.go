@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // call is a request, and how its keys are written.

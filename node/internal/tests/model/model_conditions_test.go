@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // Requests spell the limited paths in many ways. Whether an unusual spelling of an exempt path is exempt is not specified.

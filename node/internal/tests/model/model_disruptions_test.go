@@ -3,7 +3,7 @@ package model_test
 import (
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // restartNode stops one node cleanly and starts it. Nothing may be lost.

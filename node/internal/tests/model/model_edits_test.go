@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // misspelled is the suffix that a renaming edit adds to the name of a limit, or removes from it.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // Every limit and group has an Envoy rule whose first entry is take=NAME. Every limit also has a charge rule, charge=NAME.

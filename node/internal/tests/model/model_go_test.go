@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/client"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 	"github.com/openclaw/edge/node/middleware"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // grantIDs are few, so that ids are often repeated, also for other limits and keys.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 func newRequest(method, path, body string) *http.Request {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // keyedTake is an allowed take with an idempotency key.

@@ -13,7 +13,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 const (

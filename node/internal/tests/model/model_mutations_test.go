@@ -16,7 +16,7 @@ const nodeDir = "../../.."
 
 const (
 	serviceFile = "internal/decision/service.go"
-	keyFile     = "internal/key/key.go"
+	keyFile     = "internal/request/key/key.go"
 	costFile    = "internal/decision/cost.go"
 	drawFile    = "limiter/together.go"
 	takeFile    = "internal/store/take.go"
@@ -26,7 +26,7 @@ const (
 	stepFile    = "limit/step.go"
 	lockoutFile = "limiter/lockout.go"
 	resetFile   = "limiter/reset.go"
-	matchFile   = "internal/match/match.go"
+	matchFile   = "internal/request/match/match.go"
 	banFile     = "limiter/ban.go"
 	countFile   = "internal/decision/count.go"
 	cellsDir    = "../crdt/internal/sliding/"
@@ -71,10 +71,10 @@ var mutations = []mutation{
 	{"when without the attribute", matchFile, "anyReaches(r.when, req, uncertain)", "anyReaches(r.when, req, yes)"},
 	{"unless", matchFile, " && !anyReaches(r.unless, req, yes)", ""},
 	{"unless in doubt", matchFile, "anyReaches(r.unless, req, yes)", "anyReaches(r.unless, req, uncertain)"},
-	{"decode paths", "internal/match/readings.go", "{api.Unescape, decodeSegments, decodeTwice},", ""},
+	{"decode paths", "internal/request/match/readings.go", "{api.Unescape, decodeSegments, decodeTwice},", ""},
 	{"attributes from Envoy", "envoy/attributes.go", `p.single("path")`, `""`},
-	{"lower-case a value", "internal/key/normalize.go", "value = strings.ToLower(value)", ""},
-	{"lower-case a single key", "internal/key/normalize.go", "return strings.ToLower(value)", "return value"},
+	{"lower-case a value", "internal/request/key/normalize.go", "value = strings.ToLower(value)", ""},
+	{"lower-case a single key", "internal/request/key/normalize.go", "return strings.ToLower(value)", "return value"},
 	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
 	{"block a network", "limit/network.go", "if shortest == 0 || shortest >= own.bits {", "if shortest >= 0 {"},
 	{"end a block", "plan/temporary.go", "c.endDue(now)", ""},

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // operation sends something to the current node, applies it to the model, and compares the results. It does nothing if the config has no suitable

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // maxVaguePercent is the highest allowed percentage of decisions that the model cannot predict, and of usage checks in which it does not know the

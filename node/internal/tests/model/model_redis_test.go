@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // throttleLimit is the limit that CL.THROTTLE uses.

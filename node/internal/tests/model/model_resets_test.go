@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // resetCall returns a call without amounts. Half of them are for a locked bucket, if there is one.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 )

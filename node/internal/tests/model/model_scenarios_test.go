@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // scenarios are sequences that random steps rarely produce. Each history ends with two of them.

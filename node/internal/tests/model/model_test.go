@@ -1,6 +1,6 @@
 package model_test
 
-// The model test plays random histories against real nodes and against node/internal/model, and compares the two.
+// The model test plays random histories against real nodes and against node/internal/tests/model, and compares the two.
 //
 //	model_test.go              histories: generate, play, shrink
 //	model_config_test.go       random configs; add a setting here
@@ -43,8 +43,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/openclaw/edge/node/internal/model"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/internal/tests/model"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 // write makes one administrative write.

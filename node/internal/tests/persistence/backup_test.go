@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/backup"
+	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"

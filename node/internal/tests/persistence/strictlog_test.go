@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/raftlog"
-	"github.com/openclaw/edge/node/internal/testhook"
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
+	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"

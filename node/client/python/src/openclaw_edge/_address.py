@@ -1,4 +1,4 @@
-"""IP addresses, and the client behind trusted proxies. node/internal/forwarded explains the rule."""
+"""IP addresses, and the client behind trusted proxies. node/internal/request/forwarded explains the rule."""
 
 import ipaddress
 import re

@@ -1,4 +1,4 @@
-"""The pairs of a query or a Cookie header that an application may read as a parameter. Follows node/internal/param in Go."""
+"""The pairs of a query or a Cookie header that an application may read as a parameter. Follows node/internal/request/param in Go."""
 
 import re
 from collections.abc import Iterable

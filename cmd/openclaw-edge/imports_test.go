@@ -1,0 +1,136 @@
+package main
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers is what each package may import of this module. Packages that are not listed go by the line of the directory
+// above them. crdt, gossip and persist do not know each other, but for crdt/wire and persist/datafile.
+var layers = map[string][]string{
+	"crdt":    {"crdt/..."},
+	"gossip":  {"gossip/protocol", "persist/datafile"},
+	"persist": {"persist/...", "crdt/wire"},
+
+	"gossip/protocol": {},
+
+	"node/api":       {"node/internal/request/key", "node/internal/request/forwarded", "node/internal/request/param"},
+	"node/config":    {"node/internal/request/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/settings/mistake", "node/internal/settings/ratetext", "node/internal/request/jwks"},
+	"node/access":    {"node/api", "node/config"},
+	"node/refill":    {"crdt/...", "gossip"},
+	"node/agreement": {"crdt/...", "gossip", "node/api", "node/config", "node/internal/settings/mistake"},
+	"node/timeofday": {"gossip", "node/refill"},
+	"node/items":     {"node/internal/support/bitset"},
+	"node/plan":      {"node/internal/request/key", "crdt/...", "node/api", "node/internal/support/bitset", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/internal/account/plancsv", "node/items"},
+	"node/limit":     {"node/internal/request/key", "crdt/...", "node/api", "node/internal/account/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/request/match"},
+	"node/hotkeys":   {"crdt", "node/limit"},
+	"node/refusal":   {"crdt", "node/limit"},
+	"node/limiter":   {"node/internal/diagnostics/denials", "node/internal/support/private", "node/internal/support/startup", "node/internal/store", "node/internal/request/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
+	"node/reserve":   {"node/internal/store/counter", "node/internal/support/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/limit", "node/limiter", "node/refill"},
+	"node/rating":    {"node/internal/request/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/diagnostics/dropped", "node/internal/support/private", "node/items", "node/limiter", "node/refill"},
+	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
+	"node/page":      {},
+	"node/caller":    {"node/internal/request/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/request/match", "node/internal/request/forwarded", "node/internal/request/jwt"},
+	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/listen", "node/page", "node/plan", "node/rating", "node/reserve"},
+	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter", "node/reserve"},
+	"node/replay":    {"node/config", "node/internal/accesslog/replay"},
+	"node/observe":   {"node/internal/accesslog/observe"},
+	"node/lane":      {},
+	"node/listen":    {},
+	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
+	"node/client":    {"node/api", "node/middleware", "node/internal/request/forwarded", "node/internal/support/guarded"},
+	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
+		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
+
+	"node/middleware": {"node/api", "node/internal/request/forwarded", "node/internal/support/guarded"},
+
+	"node/internal/decision":            {"node/internal/diagnostics/audit", "node/internal/diagnostics/denials", "node/internal/request/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/request/match", "node/internal/support/private", "node/internal/settings/ratetext", "node/internal/support/startup"},
+	"node/internal/store":               {"node/internal/store/counter", "crdt", "gossip", "node/agreement", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
+	"node/internal/strict/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/account/ledger", "node/internal/strict/...", "node/plan"},
+	"node/internal/decision/view":       {"crdt", "node/internal/request/key", "node/internal/request/match", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
+	"node/internal/decision/headers":    {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
+	"node/internal/account/ledger":      {"crdt/..."},
+	"node/internal/account":             {"node/internal/store/counter", "node/internal/request/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/account/ledger", "node/internal/support/private", "node/limit", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/strict":              {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/support/private", "node/internal/strict/raftlog/...", "node/internal/strict/stream", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
+	"node/internal/support/private":     {"crdt/...", "node/internal/diagnostics/denials", "node/internal/support/startup", "node/internal/store"},
+	"node/internal/support/startup":     {},
+	"node/internal/diagnostics/denials": {"gossip", "node/api", "node/internal/request/key", "node/internal/request/match", "node/limit"},
+	"node/internal/strict/raftlog":      {"crdt/...", "node/internal/durable/numbered", "persist/datafile"},
+	"node/internal/durable/numbered":    {"persist/datafile"},
+	"node/internal/support/testhook":    {},
+	"node/internal/diagnostics/audit":   {},
+	"node/internal/support/bitset":      {},
+	"node/internal/diagnostics/dropped": {},
+	"node/internal/durable":             {"crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/internal/durable/numbered", "node/refill", "node/replica", "persist/datafile"},
+	"node/internal/store/counter":       {"crdt"},
+	"node/internal/store/history":       {"node/internal/store/counter", "crdt", "node/config", "persist/datafile"},
+	"node/internal/durable/backup":      {"crdt"},
+	"node/internal/request/key":         {},
+	"node/internal/support/guarded":     {},
+	"node/internal/request/forwarded":   {"node/internal/request/key"},
+	"node/internal/account/plancsv":     {"crdt", "node/api"},
+	"node/internal/request/match":       {"crdt", "node/api", "node/internal/request/key", "node/internal/request/param"},
+	"node/internal/settings/ratetext":   {"crdt"},
+	"node/internal/settings/mistake":    {"crdt"},
+	"node/internal/request/param":       {},
+	"node/internal/request/jwks":        {},
+	"node/internal/request/observed":    {},
+	"node/internal/accesslog/observe":   {"crdt", "node/api", "node/internal/accesslog", "node/internal/request/forwarded", "node/internal/request/observed", "node/internal/request/param"},
+	"node/internal/request/jwt":         {"crdt", "node/api", "node/config", "node/internal/request/jwks", "node/internal/request/key", "persist/datafile"},
+	"node/internal/request/inbound":     {"node/internal/request/jwt", "node/internal/request/forwarded", "node/internal/request/key", "node/internal/request/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
+	"node/internal/accesslog":           {"node/internal/request/forwarded", "node/internal/request/key"},
+	"node/internal/accesslog/replay":    {"crdt", "gossip", "node/api", "node/caller", "node/config", "node/internal/accesslog", "node/internal/decision", "node/internal/request/forwarded", "node/internal/request/inbound", "node/internal/request/key", "node/internal/request/match", "node/internal/support/private", "node/internal/store", "node/limiter", "node/refill"},
+	"node/internal/strict/stream":       {"gossip"},
+	"node/internal/webhook":             {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
+	"node/internal/waiting":             {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},
+	"node/internal/waiting/fair":        {},
+	"node/internal/tests/model":         {},
+	"node/internal/tests":               {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
+
+	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
+	"alerts":  {"node/..."},
+	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/...", "persist/datafile"},
+
+	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
+	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
+}
+
+// Imports point down only. A test may look at its own package from outside, and use testnet
+// to build its world.
+func TestImportsPointDown(t *testing.T) {
+	files := sources(t)
+	if len(files) < 100 {
+		t.Fatalf("only %d source files found", len(files))
+	}
+	for name, file := range files {
+		layer := path.Dir(name)
+		for layers[layer] == nil && layer != "." {
+			layer = path.Dir(layer)
+		}
+		if layer == "." {
+			t.Errorf("%s: nobody says what this package may import", name)
+			continue
+		}
+		allowed := slices.Clone(layers[layer])
+		if strings.HasSuffix(name, "_test.go") {
+			allowed = append(allowed, path.Dir(name), "testnet/...")
+			if strings.HasPrefix(layer, "node") {
+				allowed = append(allowed, "crdt/...", "gossip", "node/...")
+			}
+		}
+		for _, spec := range file.Imports {
+			to, ours := strings.CutPrefix(importPath(spec), module)
+			if ours && !slices.ContainsFunc(allowed, func(pattern string) bool { return matches(pattern, to) }) {
+				t.Errorf("%s imports %s", name, to)
+			}
+		}
+	}
+}
+
+// matches tells whether a pattern names a package: a/... is a and all below it.
+func matches(pattern, pkg string) bool {
+	top, all := strings.CutSuffix(pattern, "/...")
+	return pkg == top || all && strings.HasPrefix(pkg, top+"/")
+}

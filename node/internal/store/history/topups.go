@@ -1,0 +1,40 @@
+package history
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store/counter"
+)
+
+// topUpWarnings returns one message for each limit whose present top-ups stop applying because of a config change. If the change reverts an earlier
+// edit, these are the top-ups that were bought since that edit.
+func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
+	now := h.now()
+	for i := range before.Limits {
+		old := &before.Limits[i]
+		window := presentWindow(old, now)
+		if h.Grantees == nil || window == 0 || window == presentWindow(after.Find(old.Name), now) {
+			continue
+		}
+		if keys := len(h.Grantees(old.Name, window)); keys > 0 {
+			warnings = append(warnings, fmt.Sprintf("limit %s: top-ups are set aside with the usage (keys with top-ups: %d); "+
+				"to make them apply again, restore the limit's previous definition or grant them again with new Idempotency-Keys", old.Name, keys))
+		}
+	}
+	return warnings
+}
+
+// presentWindow returns the number (see crdt.Generation) that identifies a quota's current window, or 0 for any other limit and for nil.
+func presentWindow(d *crdt.Definition, now time.Time) uint32 {
+	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
+		return 0
+	}
+	zone, err := time.LoadLocation(d.Zone)
+	if err != nil {
+		return 0
+	}
+	start, _ := d.Interval().Around(now, zone)
+	return counter.Of(d, start).Window
+}

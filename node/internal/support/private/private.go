@@ -1,0 +1,95 @@
+// Package private gives internal packages, mainly the log of strict limits, access to the internals of packages limiter and reserve. Users can import
+// those two packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets the variables below in an
+// init function.
+package private
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/startup"
+)
+
+var (
+	// Store returns the buckets of a *limiter.Limiter.
+	Store func(limiter any) *store.Store
+	// Denials returns the denial log of a *limiter.Limiter.
+	Denials func(limiter any) *denials.Table
+	// StartGate returns the gate at which the calls of a *limiter.Limiter wait for the node's start.
+	StartGate func(limiter any) *startup.Gate
+	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
+	// how many tokens fit there.
+	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
+	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted proxy or banned. It reports whether it did.
+	Count func(limiter any, l *store.Limit, key string) bool
+	// SetProxies gives a *limiter.Limiter the trusted proxies, which Count leaves out. It must be called before the limiter is used.
+	SetProxies func(limiter any, proxies []netip.Prefix)
+	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
+	// reservations.
+	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
+	// SetRejectsMistakes gives a *limiter.Limiter the function that RejectsMistakes calls. It must be called before the limiter is used.
+	SetRejectsMistakes func(limiter any, rejects func() bool)
+	// RejectsMistakes reports whether the node of a *limiter.Limiter runs at compatibility level 2 or higher.
+	RejectsMistakes func(limiter any) bool
+	// HasUsage reports whether a *limiter.Limiter has a bucket that was used, even if it has been reset since. A denied take uses none.
+	HasUsage func(limiter any) bool
+	// CheckNoAllowance returns an error if the compatibility level of a *limiter.Limiter forbids a new top-up of l for a key.
+	CheckNoAllowance func(limiter any, l *store.Limit, key string) error
+	// UseEstimates gives a *limiter.Limiter the estimates in its spending chains, before its first use. It returns a view of the limiter for callers
+	// that have locked them.
+	UseEstimates func(limiter any, e Estimates) (locked any)
+	// WithoutEstimates returns how much of a bucket's excess over its capacity is a debt.
+	WithoutEstimates func(limiter any, l *store.Limit, key string, excess crdt.Milli) crdt.Milli
+	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
+	StateOf func(reservations any) State
+)
+
+// Estimates tells a limiter what open reservations hold in the quotas of spending chains. While it is locked, no reservation changes a bucket.
+type Estimates interface {
+	sync.Locker
+	// MayHold reports whether a key has estimates in the chain that starts at first, and that chain is split by confirmed usage. It needs no lock.
+	MayHold(first *store.Limit, key string) bool
+	// Held returns the estimates in one quota. The caller holds the lock.
+	Held(l *store.Limit, key string) crdt.Milli
+	// Reserved returns the estimates of the open reservations on a bucket, and Keys the keys that may have some. Neither needs the lock.
+	Reserved(l *store.Limit, key string) crdt.Milli
+	Keys(l *store.Limit) []string
+}
+
+// OpRenew is the limiter.OpKind of a renewal. The operation holds the reservation's ID and TTL, and the Cost of each ask is the usage of one limit.
+const OpRenew = 7
+
+// Effects holds the buckets and reservation records that an edit has produced, encoded in the gossip format.
+type Effects struct{ Buckets, Records []byte }
+
+// IsEmpty reports whether there is nothing to merge.
+func (e Effects) IsEmpty() bool { return len(e.Buckets)+len(e.Records) == 0 }
+
+// State is a node's buckets and records. It is safe for concurrent use.
+type State interface {
+	// Apply merges committed effects in one step, and returns an error unless it has stored all of them. If the parameter spread is set, the node
+	// also gossips them.
+	Apply(e Effects, made time.Time, spread bool) error
+	// Owed returns the IDs of the records that are waiting for the leader to apply them to a bucket. The parameter most limits the length of the result.
+	Owed(most int) []reservations.ID
+	// NextHorizon returns the Unix time in seconds up to which ended records could now be forgotten, and whether any record is kept only because the
+	// horizon has not advanced yet. The horizon is the time, set by the leader through the log, before which nodes may forget records.
+	NextHorizon() (at int64, isDue bool)
+	// NewDraft returns an empty working copy.
+	NewDraft() Draft
+}
+
+// Draft is the leader's working copy. Reads fall through to the State, and changes stay in the Draft. It is not safe for concurrent use.
+type Draft interface {
+	// Edit calls the function change with a *reserve.Reservations whose field Takes is the working copy's limiter. It returns all buckets and records
+	// that the function has used, and whether a record has changed. The State's records are locked during the call. The parameter number must
+	// increase with each call.
+	Edit(number uint64, change func(reservations any)) (e Effects, changed bool)
+	// Release discards the effects of the edits up to number, once they have been applied to the State.
+	Release(number uint64)
+}
