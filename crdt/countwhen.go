@@ -11,9 +11,6 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// countWhenSince is the first gossip version that enforces Definition.CountWhen.
-const countWhenSince = 11
-
 // CountWhen selects the requests that a limit counts, among those that it applies to. Each counts 1. Without DeniedBy and Statuses, a request counts
 // when it is allowed. The lists are sorted and have no duplicates.
 type CountWhen struct {

@@ -2,9 +2,6 @@ package crdt
 
 import "slices"
 
-// hostKeySince is the first gossip version that supports the request's host as a key source.
-const hostKeySince = 4
-
 // hasHostKey reports whether a part of the key is the request's host. A node that does not know this source would give each spelling of a host
 // its own bucket.
 func (d *Definition) hasHostKey() bool {

@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// identitySince is the first gossip version that supports claims, client addresses in conditions, and IPv4 networks as keys.
-const identitySince = 8
-
 // hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would give each address its own bucket.
 func (d *Definition) hasIdentityKey() bool {
 	_, places := d.KeyNames()

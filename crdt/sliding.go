@@ -17,9 +17,6 @@ import (
 //
 // The exported names in this file are for use within this module.
 
-// slidingSince is the first gossip version that enforces sliding windows and decodes their cells.
-const slidingSince = 9
-
 // slidingProblem returns why the definition of a sliding window is invalid, or "".
 func (d *Definition) slidingProblem() string {
 	hasOtherKind := d.Rate != Rate{} || d.MaxRate != Rate{} || d.Window != NoWindow || d.InFlight

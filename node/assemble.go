@@ -18,8 +18,8 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/strict"
@@ -82,7 +82,7 @@ func New(cfg config.Config) (*Node, error) {
 	}
 	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
 	account.UseLog(n.accounts, accountLog)
-	handlers[accountlog.Method] = accountLog.Answer
+	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
@@ -215,7 +215,7 @@ func (n *Node) members() []gossip.Member { return n.gossip.View().Members }
 
 // confirmLack returns nil if a member confirms that it does not have a reservation.
 func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string) error {
-	_, err := n.gossip.Call(ctx, member, methodConfirmLack, []byte(id))
+	_, err := n.gossip.Call(ctx, member, peerapi.MethodConfirmLack, []byte(id))
 	return err
 }
 
@@ -223,15 +223,15 @@ func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string)
 func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	maps.Copy(all, n.copier.Handlers())
-	all[methodIsStopping] = n.answerIsStopping
-	all[methodStopped] = n.answerStopped
-	all[methodRelayCommit] = n.answerRelayCommit
-	all[methodCommit] = n.committer.Receive
-	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
-	all[methodSendsWebhooks] = n.webhooks.Answer
-	all[methodWait] = n.waits.Receive
-	all[denials.Method] = n.denials.Answer
-	all[methodWillSave] = n.answerWillSave
+	all[peerapi.MethodIsStopping] = n.answerIsStopping
+	all[peerapi.MethodStopped] = n.answerStopped
+	all[peerapi.MethodRelayCommit] = n.answerRelayCommit
+	all[peerapi.MethodCommit] = n.committer.Receive
+	all[peerapi.MethodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
+	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer
+	all[peerapi.MethodWait] = n.waits.Receive
+	all[peerapi.MethodDenials] = n.denials.Answer
+	all[peerapi.MethodWillSave] = n.answerWillSave
 	return all
 }
 

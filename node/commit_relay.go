@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // If the link to a member is broken, a write is relayed through other members before it is acknowledged. Otherwise the coordinator of strict limits
@@ -16,9 +17,8 @@ import (
 // journal entry.
 
 const (
-	relaysCommitsSince = 5 // the gossip version from which nodes answer methodRelayCommit
-	maxRelays          = 3 // the maximum number of peers that are asked to relay one entry
-	relayTimeout       = time.Second
+	maxRelays    = 3 // the maximum number of peers that are asked to relay one entry
+	relayTimeout = time.Second
 )
 
 var errNoRelay = errors.New("no peer has passed the write on")
@@ -27,7 +27,7 @@ var errNoRelay = errors.New("no peer has passed the write on")
 func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) error {
 	v, a := n.gossip.View(), n.refill.State.Load()
 	if v.At.Sub(to.HeardAt) < n.cfg.Lease {
-		_, err := n.gossip.Call(ctx, to, methodCommit, entry)
+		_, err := n.gossip.Call(ctx, to, peerapi.MethodCommit, entry)
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -37,12 +37,12 @@ func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) er
 	var relays sync.WaitGroup
 	for _, via := range v.Members {
 		isEndpoint := via.Node == v.Self || via.Node == to.Node
-		if asked == maxRelays || isEndpoint || via.Version < relaysCommitsSince || !a.Reaches(via.Node) {
+		if asked == maxRelays || isEndpoint || via.Version < peerapi.RelayCommitSince || !a.Reaches(via.Node) {
 			continue
 		}
 		asked++
 		relays.Go(func() {
-			if _, err := n.gossip.Call(ctx, via, methodRelayCommit, request); err == nil {
+			if _, err := n.gossip.Call(ctx, via, peerapi.MethodRelayCommit, request); err == nil {
 				confirmed.Store(true)
 				cancel()
 			}
@@ -65,5 +65,5 @@ func (n *Node) answerRelayCommit(request []byte) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
 	defer cancel()
-	return n.gossip.Call(ctx, to, methodCommit, request[8:])
+	return n.gossip.Call(ctx, to, peerapi.MethodCommit, request[8:])
 }

@@ -6,10 +6,8 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
-
-// evictsSince is the gossip version from which a member that was removed automatically keeps its data.
-const evictsSince = 5
 
 // evictIfDue evicts a silent member after gossip.forget_after. With gossip.voters, it evicts only a member that has lost its vote, because the nodes do
 // not agree on evictions, and evicting a voter could leave two majorities. Such a member goes at once if it has announced its stop, and the cluster
@@ -50,7 +48,7 @@ func (n *Node) evict(v *gossip.View, node string) error {
 
 // allEvict reports whether no running member is too old for evictions. Dead members are never upgraded, so they do not count.
 func allEvict(members []gossip.Member, running func(gossip.Member) bool) bool {
-	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < evictsSince && running(m) })
+	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < peerapi.EvictionSince && running(m) })
 }
 
 // rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after the cluster has removed it as unreachable. It may

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 const (
-	answersStoppingSince = 5 // the gossip version from which nodes answer methodIsStopping
-	stoppingTimeout      = time.Second
+	stoppingTimeout = time.Second
 
 	// minKeptVoters is the lowest gossip.voters at which a stopping node keeps its vote. Of two voters, the other would have no majority.
 	minKeptVoters = 3
@@ -86,11 +86,11 @@ func (n *Node) askVoters(ctx context.Context) (int, int) {
 	for _, m := range n.members() {
 		switch {
 		case m.Node == n.cfg.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node):
-		case m.Version < answersStoppingSince:
+		case m.Version < peerapi.IsStoppingSince:
 			running.Add(1)
 		default:
 			asking.Go(func() {
-				response, err := n.gossip.Call(ctx, m, methodIsStopping, nil)
+				response, err := n.gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
 				if _, listed := memberByWriter(n.gossip.View(), m.Writer); err != nil && listed {
 					silent.Add(1)
 				} else if err == nil && len(response) == 0 {
@@ -129,8 +129,8 @@ func (n *Node) announceStop(ctx context.Context) {
 	defer cancel()
 	var telling sync.WaitGroup
 	for _, m := range n.members() {
-		if m.Node != n.cfg.Node && m.Version >= votersSince && a.HasLinkTo(m.Node) {
-			telling.Go(func() { _, _ = n.gossip.Call(ctx, m, methodStopped, request) })
+		if m.Node != n.cfg.Node && m.Version >= peerapi.VotersSince && a.HasLinkTo(m.Node) {
+			telling.Go(func() { _, _ = n.gossip.Call(ctx, m, peerapi.MethodStopped, request) })
 		}
 	}
 	telling.Wait()

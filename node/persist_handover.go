@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/replica"
 )
 
@@ -85,7 +86,7 @@ func (k *keeper) willSave(ctx context.Context, voter gossip.Member, queued time.
 	if v == nil || !member {
 		return false
 	}
-	_, err := k.n.gossip.Call(ctx, voter, methodWillSave, nil)
+	_, err := k.n.gossip.Call(ctx, voter, peerapi.MethodWillSave, nil)
 	return err == nil
 }
 
@@ -103,7 +104,7 @@ func (k *keeper) awaitView(ctx context.Context, ok func(*gossip.View) bool) *gos
 	}
 }
 
-// answerWillSave handles methodWillSave. It returns an error unless the data that this node now holds will be saved to the shared stores.
+// answerWillSave handles peerapi.MethodWillSave. It returns an error unless the data that this node now holds will be saved to the shared stores.
 func (n *Node) answerWillSave([]byte) ([]byte, error) {
 	k := n.keeper.Load()
 	isSaving := k != nil && k.stores.Shared && k.rounds.Load() && !k.primaryFails.Load()

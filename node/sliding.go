@@ -2,19 +2,17 @@ package node
 
 import (
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
 )
-
-// slidingSince is the first gossip version with sliding windows.
-const slidingSince = 9
 
 // slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows. It shares the prefix of the other
 // buckets, because each prefix costs every starting node a call of KV, and many nodes that start together have few calls each.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storedOnly{limiter.SlidingBuckets(l)},
-		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket", Since: slidingSince,
+		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket", Since: peerapi.SlidingSince,
 	}
 }
 

@@ -7,13 +7,11 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A node cannot tell a restart from a scale-down, nor a first start from a partition. The setting gossip.voters tells it how large the cluster is
 // meant to be. See "A cluster of a known size" in refill/DESIGN.md.
-
-// votersSince is the gossip version from which nodes know gossip.voters, and answer methodStopped.
-const votersSince = 10
 
 // voters returns gossip.voters, or 0 if it is not set or does not apply to this node.
 func (n *Node) voters() int { return int(n.refill.Voters.Load()) }
@@ -28,7 +26,7 @@ func (n *Node) setVoters(count int) {
 func (n *Node) reachesOlder() bool {
 	a := n.refill.State.Load()
 	return slices.ContainsFunc(n.members(), func(m gossip.Member) bool {
-		return m.Version < votersSince && !m.NonVoter && a.Reaches(m.Node) && n.gossip.VersionKnown(m)
+		return m.Version < peerapi.VotersSince && !m.NonVoter && a.Reaches(m.Node) && n.gossip.VersionKnown(m)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/webhook"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -28,7 +29,7 @@ func (n *Node) noteDenial(l *limiter.Limit, key string, cost int64, level crdt.M
 
 // askSendsWebhooks returns nil if a member confirms that it sends webhooks.
 func (n *Node) askSendsWebhooks(ctx context.Context, member gossip.Member) error {
-	_, err := n.gossip.Call(ctx, member, methodSendsWebhooks, nil)
+	_, err := n.gossip.Call(ctx, member, peerapi.MethodSendsWebhooks, nil)
 	return err
 }
 

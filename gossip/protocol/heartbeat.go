@@ -11,7 +11,6 @@ import "time"
 const (
 	largeCluster = 16 // number of peers from which a cluster counts as large
 	sparseRounds = 4
-	sparseSince  = 4 // first Version whose nodes expect a heartbeat only every sparseRounds
 
 	// heartbeatMargin is the number of rounds that Config.MaxSilence and Config.Lease must last before any round is skipped. With skipped rounds, the
 	// latest proof that a peer hears this node can be up to nine rounds old.

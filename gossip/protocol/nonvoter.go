@@ -9,9 +9,6 @@ import "log/slog"
 // field would be dropped by older nodes that pass on rosters, and a separate message could arrive late or never. Either would make a dead non-voter
 // count as a missing member.
 
-// nonVotersSince is the first Version that supports non-voters.
-const nonVotersSince = 4
-
 // NonVoterWriter returns the Config.Writer of a run that never votes.
 func NonVoterWriter(node string, random uint32) uint64 {
 	return uint64(^hashName(node))<<32 | uint64(random)

@@ -8,3 +8,9 @@ package protocol
 //
 // Increase Version with every change that an older node would reject.
 const Version = 11
+
+// The first Version with each feature of this package. gossip.CallsSince precedes them, and node/internal/peerapi has those of other features.
+const (
+	sparseSince    = 4 // expects a heartbeat only every sparseRounds
+	nonVotersSince = 4 // supports non-voters
+)

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // Segments is the number of segments into which customers are divided in the stores, by a hash of their names.
@@ -20,7 +21,7 @@ const (
 func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 - segmentBits)) }
 
 // RecordsSince is the first gossip.Version that supports Records.
-const RecordsSince = 3
+const RecordsSince = peerapi.RecordsSince
 
 // The ID of an item in Records combines the kind of the record with its place, which is its index in the table of that kind. Erasures have
 // the lowest IDs, so that a syncing node receives them before the records that they discard.

@@ -8,11 +8,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/items"
 )
 
 // Since is the first gossip.Version that replicates customers' plans.
-const Since = 2
+const Since = peerapi.PlansSince
 
 // Values exposes the plans and blocks of Records as a replica.Collection in the legacy format, which nodes with a gossip version below RecordsSince
 // use. Loading it migrates data from that format. It is still saved, so that a node that is rolled back finds the plans and blocks.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -14,7 +15,7 @@ import (
 func demotingWorld(t testing.TB, nodes int) *world {
 	w := newWorld(t, nodes)
 	for _, n := range w.nodes {
-		n.version = demotesSince
+		n.version = peerapi.DemotionSince
 	}
 	return w
 }
@@ -37,10 +38,10 @@ func TestOnlyAnEvenNumberOfVotersDemotes(t *testing.T) {
 
 func TestADemotionWaitsForOlderNodes(t *testing.T) {
 	w := demotingWorld(t, 4)
-	w.nodes[3].asleep, w.nodes[2].version = true, demotesSince-1
+	w.nodes[3].asleep, w.nodes[2].version = true, peerapi.DemotionSince-1
 	w.pass(time.Minute)
 	w.wantVoters("mixed versions", w.nodes[0], "n0", "n1", "n2", "n3")
-	w.nodes[2].version = demotesSince
+	w.nodes[2].version = peerapi.DemotionSince
 	w.pass(2 * testLease)
 	w.wantVoters("upgraded", w.nodes[0], "n0", "n1", "n2")
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
@@ -15,12 +16,10 @@ import (
 // of the refill and is still expected to return.
 
 const (
-	replacesSince = 3   // first gossip version whose nodes take part in replacements
-	stableLeases  = 2   // multiples of gossip.lease for which a member must be reachable to get a vote, or silent to lose it
-	demotesSince  = 5   // first gossip version whose nodes let a demoted member keep its share
-	demoteLeases  = 5   // multiples of gossip.lease for which a voter must be silent to be demoted
-	maxReplacing  = 512 // the largest cluster that replaces members; in a larger one, the replaced set might not fit in a header
-	minKept       = 16  // how many replaced members stay listed; a cluster with more voters keeps one for each voter
+	stableLeases = 2   // multiples of gossip.lease for which a member must be reachable to get a vote, or silent to lose it
+	demoteLeases = 5   // multiples of gossip.lease for which a voter must be silent to be demoted
+	maxReplacing = 512 // the largest cluster that replaces members; in a larger one, the replaced set might not fit in a header
+	minKept      = 16  // how many replaced members stay listed; a cluster with more voters keeps one for each voter
 )
 
 // Progress is a node's Paxos state in the agreement on replacements. A ballot has the round in its upper 32 bits, and identifies its proposer in the
@@ -183,7 +182,7 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if out := cmp.Or(voter, demoted); out != "" && candidate != "" {
 		return Change{Out: out, In: candidate}
 	}
-	if overdue != "" && r.hasSpareVoter(a) && a.allRun(demotesSince) {
+	if overdue != "" && r.hasSpareVoter(a) && a.allRun(peerapi.DemotionSince) {
 		return Change{Out: overdue}
 	}
 	return Change{Out: newcomer, In: added}
@@ -207,7 +206,9 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 
 // canReplace reports whether members can be replaced: the cluster is small enough, and all members that are not replaced yet run a release that
 // supports it.
-func (a *Authority) canReplace() bool { return a.Members <= maxReplacing && a.allRun(replacesSince) }
+func (a *Authority) canReplace() bool {
+	return a.Members <= maxReplacing && a.allRun(peerapi.ReplacementsSince)
+}
 
 // allRun reports whether all members that are not replaced have at least the given gossip version.
 func (a *Authority) allRun(version int) bool {
@@ -223,7 +224,7 @@ func (a *Authority) allRun(version int) bool {
 // without this agreement; a new member then gets a vote only when no member is missing. A member counts as older only if its version is known.
 func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
 	for i := range a.Members {
-		if m := a.view.Members[i]; m.Version < replacesSince && !a.replaced.Has(i) && versionKnown(m) {
+		if m := a.view.Members[i]; m.Version < peerapi.ReplacementsSince && !a.replaced.Has(i) && versionKnown(m) {
 			return false
 		}
 	}

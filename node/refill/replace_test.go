@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -18,7 +19,7 @@ import (
 func replacingWorld(t testing.TB, nodes int) *world {
 	w := newWorld(t, nodes)
 	for _, n := range w.nodes {
-		n.version = replacesSince
+		n.version = peerapi.ReplacementsSince
 	}
 	return w
 }
@@ -26,7 +27,7 @@ func replacingWorld(t testing.TB, nodes int) *world {
 // join adds a node that all members know.
 func (w *world) join() *node {
 	n := w.add(Saved{})
-	n.version = replacesSince
+	n.version = peerapi.ReplacementsSince
 	w.meet()
 	return n
 }
@@ -112,8 +113,10 @@ func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
 
 func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 	for what, hinder := range map[string]func(n *node, on bool){
-		"older release": func(n *node, on bool) { n.version = map[bool]int{true: replacesSince - 1, false: replacesSince}[on] },
-		"full disk":     func(n *node, on bool) { n.diskFull = on },
+		"older release": func(n *node, on bool) {
+			n.version = map[bool]int{true: peerapi.ReplacementsSince - 1, false: peerapi.ReplacementsSince}[on]
+		},
+		"full disk": func(n *node, on bool) { n.diskFull = on },
 	} {
 		w := replacingWorld(t, 3)
 		w.nodes[2].asleep = true
@@ -232,7 +235,7 @@ func (h *history) step() {
 
 func (h *history) addNode() {
 	seed, n := h.nodes[h.random.IntN(len(h.nodes))], h.add(Saved{})
-	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), demotesSince
+	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), peerapi.DemotionSince
 	h.side[n.name], n.sees = h.side[seed.name], append(slices.Clone(seed.sees), n)
 	slices.SortFunc(n.sees, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
 	seed.sees = n.sees

@@ -8,14 +8,12 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // The usage of a spending chain is split by confirmed usage: an open estimate does not decide which quota pays, and a settlement has no claim on the
 // quotas that held its estimate. See "Spending chains" in DESIGN.md. Callers hold mu, unless private.Estimates says otherwise.
-
-// confirmedSplitsSince is the gossip version from which nodes split by confirmed usage.
-const confirmedSplitsSince = 10
 
 // splitsByConfirmed reports whether these rules apply to the chain that starts at l. An older node would let a settlement keep its shares in an
 // overdrawn quota, which leaves usage unbilled. So would the end of a window whose usage is not kept.
@@ -25,7 +23,7 @@ func (r *Reservations) splitsByConfirmed(l *limiter.Limit) bool {
 	}
 	chain := r.Takes.InForce().AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l)
 	forgetsWindows := slices.ContainsFunc(chain, func(l *limiter.Limit) bool { return l.Window != crdt.Lifetime && l.Previous() == nil })
-	return !forgetsWindows && !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < confirmedSplitsSince })
+	return !forgetsWindows && !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < peerapi.ConfirmedSplitsSince })
 }
 
 // estimates implements private.Estimates.

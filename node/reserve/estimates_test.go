@@ -7,11 +7,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 func TestSplitsByConfirmedUsageWaitForAllMembers(t *testing.T) {
-	for version, wantCredits := range map[int]crdt.Milli{confirmedSplitsSince - 1: 50, confirmedSplitsSince: 0} {
+	for version, wantCredits := range map[int]crdt.Milli{peerapi.ConfirmedSplitsSince - 1: 50, peerapi.ConfirmedSplitsSince: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			n := quietNode(t, 1, "1/h", 10, func(c *limiter.Config) {
 				c.Limits = []crdt.Definition{

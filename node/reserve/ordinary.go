@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -23,9 +24,6 @@ import (
 //
 // The tag is not in the random part of the ID, because nodes of all releases must derive the same random part to recognize the attempts of one
 // request or renewal. An ID without a tag may belong to any limit.
-
-// tagsSince is the gossip version from which nodes accept an ID with a tag (a hash of the limit's name) without having its record.
-const tagsSince = 9
 
 type limitTag [2]byte
 
@@ -54,7 +52,7 @@ func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) re
 		return id
 	}
 	members := r.View().Members
-	if len(members) < 2 || slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < tagsSince }) {
+	if len(members) < 2 || slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < peerapi.ReservationTagsSince }) {
 		return id
 	}
 	return r.withTag(id, tagOf(limit))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -13,13 +14,10 @@ import (
 // reservations.Reservation.MarkOverflow. Refunds and charges within the estimate then go to the overflow bucket, even if the key has its own bucket
 // by then. Usage above the estimate is treated like a new charge for the key.
 
-// overflowMarksSince is the gossip version from which nodes understand the mark that MarkOverflow sets.
-const overflowMarksSince = 9
-
 // marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they do, an estimate from an overflow bucket is
 // recorded with Estimate.Apart, and is therefore never refunded.
 func (r *Reservations) marksOverflow() bool {
-	return !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < overflowMarksSince })
+	return !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < peerapi.OverflowMarksSince })
 }
 
 // noteOverflow is called after a take, or the charge of a spending chain. It leaves a.Chain.Overflow true for each quota whose record has to be marked

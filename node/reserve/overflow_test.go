@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -29,7 +30,7 @@ func TestOverflowEstimateStaysApartWhileAMemberIsOlder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
 		n.Reservations.View = func() *gossip.View {
-			return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: overflowMarksSince - 1}}}
+			return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: peerapi.OverflowMarksSince - 1}}}
 		}
 		fill(n)
 		out := mustReserve(t, n, "eve", 30, time.Minute)

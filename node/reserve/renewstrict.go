@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -17,16 +18,13 @@ import (
 var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same amounts and ttl, and stop the work if the reservation expires first"}
 
-// logSince is the gossip version from which strict limits use a log.
-const logSince = 7
-
 // renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded to the leader. The coordinator of an older release
 // cannot execute renewals, so during an upgrade this node makes the renewal itself, and then shares it. Caller holds mu.
 func (r *Reservations) renewsOnLeader(parts []part) bool {
 	if r.draft != nil || !r.Takes.HasStrict() {
 		return false
 	}
-	if slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < logSince && !m.NonVoter }) {
+	if slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < peerapi.RaftLogSince && !m.NonVoter }) {
 		return false
 	}
 	isStrict := func(rest remainder) bool {

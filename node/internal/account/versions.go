@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -24,9 +25,6 @@ type versions struct {
 	noExpiry []string // members that support plan.Records, but not overrides with an expiry
 }
 
-// expiringOverridesSince is the gossip.Version from which nodes know overrides with an expiry.
-const expiringOverridesSince = 4
-
 // withExpiringOverrides returns a copy of v in which members that do not support overrides with an expiry also count as older.
 func (v versions) withExpiringOverrides() versions {
 	v.older = slices.Concat(v.older, v.noExpiry)
@@ -39,7 +37,7 @@ func (s *Service) versions() (v versions) {
 	}
 	for _, m := range s.Members() {
 		switch {
-		case m.Version >= expiringOverridesSince:
+		case m.Version >= peerapi.ExpiringOverridesSince:
 		case m.Version >= plan.RecordsSince:
 			v.noExpiry = append(v.noExpiry, m.Node)
 		case s.VersionKnown(m):

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/agreement"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -47,9 +48,6 @@ type Collection struct {
 func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Collection {
 	return Collection{store: s, limits: limits, hear: hear}
 }
-
-// asideSince is the first gossip version in which nodes exchange quota buckets that are set aside, which means kept although no active limit uses them.
-const asideSince = 5
 
 // isReplicated reports whether an inactive bucket is sent to peers. Only those of quotas are.
 func (s *Store) isReplicated(r *record) bool {
@@ -134,7 +132,7 @@ func (c *Collection) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int) {
 	set, covered := c.store.InForce().Set, 0
 	c.packer.Reset(set.Edition)
-	c.packer.OmitCells = version < cellsSince
+	c.packer.OmitCells = version < peerapi.SlidingSince
 	for fits := true; fits && covered < len(ids); {
 		n := 1
 		if ids[covered] != setItem {
@@ -178,7 +176,7 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	l := c.store.holder(e)
 	if l == nil {
 		r := c.store.recordOf(e)
-		return version < asideSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
+		return version < peerapi.AsideBucketsSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
 	}
 	before := c.store.active.Load().before
 	awaitsEdit := before != nil && before.bySeries[e.series] == nil // its series is not in use until the running edit has finished
@@ -232,8 +230,8 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 // same copy. It hashes the takes but not the refill: each node applies a new rate at a slightly different time, so the refill can differ permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
-	withWindows := s.allKnow(plan.RecordsSince)                        // older nodes keep only the present window
-	withAside := s.allKnow(asideSince) && s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
+	withWindows := s.allKnow(plan.RecordsSince)                                       // older nodes keep only the present window
+	withAside := s.allKnow(peerapi.AsideBucketsSince) && s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
 	s.walk(false, func(here row) {
 		l := s.holder(here)
 		if l == nil {

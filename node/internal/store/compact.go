@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A dead slot is one that nobody writes to any more. These are how many a bucket may have before it is compacted.
@@ -14,9 +15,6 @@ const (
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes compacting can lose; below the 4,096 that every release can decode
 )
 
-// foldsSince is the first gossip version in which nodes correctly merge quota buckets that were compacted by folding; see crdt.Bucket.Folds.
-const foldsSince = 7
-
 // regenerates reports whether this node should compact a bucket now. Compacting can discard the takes of a member that is cut off, so it normally waits
 // until every member has been reachable for two gossip leases. The parameter coordinates is true on the leader of strict limits.
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
@@ -24,7 +22,7 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	var live []crdt.Writer
 	for _, m := range a.Expected(v) {
 		live = append(live, crdt.Writer(m.Writer))
-		if e.Folds() && m.Version < foldsSince {
+		if e.Folds() && m.Version < peerapi.FoldsSince {
 			return false
 		}
 	}

@@ -6,9 +6,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// cellsSince is the first gossip version that decodes the cells of sliding windows.
-const cellsSince = 9
-
 // SlidingWaits returns how long it takes until a key's sliding window has room for an amount, and until it is empty.
 // It changes nothing, so the shard's last denial stays valid.
 func (s *Store) SlidingWaits(l *Limit, key string, amount crdt.Milli) (fits, empty time.Duration) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/group"
 
 	"github.com/cespare/xxhash/v2"
@@ -193,9 +194,9 @@ func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict
 	leader, _ := s.member(route.Leader)
 	b.originName = xxhash.Sum64String(s.Node)
 	b.leader, b.leaderName = route.Leader, xxhash.Sum64String(leader.Node)
-	method := methodDecide
+	method := peerapi.MethodDecide
 	if route.Way == group.Legacy && route.To != route.Leader {
-		method = methodRelay
+		method = peerapi.MethodRelayDecide
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/reserve"
@@ -30,12 +31,6 @@ import (
 
 // Deadline is how long a request waits for a decision before it is denied.
 const Deadline = group.Deadline
-
-// These gossip methods carry the batches of nodes that do not apply the log. Their numbers are part of the wire format.
-const (
-	methodDecide gossip.Method = 10
-	methodRelay  gossip.Method = 11 // asks a peer to pass a batch on to the coordinator; only used with older releases
-)
 
 // Config and Data are the service's dependencies, which it shares with package group.
 type (
@@ -88,7 +83,7 @@ func (s *Service) Attach(d Data) {
 // Handlers returns the handlers of the gossip methods that the service and its group implement.
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	all := s.Group.Handlers()
-	all[methodDecide], all[methodRelay] = s.answerDecide, s.answerDecide
+	all[peerapi.MethodDecide], all[peerapi.MethodRelayDecide] = s.answerDecide, s.answerDecide
 	return all
 }
 

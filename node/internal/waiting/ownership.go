@@ -7,16 +7,14 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
-
-// relaysSince is the gossip version from which nodes relay messages, take reports, and give the queues of groups one owner.
-const relaysSince = 7
 
 // ownership holds the inputs that determine which node owns each queue.
 type ownership struct {
 	candidates []gossip.Member
 	edition    crdt.Edition // the version of the limits
-	isMixed    bool         // a member predates relaysSince, so owners must be chosen by its rules
+	isMixed    bool         // a member predates peerapi.QueueRelaysSince, so owners must be chosen by its rules
 }
 
 func (o *ownership) equal(other *ownership) bool {
@@ -66,11 +64,11 @@ func (s *Service) reachable() []gossip.Member {
 	if s.isMixed() {
 		reaches = state.Reaches
 	}
-	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < Since || !reaches(m.Node) })
+	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < peerapi.QueuesSince || !reaches(m.Node) })
 }
 
-// isMixed reports whether any member runs a version before relaysSince. It ignores version 0, which only means that a member has not
+// isMixed reports whether any member runs a version before peerapi.QueueRelaysSince. It ignores version 0, which only means that a member has not
 // announced its version yet.
 func (s *Service) isMixed() bool {
-	return slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < relaysSince })
+	return slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < peerapi.QueueRelaysSince })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -50,7 +51,7 @@ func (s *Service) reportTo(owner uint64, m *message) ([]byte, error) {
 		return s.onReport(m), nil
 	}
 	to, _ := s.member(owner)
-	if to.Version == Since {
+	if to.Version == peerapi.QueuesSince {
 		return nil, &api.Refusal{Status: http.StatusConflict, Detail: to.Node + " owns this queue, and runs a release without reports; upgrade it"}
 	}
 	ctx, cancel := context.WithTimeout(s.calls, tellWithin)

@@ -28,9 +28,6 @@ import (
 )
 
 const (
-	// Since is the gossip version from which nodes own queues.
-	Since = 6
-
 	maxPauses = 10_000 // the maximum number of paused queues on one node
 
 	tickEvery   = 10 * time.Millisecond

@@ -13,15 +13,11 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Method is the gossip call that fetches a member's denial rows. Its number is part of the wire format.
-const Method gossip.Method = 33
-
 const (
-	since = 7 // the gossip version from which nodes answer Method
-
 	askWithin = 2 * time.Second
 	idleFor   = time.Hour // a row expires after this time without a denial
 )
@@ -111,16 +107,16 @@ func (s *Service) recordsSince() time.Time {
 	return time.Unix((from+999)/1000, 0).UTC()
 }
 
-// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without Method.
+// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without that call.
 func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
-	if m.Version < since || !s.cfg.Reaches(m.Node) {
+	if m.Version < peerapi.DenialsSince || !s.cfg.Reaches(m.Node) {
 		return nil
 	}
 	request, err := msgpack.Marshal(&q)
 	if err != nil {
 		return nil
 	}
-	response, err := s.cfg.Call(ctx, m, Method, request)
+	response, err := s.cfg.Call(ctx, m, peerapi.MethodDenials, request)
 	var theirs api.Denials
 	if err != nil || msgpack.Unmarshal(response, &theirs) != nil {
 		return nil
@@ -128,7 +124,7 @@ func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denial
 	return &theirs
 }
 
-// Answer handles a peer's call of Method. It returns this node's rows that match the encoded Query.
+// Answer handles a peer's call of peerapi.MethodDenials. It returns this node's rows that match the encoded Query.
 func (s *Service) Answer(request []byte) ([]byte, error) {
 	var q Query
 	if err := msgpack.Unmarshal(request, &q); err != nil {

@@ -39,7 +39,7 @@ func TestATableDropsNothingUntilItIsFull(t *testing.T) {
 	}
 }
 
-// released is the response of release 5391c9f to Method.
+// released is the response of release 5391c9f to peerapi.MethodDenials.
 type released struct {
 	Denials []api.Denial
 	Dropped uint64

@@ -16,12 +16,10 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
-
-// Method is the gossip call that Log.Answer serves. Its number is part of the wire format.
-const Method gossip.Method = 32
 
 // retryAfter is the delay before a request that the leader did not execute is sent again.
 const retryAfter = 50 * time.Millisecond
@@ -109,7 +107,7 @@ func (l *Log) send(ctx context.Context, route group.Route, req *request) respons
 	}
 	ctx, cancel := context.WithTimeout(ctx, strict.Deadline)
 	defer cancel()
-	encoded, err := l.Strict.Peers.Call(ctx, members[i], Method, req.encode())
+	encoded, err := l.Strict.Peers.Call(ctx, members[i], peerapi.MethodAccountWrite, req.encode())
 	if err != nil {
 		return response{outcome: inDoubt}
 	}

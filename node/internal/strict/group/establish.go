@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
@@ -17,9 +18,6 @@ import (
 // established: it has copied from an established node, or has verified that there is no such node and that its stores have no data. Nodes of
 // a cluster without strict limits do this too, so that adding a strict limit years later does not depend on a join list that was correct
 // only at the first start.
-
-// establishedSince is the gossip version from which nodes answer methodEstablished. Older ones count as established.
-const establishedSince = 4
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
 
@@ -136,7 +134,7 @@ func (g *Group) askMembers(ctx context.Context) (unanswered []string, source *go
 		}
 		switch {
 		case v.At.Sub(m.ProvenAt) > silence:
-		case answered && !isNew, m.Version < establishedSince && g.cfg.Peers.VersionKnown(m):
+		case answered && !isNew, m.Version < peerapi.EstablishedSince && g.cfg.Peers.VersionKnown(m):
 			source = &m
 		case due && !e.asking[m.Writer]:
 			g.ask(ctx, m)
@@ -152,7 +150,7 @@ func (g *Group) ask(ctx context.Context, m gossip.Member) {
 	g.background(func() error {
 		ctx, cancel := context.WithTimeout(ctx, max(silence, 3*m.RTT))
 		defer cancel()
-		response, err := g.cfg.Peers.Call(ctx, m, methodEstablished, nil)
+		response, err := g.cfg.Peers.Call(ctx, m, peerapi.MethodEstablished, nil)
 		r := codec.NewReader(response)
 		r.Flags(&established)
 		return cmp.Or(err, r.Err())

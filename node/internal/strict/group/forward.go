@@ -7,12 +7,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
-
-// methodForward asks a peer to forward one call of a state copy to a third node. The request holds the target's writer and the method,
-// followed by the request of the forwarded call.
-const methodForward gossip.Method = 19
 
 const forwardTimeout = 5 * time.Second
 
@@ -26,9 +23,11 @@ func (g *Group) CallForCopy(ctx context.Context, to gossip.Member, method gossip
 	if !hasDetour || !isMember {
 		return g.cfg.Peers.Call(ctx, to, method, request)
 	}
-	return g.cfg.Peers.Call(ctx, relay, methodForward, append(codec.Writer{}.Uint(to.Writer, uint64(method)), request...))
+	return g.cfg.Peers.Call(ctx, relay, peerapi.MethodForwardCopy, append(codec.Writer{}.Uint(to.Writer, uint64(method)), request...))
 }
 
+// answerForward passes one call of a state copy on to a third node. The request holds the target's writer and the method, followed by the
+// request of the forwarded call.
 func (g *Group) answerForward(request []byte) ([]byte, error) {
 	r := codec.NewReader(request)
 	to, isMember := g.member(r.Uint())

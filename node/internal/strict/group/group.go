@@ -28,6 +28,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/legacy"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
@@ -77,13 +78,6 @@ type Data struct {
 	Copier        *statecopy.Copier
 	MergeAccounts func(durable.Batch) error // applies a committed batch that has neither buckets nor reservations
 }
-
-// The calls between members. Their numbers are part of the wire format.
-const (
-	methodEstablished gossip.Method = 13
-	methodStatus      gossip.Method = 16
-	methodApplyAll    gossip.Method = 17
-)
 
 // Group is this node's part in the log. It is idle until the cluster has a strict limit. It is safe for concurrent use.
 type Group struct {
@@ -150,10 +144,10 @@ func (g *Group) Attach(d Data) {
 // Handlers returns the calls that the group answers.
 func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
 	handlers := g.upgrade.Handlers()
-	handlers[methodEstablished] = g.answerEstablished
-	handlers[methodStatus] = g.answerStatus
-	handlers[methodApplyAll] = g.answerApplyAll
-	handlers[methodForward] = g.answerForward
+	handlers[peerapi.MethodEstablished] = g.answerEstablished
+	handlers[peerapi.MethodLogStatus] = g.answerStatus
+	handlers[peerapi.MethodApplyAll] = g.answerApplyAll
+	handlers[peerapi.MethodForwardCopy] = g.answerForward
 	return handlers
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 var (
@@ -134,7 +135,7 @@ func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 	g.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, max(silence/2, 4*to.RTT))
 		defer cancel()
-		response, err := g.cfg.Peers.Call(ctx, to, methodStatus, request)
+		response, err := g.cfg.Peers.Call(ctx, to, peerapi.MethodLogStatus, request)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		p.calls--

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
@@ -17,7 +18,6 @@ const (
 	tickEvery   = 50 * time.Millisecond // the tick interval while the node is not settled; see isSettled
 	idleEvery   = time.Second           // the tick interval without strict limits; Wake ends the wait early
 
-	logSince = 7 // the gossip version from which nodes use the log
 )
 
 // Run replays the stored log, and keeps this node in the group until ctx ends. It starts goroutines for the streams, the replica, and each
@@ -193,5 +193,5 @@ func (g *Group) updateView() {
 
 // isOlder reports whether a member is known to run a release without the log.
 func (g *Group) isOlder(m gossip.Member) bool {
-	return m.Version < logSince && m.Writer != g.cfg.Writer && g.cfg.Peers.VersionKnown(m)
+	return m.Version < peerapi.RaftLogSince && m.Writer != g.cfg.Writer && g.cfg.Peers.VersionKnown(m)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
@@ -142,7 +143,7 @@ func (g *Group) requestApplyAll(ctx context.Context, writer uint64, b founding.B
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyAllTimeout)
 	defer cancel()
-	_, err := g.cfg.Peers.Call(ctx, m, methodApplyAll, appendBallot(nil, b))
+	_, err := g.cfg.Peers.Call(ctx, m, peerapi.MethodApplyAll, appendBallot(nil, b))
 	return err
 }
 

@@ -21,7 +21,7 @@ import (
 //	ballot   number, writer
 //	voter    name, Raft ID
 
-// message is the request and the response of methodStatus.
+// message is the request and the response of peerapi.MethodLogStatus.
 type message struct {
 	from    uint64       // the sender's writer ID
 	serial  uint64       // the serial number of the sender's status

@@ -3,6 +3,8 @@ package legacy
 import (
 	"errors"
 	"slices"
+
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // An older node can become the coordinator only if a majority of its voters has copied the state of a coordinator, or if every member with a
@@ -100,7 +102,7 @@ func (b *Bridge) present(caller *status) status {
 func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	for _, m := range b.cfg.Peers.View().Members {
 		id := idOf(m.Node)
-		if m.Version >= logSince && id != caller && b.saved.lists(id) {
+		if m.Version >= peerapi.RaftLogSince && id != caller && b.saved.lists(id) {
 			ids = append(ids, id)
 		}
 	}

@@ -19,14 +19,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-)
-
-const (
-	logSince     = 7 // the gossip version from which nodes use the log
-	upgradesFrom = 6 // the gossip version of commit d343fc4, the oldest release that can share strict limits with this one
-
-	methodStatus gossip.Method = 8
-	methodStore  gossip.Method = 12
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // Peers is what a Bridge needs of a *gossip.Gossip.
@@ -127,7 +120,7 @@ func New(cfg Config) *Bridge {
 
 // Handlers returns the calls that the Bridge answers.
 func (b *Bridge) Handlers() map[gossip.Method]gossip.Handler {
-	return map[gossip.Method]gossip.Handler{methodStatus: b.answerStatus, methodStore: b.answerStore}
+	return map[gossip.Method]gossip.Handler{peerapi.MethodElectionStatus: b.answerStatus, peerapi.MethodStoreDecisions: b.answerStore}
 }
 
 // Step starts the calls, copies and writes that are due, and does not wait for them. Call it once the node has loaded its data, after each

@@ -14,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
@@ -51,8 +52,8 @@ func run(t *testing.T, name string, f func(*testing.T, *cluster)) {
 			e := epoch{term: term{5, 3, idOf("c")}}
 			s := saved{term: e.term, history: history{[]uint64{7}, e, ids("a", "b", "c"), true}, established: true, enrolled: true}
 			c := &cluster{t: t}
-			c.b = &fake{version: upgradesFrom, status: status{id: idOf("b"), writer: 2, saved: s, synced: e, relays: true}}
-			c.c = &fake{version: upgradesFrom, status: status{id: idOf("c"), writer: 3, saved: s, synced: e, serving: true, working: true}}
+			c.b = &fake{version: peerapi.StrictUpgradesSince, status: status{id: idOf("b"), writer: 2, saved: s, synced: e, relays: true}}
+			c.c = &fake{version: peerapi.StrictUpgradesSince, status: status{id: idOf("c"), writer: 3, saved: s, synced: e, serving: true, working: true}}
 			c.own = Own{Votes: c, Strict: true, Established: true, Role: Role{Founder: true}}
 			c.Bridge = New(Config{Node: "a", Writer: 1, Peers: c, Clock: c, Log: slog.New(slog.DiscardHandler),
 				Copy: c.copy, Floor: func() uint64 { return 1 }, Wake: func() {}})
@@ -70,7 +71,7 @@ func (c *cluster) VersionKnown(gossip.Member) bool { return true }
 func (c *cluster) fake(node string) *fake          { return map[string]*fake{"b": c.b, "c": c.c}[node] }
 
 func (c *cluster) View() *gossip.View {
-	v := &gossip.View{Resumes: previousRun, Known: []gossip.Member{{Node: "a", Writer: 1, Version: logSince, State: gossip.Joined}}}
+	v := &gossip.View{Resumes: previousRun, Known: []gossip.Member{{Node: "a", Writer: 1, Version: peerapi.RaftLogSince, State: gossip.Joined}}}
 	for _, node := range []string{"b", "c"} {
 		f := c.fake(node)
 		m := gossip.Member{Node: node, Writer: f.writer, Version: f.version, State: gossip.Joined}
@@ -103,7 +104,7 @@ func (c *cluster) Call(_ context.Context, to gossip.Member, _ gossip.Method, req
 
 func (c *cluster) copy(_ context.Context, from gossip.Member) error {
 	f := c.fake(from.Node)
-	if f.version < logSince && (f.serving || f.lists(f.id)) {
+	if f.version < peerapi.RaftLogSince && (f.serving || f.lists(f.id)) {
 		c.t.Errorf("copying from %s, which can still decide", from.Node)
 	}
 	c.mu.Lock()
@@ -151,15 +152,15 @@ func TestTakeover(t *testing.T) {
 		}
 	})
 	run(t, "the last one is fenced on its disk", func(_ *testing.T, c *cluster) {
-		c.b.restart(logSince)
+		c.b.restart(peerapi.RaftLogSince)
 		c.c.hung = true
 		c.expectHold()
 		c.c.hung = false
 		c.expectFounding("b", "c")
 	})
 	run(t, "older voters that cannot elect are fenced", func(_ *testing.T, c *cluster) {
-		c.b.restart(upgradesFrom)
-		c.c.restart(upgradesFrom)
+		c.b.restart(peerapi.StrictUpgradesSince)
+		c.c.restart(peerapi.StrictUpgradesSince)
 		c.b.fit = true
 		c.expectFounding("b", "c")
 	})
@@ -167,7 +168,7 @@ func TestTakeover(t *testing.T) {
 		note := func(run uint64) []byte {
 			return appendList(appendEpoch(codec.Writer{}.Uint(run), c.b.epoch), c.b.origins)
 		}
-		c.b.version, c.c.down = logSince, true
+		c.b.version, c.c.down = peerapi.RaftLogSince, true
 		c.expectHold("c")
 		c.SetMark(note(previousRun - 1))
 		c.expectHold("c")
@@ -175,13 +176,13 @@ func TestTakeover(t *testing.T) {
 		c.expectFounding("b")
 	})
 	run(t, "a peer knows that the last voter has left", func(_ *testing.T, c *cluster) {
-		c.b.restart(logSince)
+		c.b.restart(peerapi.RaftLogSince)
 		c.b.epoch.changes, c.b.voters = 2, ids("c")
 		c.saved.stoppedAs, c.c.left = c.id, true
 		c.expectHold("c")
 	})
 	run(t, "an earlier release is named", func(t *testing.T, c *cluster) {
-		c.b.restart(logSince)
+		c.b.restart(peerapi.RaftLogSince)
 		c.c.version = 4
 		if a := c.settle(); !a.Hold || !slices.Equal(a.TooOld, []string{"c"}) {
 			t.Errorf("%+v", a)

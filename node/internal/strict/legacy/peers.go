@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 const (
@@ -42,8 +43,8 @@ func (b *Bridge) survey() *survey {
 		}
 		m := &member{Member: known, id: idOf(known.Node), waived: b.waived[known.Writer]}
 		m.votes, m.replaced = b.own.Votes.HasVote(m.Node), b.own.Votes.IsReplaced(m.Node)
-		m.older = m.id != b.id && m.Version < logSince && b.cfg.Peers.VersionKnown(known)
-		m.tooOld = m.older && m.Version < upgradesFrom
+		m.older = m.id != b.id && m.Version < peerapi.RaftLogSince && b.cfg.Peers.VersionKnown(known)
+		m.tooOld = m.older && m.Version < peerapi.StrictUpgradesSince
 		p := b.peers[m.Writer]
 		switch {
 		case m.id == b.id:
@@ -107,7 +108,7 @@ func (b *Bridge) call(ctx context.Context, m *member, p *peer) {
 	ctx, cancel := context.WithTimeout(ctx, max(silence/2, 3*m.RTT))
 	defer cancel()
 	var heard status
-	response, err := b.cfg.Peers.Call(ctx, m.Member, methodStatus, request)
+	response, err := b.cfg.Peers.Call(ctx, m.Member, peerapi.MethodElectionStatus, request)
 	if err == nil {
 		heard, err = b.decode(response)
 	}

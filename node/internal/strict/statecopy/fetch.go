@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // attempt is one call of Copy or Merge.
@@ -26,13 +27,15 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 
 // compares reports whether the peer can compare checksums and send only the differences. A peer of unknown version is assumed to be able to,
 // because treating it as old would silently omit its top-ups.
-func (a *attempt) compares() bool { return a.from.Version == 0 || a.from.Version >= comparesSince }
+func (a *attempt) compares() bool {
+	return a.from.Version == 0 || a.from.Version >= peerapi.DifferencesSince
+}
 
 func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
 	if !a.compares() { // such an old node expires reservation records by the wall clock, and sends no expiry time
 		return overview{horizon: uint64(a.Limiter.Now().Unix())}, nil
 	}
-	response, err := a.request(ctx, methodSummary, nil)
+	response, err := a.request(ctx, peerapi.MethodCopySummary, nil)
 	if err != nil {
 		return overview{}, err
 	}
@@ -107,7 +110,7 @@ func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations [][]byte, err error) {
 	for {
 		began := time.Now()
-		response, err := a.request(ctx, methodDifferences, next.encode())
+		response, err := a.request(ctx, peerapi.MethodCopyDifferences, next.encode())
 		if errors.Is(err, context.DeadlineExceeded) && next.size > minPageSize {
 			next.size = minPageSize
 			continue
@@ -138,7 +141,7 @@ func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations 
 	}
 }
 
-// fetchAll copies all state without comparing checksums, which also works with a node older than comparesSince. It fetches the buckets
+// fetchAll copies all state without comparing checksums, which also works with a node older than peerapi.DifferencesSince. It fetches the buckets
 // before the reservations, so that for every refund in a copied bucket, the reservation that records the refund is copied too.
 func (a *attempt) fetchAll(ctx context.Context) error {
 	g, parts := errgroup.WithContext(ctx)
@@ -153,7 +156,7 @@ func (a *attempt) fetchAll(ctx context.Context) error {
 
 func (a *attempt) fetchPages(ctx context.Context, part uint64) error {
 	for page := (copyPage{part: part}); ; {
-		response, err := a.request(ctx, methodCopy, page.encode())
+		response, err := a.request(ctx, peerapi.MethodCopy, page.encode())
 		if err == nil {
 			page, err = decodeCopyPage(response)
 		}

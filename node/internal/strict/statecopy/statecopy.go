@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
@@ -21,17 +22,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// methodCopy, methodSummary and methodDifferences are also used by releases without a log.
 const (
-	methodCopy        gossip.Method = 9
-	methodSummary     gossip.Method = 14
-	methodDifferences gossip.Method = 15
-	methodTopUps      gossip.Method = 18
-)
-
-const (
-	comparesSince = 5 // the gossip version from which nodes send only differences
-
 	copyParts = 8       // the number of parts that are fetched in parallel
 	rangeSize = 16      // the average number of items that share a checksum
 	maxRanges = 1 << 16 // the maximum number of ranges in one request
@@ -68,10 +59,10 @@ func New(cfg Config) *Copier { return &Copier{Config: cfg} }
 // Handlers returns the calls that serve copies to peers.
 func (c *Copier) Handlers() map[gossip.Method]gossip.Handler {
 	return map[gossip.Method]gossip.Handler{
-		methodCopy:        c.whenLoaded(c.answerCopy),
-		methodSummary:     c.whenLoaded(c.answerSummary),
-		methodDifferences: c.whenLoaded(c.answerDifferences),
-		methodTopUps:      c.whenLoaded(c.answerTopUps),
+		peerapi.MethodCopy:            c.whenLoaded(c.answerCopy),
+		peerapi.MethodCopySummary:     c.whenLoaded(c.answerSummary),
+		peerapi.MethodCopyDifferences: c.whenLoaded(c.answerDifferences),
+		peerapi.MethodCopyTopUps:      c.whenLoaded(c.answerTopUps),
 	}
 }
 

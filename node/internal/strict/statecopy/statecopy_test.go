@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
@@ -110,13 +111,13 @@ func withReservations(t *testing.T, keys int) *testNode {
 func TestACopySendsOnlyDifferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := withReservations(t, 5000), withReservations(t, 0)
-		whole := to.copyOver(from, comparesSince-1, gossip.MaxCall)
-		if sent := to.copyOver(from, comparesSince, gossip.MaxCall); sent > 120 {
+		whole := to.copyOver(from, peerapi.DifferencesSince-1, gossip.MaxCall)
+		if sent := to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall); sent > 120 {
 			t.Errorf("%d bytes for equal states", sent)
 		}
 		from.Limiter.DrawHere(from.asks(1))
 		from.Limiter.GiveBackHere(limiter.OpReset, from.asks(2))
-		if sent := to.copyOver(from, comparesSince, gossip.MaxCall); sent > whole/50 {
+		if sent := to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall); sent > whole/50 {
 			t.Errorf("%d of %d bytes for two changes", sent, whole)
 		}
 		for key, want := range []crdt.Milli{1, 2, 0} {
@@ -129,7 +130,7 @@ func TestACopySendsOnlyDifferences(t *testing.T) {
 
 func TestACopyUsesSmallerPagesOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withReservations(t, 0).copyOver(withReservations(t, 8000), comparesSince, minPageSize+64)
+		withReservations(t, 0).copyOver(withReservations(t, 8000), peerapi.DifferencesSince, minPageSize+64)
 	})
 }
 
@@ -152,7 +153,7 @@ func TestACopyIsCompleteAndSynced(t *testing.T) {
 				_, err := to.records().Merge(buckets, records)
 				must(t, err)
 			}
-			to.copyOver(from, comparesSince, gossip.MaxCall)
+			to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall)
 
 			next := to.afterPowerFailure()
 			next.RaiseClocks(to.Clocks())
@@ -206,14 +207,14 @@ func TestACopyThatKeepsFailingBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := withReservations(t, 10), withReservations(t, 0)
 		to.Call = func(_ context.Context, _ gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
-			if method != methodSummary {
+			if method != peerapi.MethodCopySummary {
 				return nil, errors.New("connection refused")
 			}
 			return from.answerSummary(request)
 		}
 		copies := 0
 		for began := time.Now(); time.Since(began) < time.Minute; copies++ {
-			to.Copy(t.Context(), gossip.Member{Version: comparesSince})
+			to.Copy(t.Context(), gossip.Member{Version: peerapi.DifferencesSince})
 			time.Sleep(minCopyPause)
 		}
 		if copies < 10 || copies > 30 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -43,7 +44,7 @@ func (c *Copier) answerTopUps(request []byte) ([]byte, error) {
 
 func (a *attempt) fetchTopUps(ctx context.Context) error {
 	for next := (topUpPage{}); ; {
-		response, err := a.request(ctx, methodTopUps, next.encode())
+		response, err := a.request(ctx, peerapi.MethodCopyTopUps, next.encode())
 		if err != nil {
 			return err
 		}

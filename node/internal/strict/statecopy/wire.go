@@ -35,7 +35,7 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 	return p, r.Err()
 }
 
-// overview is the response to methodSummary, the first call of a copy.
+// overview is the response to peerapi.MethodCopySummary, the first call of a copy.
 type overview struct {
 	summary summary
 	horizon uint64 // see node/reserve/horizon.go
@@ -67,7 +67,7 @@ func decodeOverview(b []byte) (o overview, err error) {
 	return o, r.Err()
 }
 
-// comparison is the request of methodDifferences. It asks for the items of one part that are in ranges whose checksums differ from the sender's.
+// comparison is the request of peerapi.MethodCopyDifferences. It asks for the items of one part that are in ranges whose checksums differ from the sender's.
 type comparison struct {
 	part   uint64
 	cursor uint64   // the lowest name to send
