@@ -29,11 +29,18 @@ func (r *runner) open(ctx context.Context) error {
 	cfg := &r.g.cfg
 	c := memberlist.DefaultLANConfig()
 	c.Name = memberName(cfg.Node, cfg.Writer)
-	c.Label, c.Keyring, c.Delegate, c.Events = cfg.Cluster, r.g.keyring, r, r
+	c.Label = cfg.Cluster
+	c.Keyring = r.g.keyring
+	c.Delegate = r
+	c.Events = r
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = cfg.Encryption == Require, cfg.Encryption != Accept
-	c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult = probeInterval, probeTimeout, 4
+	c.ProbeInterval = probeInterval
+	c.ProbeTimeout = probeTimeout
+	c.SuspicionMult = 4
 	c.GossipInterval, c.GossipNodes = 200*time.Millisecond, 4
-	c.EnableCompression, c.UDPBufferSize, c.TCPTimeout = false, 1400, tcpTimeout
+	c.EnableCompression = false
+	c.UDPBufferSize = 1400
+	c.TCPTimeout = tcpTimeout
 	c.Logger, c.LogOutput = log.New(logWriter{r.g}, "", 0), nil
 	var err error
 	if c.AdvertiseAddr, c.AdvertisePort, err = cfg.advertised(ctx); err != nil {

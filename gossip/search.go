@@ -232,7 +232,9 @@ func (g *Gossip) Searching() (why string) {
 	}
 	r := g.runner.Load()
 	r.search.mu.Lock()
-	began, seeds, strangerAt := r.search.began, r.search.seeds, r.search.strangerAt
+	began := r.search.began
+	seeds := r.search.seeds
+	strangerAt := r.search.strangerAt
 	r.search.mu.Unlock()
 	if began.IsZero() {
 		return looking

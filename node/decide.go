@@ -154,7 +154,10 @@ func resultOf(op Op, res *decision.Result) Result {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}
 	out.Applied = decision.Applied(res)
-	out.ID, out.Expires, out.Again, out.KeyIgnored = res.ID, res.Expires, res.Key == decision.KeyAgain, res.Key == decision.KeyIgnored
+	out.ID = res.ID
+	out.Expires = res.Expires
+	out.Again = res.Key == decision.KeyAgain
+	out.KeyIgnored = res.Key == decision.KeyIgnored
 	if (op == OpCredit || op == OpRefund || op == OpReset) && res.Key.Again() != nil {
 		out.Returned = map[string]int64{}
 		for _, a := range res.Asks() {

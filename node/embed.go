@@ -63,7 +63,9 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 // cfg.Count. OnFailure defaults to FailClosed. If cfg is invalid, the request is rejected with 500. Pass the status of the response to
 // [middleware.Decision.Observe].
 func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
-	cfg.Limit, cfg.OnFailure, cfg.Logger = limit, cmp.Or(cfg.OnFailure, middleware.FailClosed), cmp.Or(cfg.Logger, n.log)
+	cfg.Limit = limit
+	cfg.OnFailure = cmp.Or(cfg.OnFailure, middleware.FailClosed)
+	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg), refundable: true}
 	m.EmptyKeys = true
 	return guarded.Decide(m.Guard, r, m.take).(*middleware.Decision)
@@ -73,7 +75,9 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 // trusted_proxies. Admit adds the rate limit headers to header, which is the response's, and leaves Decision.Headers nil. The result cannot be
 // refunded, and cfg.Count is ignored.
 func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg middleware.Config) middleware.Decision {
-	cfg.OnFailure, cfg.Logger, cfg.Count = cmp.Or(cfg.OnFailure, middleware.FailClosed), cmp.Or(cfg.Logger, n.log), nil
+	cfg.OnFailure = cmp.Or(cfg.OnFailure, middleware.FailClosed)
+	cfg.Logger = cmp.Or(cfg.Logger, n.log)
+	cfg.Count = nil
 	if client.IsValid() {
 		r = forwarded.WithAddress(r, client)
 		cfg.TrustedProxies = nil
@@ -163,7 +167,9 @@ func (e unknownLimit) Unwrap() []error {
 
 // complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key and Cost.
 func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, source *inbound.Source, keys, params map[string]string) error {
-	req.AnyParts, req.HasCost, req.Missing = true, true, decision.MissingIsZero
+	req.AnyParts = true
+	req.HasCost = true
+	req.Missing = decision.MissingIsZero
 	req.Middleware, req.Preflight = true, m.SkipPreflight && forwarded.IsPreflight(r)
 	ownKeys := false
 	if m.Key == nil && m.Keys == nil {

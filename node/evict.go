@@ -13,7 +13,9 @@ import (
 // not agree on evictions, and evicting a voter could leave two majorities. Such a member goes at once if it has announced its stop, and the cluster
 // has enough voters.
 func (n *Node) evictIfDue(v *gossip.View, m *gossip.Member) {
-	a, wanted, silent := n.refill.State.Load(), n.voters(), n.silent[m.Writer]
+	a := n.refill.State.Load()
+	wanted := n.voters()
+	silent := n.silent[m.Writer]
 	votes, _ := a.Votes()
 	isOverdue := n.cfg.ForgetAfter > 0 && silent >= n.cfg.ForgetAfter && !slices.Contains(n.gossip.OtherKey(), m.Node)
 	switch {

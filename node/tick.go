@@ -68,9 +68,13 @@ func (n *Node) logRefill() {
 	level, what := slog.LevelDebug, "refill"
 	switch {
 	case len(missing) > 0 && !starts:
-		level, what, n.missed = slog.LevelInfo, "some members are unreachable; each limit refills according to its on_partition setting", true
+		level = slog.LevelInfo
+		what = "some members are unreachable; each limit refills according to its on_partition setting"
+		n.missed = true
 	case len(missing) == 0 && n.missed:
-		level, what, n.missed = slog.LevelInfo, "all voters are reachable again", false
+		level = slog.LevelInfo
+		what = "all voters are reachable again"
+		n.missed = false
 	}
 	n.log.Log(context.Background(), level, what, "refill", state, "members", state.Members)
 }
@@ -79,7 +83,9 @@ func (n *Node) logRefill() {
 // other parts.
 func (n *Node) tick(now time.Time) {
 	v := n.gossip.View()
-	before, readings, starting := n.refill.State.Load(), n.refill.Readings(), !n.CaughtUp()
+	before := n.refill.State.Load()
+	readings := n.refill.Readings()
+	starting := !n.CaughtUp()
 	if n.refill.Tick(now, v) {
 		n.logRefill()
 	}

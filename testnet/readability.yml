@@ -1,4 +1,4 @@
-# The rules of golangci-lint that lint.sh applies to all files that the first release did not have. testnet/internal/conditions has two more.
+# The rules of golangci-lint that lint.sh applies to all files that the first release did not have. testnet/internal/conditions has three more.
 version: "2"
 run:
   relative-path-mode: wd

@@ -80,7 +80,9 @@ func (l *line) read(word string) error {
 func (l *line) readFlag(word string) error {
 	name, value, found := strings.Cut(word, "=")
 	if word[1] != '-' { // -ojson or -o=json
-		name, value, found = word[:2], strings.TrimPrefix(word[2:], "="), len(word) > 2
+		name = word[:2]
+		value = strings.TrimPrefix(word[2:], "=")
+		found = len(word) > 2
 	}
 	var known []string
 	for _, f := range l.at.allFlags() {

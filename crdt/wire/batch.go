@@ -106,11 +106,16 @@ func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
 	if p.enc == nil {
 		p.enc = msgpack.NewEncoder(&p.body)
 	}
-	names, writers, head, body := len(p.Names.Values), len(p.Writers.Values), p.Head, p.body.Len()
+	names := len(p.Names.Values)
+	writers := len(p.Writers.Values)
+	head := p.Head
+	body := p.body.Len()
 	entry(p.enc)
 	size := p.Head + 9*len(p.Writers.Values) + p.body.Len()
 	if p.entries > 0 && (size > max || len(p.Writers.Values) > MaxWriters || len(p.Names.Values) > MaxNames) {
-		p.Names.Values, p.Writers.Values, p.Head = p.Names.Values[:names], p.Writers.Values[:writers], head
+		p.Names.Values = p.Names.Values[:names]
+		p.Writers.Values = p.Writers.Values[:writers]
+		p.Head = head
 		p.body.Truncate(body)
 		return false
 	}
@@ -126,7 +131,10 @@ func (p *Packer[N, W]) Take(dst []byte, head func(e *msgpack.Encoder)) []byte {
 		head(msgpack.NewEncoder(&b))
 		dst = append(append(dst, b.Bytes()...), p.body.Bytes()...)
 	}
-	p.Names.Values, p.Writers.Values, p.Head, p.entries = p.Names.Values[:0], p.Writers.Values[:0], 0, 0
+	p.Names.Values = p.Names.Values[:0]
+	p.Writers.Values = p.Writers.Values[:0]
+	p.Head = 0
+	p.entries = 0
 	p.body.Reset()
 	return dst
 }

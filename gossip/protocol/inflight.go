@@ -97,7 +97,9 @@ func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	rtt := max(time.Microsecond, arrived.Sub(s.at)-h.acks.delay)
 	skew := time.UnixMicro(int64(h.wall)).Add(rtt / 2).Sub(arrived)
 	if !p.measured || (skew-p.skew).Abs() > time.Second { // start over if a clock was set
-		p.rtt, p.skew, p.measured = rtt, skew, true
+		p.rtt = rtt
+		p.skew = skew
+		p.measured = true
 	}
 	p.rtt += (rtt - p.rtt) / 8
 	p.skew += (skew - p.skew) / 8

@@ -189,7 +189,9 @@ func (n *Node) undoMutualForget(es []Entry) {
 		ours, p := n.roster[e.Node], n.byName[e.Node]
 		onOurSide := e.Writer == n.cfg.Writer || p != nil && !n.silent(p)
 		if e.State == Forgotten && e.Writer == ours.Writer && onOurSide {
-			es[i].State, es[i].Counter, es[i].Region = Joined, max(e.Counter, ours.Counter)+1, ours.Region
+			es[i].State = Joined
+			es[i].Counter = max(e.Counter, ours.Counter) + 1
+			es[i].Region = ours.Region
 		}
 	}
 	n.log(slog.LevelWarn, "cluster merged again after both sides of a partition had removed each other")

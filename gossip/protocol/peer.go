@@ -83,7 +83,9 @@ func (p *peer) queueAll(now time.Time) {
 	if since := p.waitingSince(); !since.IsZero() {
 		now = since
 	}
-	p.fresh, p.backlog, p.large = queue{}, queue{}, queue{}
+	p.fresh = queue{}
+	p.backlog = queue{}
+	p.large = queue{}
 	p.scanSince, p.scanCursor = now, 0
 }
 

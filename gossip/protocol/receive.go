@@ -92,7 +92,9 @@ func (n *Node) sendRemoval(e Entry) {
 
 // updatePeer copies the sender's state from f, the newest frame of p.
 func (n *Node) updatePeer(p *peer, f *frame) {
-	p.rosterHash, p.founders, p.syncing = f.rosterHash, f.founders, f.syncRequest != 0
+	p.rosterHash = f.rosterHash
+	p.founders = f.founders
+	p.syncing = f.syncRequest != 0
 	if p.syncing && f.syncRequest != p.syncID {
 		p.syncID, p.syncSince = f.syncRequest, n.now
 		p.queueAll(n.now)

@@ -63,7 +63,9 @@ func (n *Node) sendRound(p *peer) {
 		}
 	}
 	n.updateVersion(p)
-	p.sentAt, p.sentRoster, p.awaitsAck = n.now, n.rosterHash, false
+	p.sentAt = n.now
+	p.sentRoster = n.rosterHash
+	p.awaitsAck = false
 	d := n.newFrame(p, 0, maxPacket)
 	n.addRoster(p, d)
 	d.addSyncRequest(p)

@@ -57,10 +57,14 @@ func (n *Node) noteHeard(p *peer) {
 func (n *Node) startSync() {
 	n.sync.started, n.sync.askedAt = n.now, make(map[string]time.Time)
 	if len(n.peers) == 0 {
-		n.phase, n.phaseNote, n.sync.founders = Synced, "no other members to sync from", founderOf(n.cfg.Writer)
+		n.phase = Synced
+		n.phaseNote = "no other members to sync from"
+		n.sync.founders = founderOf(n.cfg.Writer)
 		return
 	}
-	n.phase, n.phaseNote, n.sync.needed = Syncing, "fetching state from other members", true
+	n.phase = Syncing
+	n.phaseNote = "fetching state from other members"
+	n.sync.needed = true
 }
 
 func (n *Node) tickSync() {
@@ -134,7 +138,9 @@ func (n *Node) requestSync(p *peer) {
 		s.peer.syncRequest = 0
 		n.auditSoon()
 	}
-	s.peer, s.offered, s.itemsAt = p, p.founders, n.now
+	s.peer = p
+	s.offered = p.founders
+	s.itemsAt = n.now
 	p.syncRequest = uint64(n.now.UnixNano()) | 1
 	p.next = n.now // send the request at the next tick
 }
@@ -145,7 +151,11 @@ func (n *Node) syncDone(p *peer, id uint64) {
 		return
 	}
 	s := &n.sync
-	p.syncRequest, s.needed, s.rejoined, s.peer, s.founders = 0, false, false, nil, s.founders|s.offered
+	p.syncRequest = 0
+	s.needed = false
+	s.rejoined = false
+	s.peer = nil
+	s.founders = s.founders | s.offered
 	p.syncDue = false
 	for _, q := range n.peers {
 		q.missedSync = !n.hearsNow(q)

@@ -50,12 +50,18 @@ func (n *Node) View() *View {
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {
-			m.ProvenAt, m.HeardAt, m.RTT, m.Skew, m.Version = p.provenAt, p.heardAt, p.rtt, p.skew-n.cfg.WallAhead, p.version
+			m.ProvenAt = p.provenAt
+			m.HeardAt = p.heardAt
+			m.RTT = p.rtt
+			m.Skew = p.skew - n.cfg.WallAhead
+			m.Version = p.version
 			if since := p.waitingSince(); !since.IsZero() {
 				m.Lag = max(n.now.Sub(since), 1)
 			}
 		} else if e.Node == n.cfg.Node {
-			m.ProvenAt, m.HeardAt, m.Version = n.now, n.now, Version
+			m.ProvenAt = n.now
+			m.HeardAt = n.now
+			m.Version = Version
 		}
 		if m.NonVoter {
 			m.Version = max(m.Version, nonVotersSince)

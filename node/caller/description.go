@@ -18,7 +18,9 @@ const maxPairs = 24
 
 // parse replaces the contents of d with the pairs in text. It accepts the same input as url.ParseQuery.
 func (d *description) parse(text string) (err error) {
-	d.names, d.values, d.unusual = d.names[:0], d.values[:0], nil
+	d.names = d.names[:0]
+	d.values = d.values[:0]
+	d.unusual = nil
 	if !d.parseOrdinary(text) {
 		d.unusual, err = url.ParseQuery(text)
 	}
@@ -29,7 +31,9 @@ func (d *description) parse(text string) (err error) {
 func (d *description) parseOrdinary(text string) bool {
 	var decoded strings.Builder
 	for text != "" {
-		end, equals, escaped := 0, -1, false
+		end := 0
+		equals := -1
+		escaped := false
 		for ; end < len(text) && text[end] != '&'; end++ {
 			switch c := text[end]; {
 			case c > '=':
@@ -59,7 +63,9 @@ func (d *description) parseOrdinary(text string) bool {
 		if n := len(d.names); n == maxPairs || slices.Contains(d.names, name) && d.names[n-1] != name {
 			return false
 		}
-		d.names, d.values, text = append(d.names, name), append(d.values, value), text[min(end+1, len(text)):]
+		d.names = append(d.names, name)
+		d.values = append(d.values, value)
+		text = text[min(end+1, len(text)):]
 	}
 	return true
 }

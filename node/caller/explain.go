@@ -121,7 +121,9 @@ func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) er
 	if err != nil {
 		return err
 	}
-	e.Key, e.Exempt, e.Shadow = k.Bucket, l.ExemptsCustomer(k.Parts()), d.Shadow
+	e.Key = k.Bucket
+	e.Exempt = l.ExemptsCustomer(k.Parts())
+	e.Shadow = d.Shadow
 	if len(d.LockoutMore) > 0 && !e.Exempt && !e.Shadow && d.Capacity != crdt.Unlimited {
 		for _, step := range d.Lockouts() {
 			e.LockoutStepsSeconds = append(e.LockoutStepsSeconds, step.Seconds())

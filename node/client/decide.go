@@ -100,7 +100,9 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 	var refused *CallError
 	switch {
 	case errors.Is(err, ErrUnavailable):
-		d.Degraded, d.Outage, d.Allowed = true, err, c.cfg.OnFailure != FailClosed
+		d.Degraded = true
+		d.Outage = err
+		d.Allowed = c.cfg.OnFailure != FailClosed
 		if !d.Allowed {
 			d.RetryAfterMS = time.Second.Milliseconds()
 		}

@@ -55,7 +55,9 @@ func (f *Fake) Fail() { f.set("", 0, true) }
 func (f *Fake) set(denial api.Reason, wait time.Duration, failing bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.denial, f.wait, f.failing = denial, wait, failing
+	f.denial = denial
+	f.wait = wait
+	f.failing = failing
 }
 
 // Calls returns the calls received so far. A failed call is listed once for each node that the client tried.
@@ -166,7 +168,11 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 		api.Problem{Status: http.StatusBadRequest, Reason: f.denial, Detail: "the fake was told to deny"}.Write(w)
 		return
 	case takes && f.denial != "":
-		body["allowed"], body["id"], body["remaining"], body["reason"], body["retry_after_ms"] = false, "", 0, f.denial, api.Millis(f.wait)
+		body["allowed"] = false
+		body["id"] = ""
+		body["remaining"] = 0
+		body["reason"] = f.denial
+		body["retry_after_ms"] = api.Millis(f.wait)
 		w.Header().Set(api.HeaderRetryAfter, api.RetryAfter(0, f.wait))
 		w.Header().Set(api.HeaderReason, string(f.denial))
 		w.WriteHeader(http.StatusTooManyRequests)

@@ -45,7 +45,9 @@ func (s *scheduler) file(l *line) {
 		return
 	}
 	t.assignTag(l)
-	l.turn.rank, l.turn.order, l.turn.arrival = l.id.tenant.rank, l.served+l.pending+j.cost, j.entry.arrival
+	l.turn.rank = l.id.tenant.rank
+	l.turn.order = l.served + l.pending + j.cost
+	l.turn.arrival = j.entry.arrival
 	if l.denied != nil { // it would not be in the node's queue either, so it blocks nobody and saves up no turns
 		l.turn.rank += priorities
 		l.served = l.bucket.clocks[l.id.tenant.rank]

@@ -148,7 +148,9 @@ func newScheduler(maxWaits int) *scheduler {
 		sharing: map[string]*minHeap[*bucket]{},
 		overdue: map[*bucket]map[*queuedJob]bool{},
 	}
-	further, headroom, forProbes := places/3, (places-1)/12+1, (places-1)/24+1
+	further := places / 3
+	headroom := (places-1)/12 + 1
+	forProbes := (places-1)/24 + 1
 	s.spares = forProbes
 	for rank := range s.tiers {
 		s.tiers[rank].maxFirst = max(1, places-max(further, forProbes)-rank*headroom)
@@ -207,7 +209,9 @@ func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration, deni
 	j.denial = denial
 	delay = l.shorten(delay, now)
 	if l.denied == nil || l.held.first() == j {
-		l.denied, l.retryAt, l.askAt = j, now.Add(delay), now.Add(min(delay, longestHold))
+		l.denied = j
+		l.retryAt = now.Add(delay)
+		l.askAt = now.Add(min(delay, longestHold))
 	}
 	l.window = 1
 	s.update(l)

@@ -264,7 +264,9 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 				return ErrUnavailable
 			}
 		}
-		l.rest, l.settling, l.chargeKey = l.scope.beyond(l.counted, true), l.pending, generateKey()
+		l.rest = l.scope.beyond(l.counted, true)
+		l.settling = l.pending
+		l.chargeKey = generateKey()
 		if l.pending == nil {
 			l.settling = maps.Clone(l.rest)
 		}
@@ -328,7 +330,9 @@ func (l *lease) charge(ctx context.Context, rest map[string]int64, idempotencyKe
 	r, suffix := l.request, ""
 	r.Cost, r.Amounts = rest[used], nil
 	if l.scope.group {
-		r.Cost, r.Amounts, suffix = 0, rest, "&cost=0" // the reservation has counted the request
+		r.Cost = 0 // the reservation has counted the request
+		r.Amounts = rest
+		suffix = "&cost=0"
 	}
 	path, err := r.path("charge")
 	if err == nil {

@@ -19,7 +19,9 @@ func (r *reader) countWhen(l *limitSchema, d *crdt.Definition, limitPath string)
 	if !l.CountWhen.isSet() {
 		return
 	}
-	path, pos, before := limitPath+".count_when", l.CountWhen.pos(), len(r.problems)
+	path := limitPath + ".count_when"
+	pos := l.CountWhen.pos()
+	before := len(r.problems)
 	setting := l.CountWhen.decode(r, path)
 	if len(r.problems) > before {
 		return
@@ -75,7 +77,9 @@ func (r *reader) statuses(setting *lenient[oneOrMore[at[status]]], path string) 
 // checkBans checks each count_when against the other limits. The groups have been read.
 func (r *reader) checkBans(list []limitSchema, limits []crdt.Definition) {
 	for i := range limits {
-		d, pos, path := &limits[i], list[i].CountWhen.pos(), fmt.Sprintf("limits[%d]", i)
+		d := &limits[i]
+		pos := list[i].CountWhen.pos()
+		path := fmt.Sprintf("limits[%d]", i)
 		if d.CountWhen == nil {
 			continue
 		}

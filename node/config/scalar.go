@@ -42,7 +42,9 @@ func (a *at[T]) constrain(tag reflect.StructTag) { a.tag = tag }
 
 func (a *at[T]) read(n ast.Node) error {
 	err := a.parse(n)
-	a.pos, a.set, a.good = positionOf(n.GetToken()), true, err == nil
+	a.pos = positionOf(n.GetToken())
+	a.set = true
+	a.good = err == nil
 	return err
 }
 
@@ -57,7 +59,9 @@ var errNotPlain = errors.New("expected a single value: a string, a number, true 
 // parse sets a.value from a YAML node. It parses numbers from their original text, so that a refill rate is never rounded to a float. It does not
 // convert between types: an unquoted 42 is not a string, and "yes" is not a boolean.
 func (a *at[T]) parse(n ast.Node) (err error) {
-	text, quoted, number := n.GetToken().Value, false, false
+	text := n.GetToken().Value
+	quoted := false
+	number := false
 	switch n := n.(type) {
 	case *ast.NullNode:
 		return errors.New("the value is missing")

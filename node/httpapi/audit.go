@@ -39,7 +39,9 @@ func (s *API) recordGrant(r *http.Request, e audit.Event, out *account.Granted, 
 	if out.Nodes == 0 && out.ID == "" { // if there is an ID, the top-up may have been committed even without a confirmation
 		return
 	}
-	e.Amount, e.Details, e.Err = &out.Tokens, []any{"id", out.ID}, err
+	e.Amount = &out.Tokens
+	e.Details = []any{"id", out.ID}
+	e.Err = err
 	if out.Again {
 		e.Amount, e.Details = new(int64), append(e.Details, "requested", out.Tokens, "repeated", true)
 	}

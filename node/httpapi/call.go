@@ -57,7 +57,9 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 		}
 		body := receive(w, r, c.body[:])
 		for {
-			c.req, c.request, c.unusedKey = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r, ""
+			c.req = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}
+			c.request = r
+			c.unusedKey = ""
 			if audited {
 				c.req.Caller = s.callerOf(r)
 			}

@@ -164,7 +164,9 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body.Nodes, body.ReadAs, body.AlsoWritten = receipt.Nodes, readAs(assumed), s.otherEntries(&c)
+	body.Nodes = receipt.Nodes
+	body.ReadAs = readAs(assumed)
+	body.AlsoWritten = s.otherEntries(&c)
 	for _, m := range s.Cluster().Members {
 		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)

@@ -112,7 +112,9 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 		keys, *list = append(keys, k), append(*list, k.Used())
 	}
 	if !previous {
-		body.Why, body.Chains, body.TopUps = view.Why(body.Customers, keys), view.Chains(keys), s.latestTopUps(keys)
+		body.Why = view.Why(body.Customers, keys)
+		body.Chains = view.Chains(keys)
+		body.TopUps = s.latestTopUps(keys)
 	}
 	return body, nil
 }

@@ -84,7 +84,11 @@ func (w *answer) finish(t time.Time) []byte {
 		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(w.body)), 10)
 	}
 	b = append(append(b, headEnd...), w.body...)
-	w.out, w.body, w.fields, w.values, w.status = b, w.body[:0], w.fields[:0], w.values[:0], 0
+	w.out = b
+	w.body = w.body[:0]
+	w.fields = w.fields[:0]
+	w.values = w.values[:0]
+	w.status = 0
 	return b
 }
 

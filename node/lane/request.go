@@ -115,7 +115,9 @@ func (r *request) read(paths []string) form {
 	if first == 0 || r.buf[first-1] != '\r' || !r.readTarget(r.buf[:first-1], paths) || !r.readHeader(r.buf[first+1:end+2]) {
 		return other
 	}
-	r.Header, r.Host, r.ContentLength = r.fields, r.host, r.length
+	r.Header = r.fields
+	r.Host = r.host
+	r.ContentLength = r.length
 	r.size, r.Body = end+len(headEnd), http.NoBody
 	if r.ContentLength > 0 {
 		if r.ContentLength > int64(len(r.buf)-r.size) { // the body may never arrive: a proxy's check can copy its client's Content-Length
@@ -164,7 +166,9 @@ func (r *head) readHeader(text []byte) bool {
 // fillHeader sets fields, host and length from the lines.
 func (r *head) fillHeader() bool {
 	clear(r.fields)
-	r.host, r.length, r.joined = "", 0, false
+	r.host = ""
+	r.length = 0
+	r.joined = false
 	for i := range r.lines[:r.used] {
 		l := &r.lines[i]
 		switch earlier := r.fields[l.name]; {
@@ -202,7 +206,9 @@ func (l *line) read(text string) bool {
 			return false
 		}
 	}
-	l.text, l.written, l.values[0] = text, name, value
+	l.text = text
+	l.written = name
+	l.values[0] = value
 	switch l.name {
 	case "Connection":
 		return strings.EqualFold(value, "keep-alive")

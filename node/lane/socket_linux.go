@@ -43,7 +43,9 @@ const (
 
 // readable is the callback for RawConn.Read. It serves all requests that have arrived, and returns false to wait for more.
 func (s *session) readable(fd uintptr) (done bool) {
-	s.socket.direct, s.socket.fd, s.socket.seemsEmpty = true, fd, false
+	s.socket.direct = true
+	s.socket.fd = fd
+	s.socket.seemsEmpty = false
 	for {
 		n, err := s.stream.Read(s.in.room())
 		if errno, _ := err.(syscall.Errno); n == 0 && errno == unix.EAGAIN { //nolint:errorlint // neither the socket nor TLS wraps it

@@ -33,7 +33,9 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForc
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
 		f.byName[l.Name] = l
-		f.byID[l.ID], f.byID[l.ID+1], f.byID[l.ID+2] = l, l.previous, l.next
+		f.byID[l.ID] = l
+		f.byID[l.ID+1] = l.previous
+		f.byID[l.ID+2] = l.next
 		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
 			f.byID[l.Locks.ID] = l.Locks

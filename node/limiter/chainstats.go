@@ -45,7 +45,9 @@ func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 func (all *chainTotals) fill(st *LimitStats, l *Limit) {
 	total := all.startingAt[l.Index]
 	if total == nil {
-		st.SpendableTokens, st.ChainLive, st.ChainDry = st.CurrentTokens, st.Live, st.Dry
+		st.SpendableTokens = st.CurrentTokens
+		st.ChainLive = st.Live
+		st.ChainDry = st.Dry
 		return
 	}
 	st.SpendableTokens = total.stats.CurrentTokens

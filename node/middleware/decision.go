@@ -71,7 +71,10 @@ func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
 	}
 	r, header := withCanonicalHeader(r), http.Header{}
 	d := g.decide(r, header, take)
-	d.guard, d.request, d.header, d.Headers = g, r, header, map[string]string{}
+	d.guard = g
+	d.request = r
+	d.header = header
+	d.Headers = map[string]string{}
 	for name, values := range header {
 		d.Headers[strings.ToLower(name)] = strings.Join(values, ", ")
 	}

@@ -122,7 +122,9 @@ func (g *Guard) NoteAddressKey(r *http.Request, unusedKey string) {
 
 // denied returns the response to a request that a limit has denied, given the headers that Take has set.
 func denied(h http.Header, limit string) api.Problem {
-	reason, cause, advice := api.ReasonRateLimited, "too many requests", "retrying will not help"
+	reason := api.ReasonRateLimited
+	cause := "too many requests"
+	advice := "retrying will not help"
 	//lint:ignore SA1008 the header is sent with this spelling
 	if slices.Contains(h[api.HeaderReason], string(api.ReasonUndecided)) { //nolint:staticcheck // as above
 		reason, cause = api.ReasonUndecided, "the rate limit could not be checked"

@@ -197,7 +197,9 @@ func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 // setCopies replaces the copies of a grant. There must be at least one. Caller holds the lock.
 func (c *Customers) setCopies(g *grant, copies ledger.Copies) {
 	c.count(g, -1)
-	g.Grant, g.apart, g.changed = copies.Merged(), nil, c.Local()
+	g.Grant = copies.Merged()
+	g.apart = nil
+	g.changed = c.Local()
 	if len(copies) > 1 {
 		g.apart = new(copies)
 	}

@@ -91,7 +91,9 @@ func (c *Customers) isSetNow(a ledger.Account) bool {
 // schedule marks an entry's expired block and overrides as ended, and adds the entry to the heap if it has a future expiry. Caller holds the lock.
 func (c *Customers) schedule(e *customer) {
 	t, now := e.terms, crdt.StampAt(c.Now())
-	t.ended, t.asOf, t.next = t.Ended(now), now, 0
+	t.ended = t.Ended(now)
+	t.asOf = now
+	t.next = 0
 	note := func(until crdt.Stamp) {
 		if until <= now {
 			c.lastEnd.Store(max(c.lastEnd.Load(), uint64(until)))

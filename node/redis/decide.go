@@ -88,7 +88,9 @@ func (t *session) describe(words [][]byte) {
 	if !t.decideWords(decision.Take, words) {
 		return
 	}
-	a, allowed, wait := t.res.Tightest(), int64(1), int64(0)
+	a := t.res.Tightest()
+	allowed := int64(1)
+	wait := int64(0)
 	if !t.res.Allowed {
 		allowed, wait = 0, -1
 		if !a.Never() {
@@ -326,7 +328,10 @@ func (t *session) throttle(words [][]byte) {
 		return
 	}
 	if t.req.Op == decision.Read && t.res.Customer != "" { // a caller may rely on a read alone, so the reply shows that the customer is blocked
-		t.res.Allowed, t.res.Tightest().Blocked, t.res.Tightest().RetryAfter = false, true, api.Never
+		d := t.res.Tightest()
+		d.Blocked = true
+		d.RetryAfter = api.Never
+		t.res.Allowed = false
 	}
 	if t.req.Op == decision.Read && t.res.Buckets[0].LockedFor > 0 { // likewise, a read during a lockout shows no remaining tokens
 		d := t.res.Tightest()
@@ -383,7 +388,9 @@ func (t *session) renew(words [][]byte) {
 // numbers appends the five integers of a decision: limited (0 or 1), capacity, remaining tokens, seconds to wait or -1, and seconds until the bucket is
 // full again. The optional elements that replyLength counts follow.
 func (t *session) numbers(withApplied bool) {
-	d, limited, wait := t.res.Tightest(), int64(0), int64(-1)
+	d := t.res.Tightest()
+	limited := int64(0)
+	wait := int64(-1)
 	if !t.res.Allowed {
 		limited = 1
 		if !d.Never() {

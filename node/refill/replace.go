@@ -144,9 +144,13 @@ func (r *Clock) commit() {
 		p.vote, p.replaced = false, true
 	}
 	if in != nil {
-		in.vote, in.replaced, in.demoted = true, false, false
+		in.vote = true
+		in.replaced = false
+		in.demoted = false
 	}
-	r.progress, r.pending, r.proposed = Progress{Epoch: r.progress.Epoch + 1}, Change{}, 0
+	r.progress = Progress{Epoch: r.progress.Epoch + 1}
+	r.pending = Change{}
+	r.proposed = 0
 }
 
 // wanted returns the change that this node would propose. It reduces the number of voters only if there are spare ones: see hasSpareVoter.

@@ -127,7 +127,9 @@ func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPa
 }
 
 func (rec *reservation) decode(h *header, s *shape, body cursor) {
-	rec.Limit, rec.Node, rec.Apart = s.limitName, s.node, s.apart
+	rec.Limit = s.limitName
+	rec.Node = s.node
+	rec.Apart = s.apart
 	rec.Request, rec.Void = s.request, s.void
 	rec.limit, rec.fresh = s.limit, s.fresh
 	rec.state = reservationWaiting

@@ -56,7 +56,9 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 	base.mu.Lock()
 	defer base.mu.Unlock()
 	base.noteLimits(base.Takes.InForce())
-	r.limits, r.limitsBefore, r.limitsChanged = base.limits, base.limitsBefore, base.limitsChanged
+	r.limits = base.limits
+	r.limitsBefore = base.limitsBefore
+	r.limitsChanged = base.limitsChanged
 	r.erased = base.erased
 
 	change(r)

@@ -54,7 +54,9 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 			if !c.met || !c.known.Load() {
 				c.corrections++
 			}
-			c.looked, c.ahead, c.met = wall, ahead, true
+			c.looked = wall
+			c.ahead = ahead
+			c.met = true
 			c.known.Store(true)
 		case !c.known.Load() && local-c.unknown > int64(2*c.Lease): // too few peers are reachable, so use our own clock
 			c.corrections++
@@ -73,7 +75,9 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 // count.
 func (c *Clock) middle() (_ time.Duration, known bool) {
 	v, a := c.View(), c.Refill.State.Load()
-	ahead, counted, ownCounts := []time.Duration{0}, a.Members-a.Absent(), true
+	ahead := []time.Duration{0}
+	counted := a.Members - a.Absent()
+	ownCounts := true
 	for _, m := range a.Expected(v) {
 		if m.NonVoter {
 			counted--

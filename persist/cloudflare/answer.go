@@ -84,14 +84,22 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	}
 	status, now := res.StatusCode, time.Now()
 	wait, named := parseRetryAfter(res.Header.Get("Retry-After"), now)
-	kind, advice, until := persist.Failed, "", time.Time{}
+	kind := persist.Failed
+	advice := ""
+	until := time.Time{}
 	switch {
 	case has(codeDailyQuota):
-		kind, advice, until = persist.Throttled, "the daily quota of the free plan is exhausted; paid plans have no daily quota", now.UTC().Truncate(24*time.Hour).Add(24*time.Hour)
+		kind = persist.Throttled
+		advice = "the daily quota of the free plan is exhausted; paid plans have no daily quota"
+		until = now.UTC().Truncate(24 * time.Hour).Add(24 * time.Hour)
 	case status == http.StatusTooManyRequests && has(codeKeyRate):
-		kind, advice, until = persist.Throttled, "KV allows one write per second to each key", now.Add(keyPause)
+		kind = persist.Throttled
+		advice = "KV allows one write per second to each key"
+		until = now.Add(keyPause)
 	case status == http.StatusTooManyRequests, has(throttledCodes...):
-		kind, advice, until = persist.Throttled, "too many requests from this account, API token or IP address", now.Add(wait)
+		kind = persist.Throttled
+		advice = "too many requests from this account, API token or IP address"
+		until = now.Add(wait)
 	case status == http.StatusRequestEntityTooLarge, tooLarge:
 		kind, advice = persist.Rejected, "the request is too large"
 	case status < 500 && has(misconfiguredCodes...):

@@ -34,7 +34,9 @@ type sentinels struct {
 // failed one, and still name it.
 func (s *sentinels) locate(ctx context.Context, failed goredis.UniversalClient) (*goredis.Client, error) {
 	s.mu.Lock()
-	addrs, known, closed := slices.Clone(s.addrs), s.master, s.closed
+	addrs := slices.Clone(s.addrs)
+	known := s.master
+	closed := s.closed
 	s.mu.Unlock()
 	if closed {
 		return nil, goredis.ErrClosed
@@ -128,7 +130,10 @@ func (s *sentinels) use(addr string) (*goredis.Client, error) {
 // options returns the client options for one server. It clears the credentials and the database number, because the login function sends those.
 func (s *sentinels) options(addr string) *goredis.Options {
 	o := s.opts.Simple()
-	o.Addr, o.Username, o.Password, o.DB = addr, "", "", 0
+	o.Addr = addr
+	o.Username = ""
+	o.Password = ""
+	o.DB = 0
 	return o
 }
 

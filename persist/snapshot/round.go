@@ -148,7 +148,9 @@ func (m *Manager) readChanges() {
 // result updates the statistics after a round, whose start time is the parameter begin. It returns an error if a segment that this node owns is not stored.
 // Otherwise it returns the parameter unsure, which is the error from checkStores.
 func (m *Manager) result(begin time.Time, unsure error) error {
-	pending, unstored, first := 0, 0, ""
+	pending := 0
+	unstored := 0
+	first := ""
 	for i := range m.segments {
 		s := &m.segments[i]
 		if s.isPending() {

@@ -19,7 +19,9 @@ const (
 // for other sides. Jumps are also ignored if the other sides have refilled nothing, as with a new node without a vote. The parameter unnoticed is how long
 // nodes need to detect a partition. Until it has passed, all sides count as one.
 func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
-	s.refilled, s.parted, s.elsewhere = before.refilled, before.parted, before.elsewhere
+	s.refilled = before.refilled
+	s.parted = before.parted
+	s.elsewhere = before.elsewhere
 	if s.fellApart(before) {
 		s.parted = s.At
 	}

@@ -87,7 +87,9 @@ func (o options) parse(d *caddyfile.Dispenser) error {
 	for nesting := d.Nesting(); d.NextBlock(nesting); {
 		name := d.Val()
 		args := d.RemainingArgs()
-		value, list, flag := o.values[name], o.lists[name], o.flags[name]
+		value := o.values[name]
+		list := o.lists[name]
+		flag := o.flags[name]
 		switch {
 		case value == nil && list == nil && flag == nil:
 			return d.Errf("unknown option %q", name)

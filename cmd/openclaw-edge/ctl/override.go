@@ -82,7 +82,9 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 		capacity, err := strconv.ParseUint(text, 10, 63)
 		remove := !isRate && text == "none"
 		if !isRate {
-			limit, field, value = strings.TrimSuffix(limit, ".capacity"), "capacity", capacity
+			limit = strings.TrimSuffix(limit, ".capacity")
+			field = "capacity"
+			value = capacity
 			if text == "unlimited" {
 				value, err = text, nil
 			}

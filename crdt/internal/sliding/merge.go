@@ -35,7 +35,9 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 // join merges a cell with the same start into c, and reports whether c has changed.
 func (c *cell) join(o *cell) (changed bool) {
 	changed = o.first < c.first || o.last > c.last || o.cleared > c.cleared
-	c.first, c.last, c.cleared = min(c.first, o.first), max(c.last, o.last), max(c.cleared, o.cleared)
+	c.first = min(c.first, o.first)
+	c.last = max(c.last, o.last)
+	c.cleared = max(c.cleared, o.cleared)
 	for _, theirs := range o.shares {
 		mine := c.shareOf(theirs.writer)
 		taken, refunded := max(0, theirs.taken-mine.taken), max(0, theirs.refunded-mine.refunded)

@@ -159,7 +159,9 @@ func newFormatRecord(f *format) *formatRecord {
 
 // set matches a whole line, which may have the prefixes of container tools.
 func (r *formatRecord) set(line string) error {
-	r.matched, r.isAmbiguous, r.budget = false, false, 256*len(line)+1024
+	r.matched = false
+	r.isAmbiguous = false
+	r.budget = 256*len(line) + 1024
 	if strings.HasPrefix(line, "[pod/") { // the first variable might accept it
 		line, _ = cutPrefix(line)
 	}

@@ -99,7 +99,9 @@ func (l *Log) release() {
 	for i := range entries {
 		l.size -= sizeOf(&entries[i])
 	}
-	l.ready, l.expected, l.released = entries, len(entries), entries[len(entries)-1].Time
+	l.ready = entries
+	l.expected = len(entries)
+	l.released = entries[len(entries)-1].Time
 }
 
 func (l *Log) readLine() error {
@@ -133,7 +135,9 @@ func (l *Log) skip(line *SkippedLine) {
 func (l *Log) add(e Entry) {
 	if e.Time < max(l.newest-sortWindow, l.released) {
 		if l.Late == 0 {
-			l.FirstLate, l.FirstAhead, l.FirstLateBy = l.Lines, l.newestLine, time.Duration(l.newest-e.Time)
+			l.FirstLate = l.Lines
+			l.FirstAhead = l.newestLine
+			l.FirstLateBy = time.Duration(l.newest - e.Time)
 		}
 		l.Late++
 		return

@@ -31,7 +31,9 @@ type object struct {
 }
 
 func (o *object) split(value gjson.Result) {
-	o.names, o.values, o.childIndex = o.names[:0], o.values[:0], -1
+	o.names = o.names[:0]
+	o.values = o.values[:0]
+	o.childIndex = -1
 	value.ForEach(func(name, value gjson.Result) bool {
 		o.names, o.values = append(o.names, name.Str), append(o.values, value)
 		return true

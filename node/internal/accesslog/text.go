@@ -71,7 +71,9 @@ func (t *textRecord) setClient(text string) bool {
 	for first > 0 && strings.HasSuffix(words[first-1], ",") {
 		first--
 	}
-	t.host, t.address, t.user = "", strings.Join(words[first:ident], ""), strings.Join(words[ident+1:], " ")
+	t.host = ""
+	t.address = strings.Join(words[first:ident], "")
+	t.user = strings.Join(words[ident+1:], " ")
 	if slices.ContainsFunc(words[:first], func(word string) bool { return strings.Contains(word, `"`) }) { // quoted in another kind of line
 		return false
 	}

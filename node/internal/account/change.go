@@ -268,7 +268,9 @@ func (s *Service) checkPlan(name string) error {
 
 // override validates a change's override for one limit.
 func (s *Service) override(c *Change, name, value string) (ledger.Override, error) {
-	o, l, out := c.Overrides[name], s.Limiter.Find(name), ledger.Override{Limit: name}
+	o := c.Overrides[name]
+	l := s.Limiter.Find(name)
+	out := ledger.Override{Limit: name}
 	if a := s.Customers.Account(c.Key, value); o == nil && (l != nil || a.Override(name).At > 0) {
 		return out, nil
 	}
@@ -301,7 +303,9 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		}
 		out.Until = crdt.StampAt(end)
 	}
-	out.Capacity, out.Special, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Special, o.Rate
+	out.Capacity = crdt.Milli(o.Capacity) * crdt.Token
+	out.Special = o.Special
+	out.Rate = o.Rate
 	return out, nil
 }
 

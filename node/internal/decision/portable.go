@@ -117,7 +117,9 @@ func (o *Outcome) ApplyTo(res *Result) {
 			*flag = one.Flags[k]
 		}
 		a.Level = one.Level
-		a.RetryAfter, a.ResetAfter, a.LockedFor = one.Waits[0], one.Waits[1], one.Waits[2]
+		a.RetryAfter = one.Waits[0]
+		a.ResetAfter = one.Waits[1]
+		a.LockedFor = one.Waits[2]
 		if one.Chain != nil {
 			a.Chain = *one.Chain
 		}

@@ -339,7 +339,9 @@ func (s *Service) Undecide(res *Result) {
 	asks := res.Asks()
 	for i := range asks {
 		a := &asks[i]
-		a.Allowed, a.Blocked, a.Undecided = false, false, true
+		a.Allowed = false
+		a.Blocked = false
+		a.Undecided = true
 		s.Limiter.Waits(&a.Decision)
 	}
 	res.conclude(false)

@@ -12,7 +12,9 @@ import (
 
 // revive merges a copy of an inactive bucket into the active limit that takes it over, which is the parameter to. It returns the row if that has changed.
 func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row) {
-	b, own, was := r.Clone(), to.For(r.key), formerNaming(h, &r, to)
+	b := r.Clone()
+	own := to.For(r.key)
+	was := formerNaming(h, &r, to)
 	switch owner := h.owners[r.name]; {
 	case r.isQuota():
 		if r.until > keptUntil(to) { // the new window starts at the same time but ends earlier, so keep the usage longer in case of a revert

@@ -41,7 +41,9 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	if was == nil {
 		return
 	}
-	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was.Keys...)
+	r.was = was
+	r.policy = was.Policy
+	r.keyNames = hashOfKeyNames(was.Keys...)
 	if r.isQuota() {
 		r.until = max(r.until, keptUntil(was))
 		return

@@ -125,7 +125,9 @@ const forgiveFor = int64(time.Minute)
 // would be denied for as long as the partition lasted. So for a while, its debt is capped at one capacity and one lease of refill for each other
 // member. That also forgives debts from charges, which cannot be told apart.
 func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
-	now, allSince, partitionedAt := s.cfg.Refill.Local.Load(), s.reach.allSince.Load(), s.reach.partitionedAt.Load()
+	now := s.cfg.Refill.Local.Load()
+	allSince := s.reach.allSince.Load()
+	partitionedAt := s.reach.partitionedAt.Load()
 	healing := l.Policy == crdt.Open && partitionedAt != 0 && now-partitionedAt <= forgiveFor
 	switch {
 	case allSince == 0 || !healing && now-allSince < int64(s.cfg.Quiet):

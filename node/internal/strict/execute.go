@@ -101,7 +101,9 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 		op.Allowed = true
 	}
 	if reserved.ID != "" {
-		op.Allowed, op.ID, op.Expires = true, reserved.ID, reserved.Expires
+		op.Allowed = true
+		op.ID = reserved.ID
+		op.Expires = reserved.Expires
 	}
 	return err
 }

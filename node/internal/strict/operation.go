@@ -147,7 +147,9 @@ func decodeResult(b []byte, op *limiter.Operation) bool {
 		r.Flags(flags[:]...)
 		d.Cost = r.Int()
 		d.Level = crdt.Milli(r.Int())
-		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.Int()), time.Duration(r.Int()), time.Duration(r.Int())
+		d.RetryAfter = time.Duration(r.Int())
+		d.ResetAfter = time.Duration(r.Int())
+		d.LockedFor = time.Duration(r.Int())
 	}
 	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {
 		op.Repeat = limiter.Repeat(r.UpTo(uint64(limiter.Ended)))

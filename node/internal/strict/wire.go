@@ -91,7 +91,9 @@ func (v *verdict) encode(to *batch) []byte {
 func decodeVerdict(encoded []byte) (v verdict, err error) {
 	r := codec.NewReader(encoded)
 	v.outcome = outcome(r.UpTo(uint64(committed)))
-	_, _, _ = r.Uint(), r.Uint(), r.Uint() // the term, and the leader's writer ID and name
+	r.Uint() // the term
+	r.Uint() // the leader's writer ID
+	r.Uint() // the leader's name
 	v.results = r.List()
 	v.effects = readEffects(r)
 	if len(r.Rest()) > 0 {

@@ -78,7 +78,9 @@ func (s *Service) ticketFor(from uint64, m *message) *ticket {
 	if m.Serial <= t.serial {
 		return nil
 	}
-	s.tickets[id], t.serial, t.heard = t, m.Serial, now
+	s.tickets[id] = t
+	t.serial = m.Serial
+	t.heard = now
 	return t
 }
 

@@ -1,7 +1,8 @@
-// Command conditions reports hard-to-read conditions in the Go files that it is given. It has the two rules that golangci-lint cannot express:
+// Command conditions reports hard-to-read statements in the Go files that it is given. It has the rules that golangci-lint cannot express:
 //
 //   - The header of an if or switch statement assigns only a value that the statement tests.
 //   - A boolean expression has at most four terms.
+//   - Outside tests, an assignment has at most two values on its right side.
 //
 // testnet/lint.sh runs it.
 package main
@@ -15,9 +16,13 @@ import (
 	"go/types"
 	"os"
 	"slices"
+	"strings"
 )
 
-const maxTerms = 4
+const (
+	maxTerms  = 4
+	maxValues = 2
+)
 
 func main() {
 	flag.Parse()
@@ -50,6 +55,9 @@ func check(path string, source any) ([]string, error) {
 	ast.Inspect(file, func(node ast.Node) bool {
 		if init, tested := header(node); init != nil && !assignsAny(init, tested) {
 			report(init, "the header has a statement whose result is not tested; move it to its own line")
+		}
+		if a, ok := node.(*ast.AssignStmt); ok && len(a.Rhs) > maxValues && !strings.HasSuffix(path, "_test.go") {
+			report(a, fmt.Sprintf("the assignment has %d values; give each its own line", len(a.Rhs)))
 		}
 		if e, ok := node.(*ast.BinaryExpr); ok && !counted[e] {
 			if n := countTerms(e, counted); n > maxTerms {

@@ -20,6 +20,9 @@ func TestFindings(t *testing.T) {
 		"if a && f(b || c || d || e) {}":              "",
 		"if a && !(b || c) && d || e {}":              terms,
 		"ok = a || b || c || d || e || f":             terms,
+		"a, b = b, a":                                 "",
+		"a, b, c := f()":                              "",
+		"a, b, c := 1, 2, 3":                          "3 values",
 	} {
 		findings, err := check("x.go", "package p; func _() { "+statement+" }")
 		if err != nil {

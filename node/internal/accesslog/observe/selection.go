@@ -75,7 +75,9 @@ func (s *selection) newNeed(attribute string, limits []observed.Limit) need {
 	field := headerOf(attribute)
 	switch n.kind {
 	case api.AttrPeer:
-		s.config.Peer, s.config.ForwardedFor, field = true, true, "ip"
+		s.config.Peer = true
+		s.config.ForwardedFor = true
+		field = "ip"
 	case api.AttrMethod:
 		s.config.Method, field = true, "method"
 	case api.AttrHost:

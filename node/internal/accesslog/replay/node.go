@@ -84,7 +84,9 @@ func (n *node) sweep(keys int) {
 
 // enforced returns the limit d as a replay uses it: not in shadow mode, not strict (so that it needs no leader), and with room for a bucket for every key.
 func enforced(d crdt.Definition) crdt.Definition {
-	d.Strict, d.Shadow, d.MaxBuckets = false, false, maxBuckets
+	d.Strict = false
+	d.Shadow = false
+	d.MaxBuckets = maxBuckets
 	return d
 }
 

@@ -147,7 +147,9 @@ func (p *player) play(e *accesslog.Entry) {
 // bind makes an entry the current request. Its target is not parsed, so that an unusual spelling reaches the conditions unchanged.
 func (p *player) bind(e *accesslog.Entry) {
 	r := &p.http
-	r.Method, r.Host, r.RequestURI = e.Method, e.Host, e.Target
+	r.Method = e.Method
+	r.Host = e.Host
+	r.RequestURI = e.Target
 	r.RemoteAddr = netip.AddrPortFrom(e.Client, 0).String()
 	for i, name := range p.wanted.Headers {
 		r.Header[name] = e.Headers[i].Values

@@ -162,11 +162,16 @@ func (a *Account) find(limit string) (int, bool) {
 // Merge merges o, another copy of the same account, into a, and reports whether a changed.
 func (a *Account) Merge(o *Account) (changed bool) {
 	if a.Name == "" || o.Name != a.Name && compareNames(o.Name, a.Name) < 0 {
-		a.Name, a.Literal, a.IsHash, changed = o.Name, false, false, true
+		a.Name = o.Name
+		a.Literal = false
+		a.IsHash = false
+		changed = true
 	}
 	addsFlag := o.Literal && !a.Literal || o.IsHash && !a.IsHash
 	if o.Name == a.Name && addsFlag {
-		a.Literal, a.IsHash, changed = a.Literal || o.Literal, a.IsHash || o.IsHash, true
+		a.Literal = a.Literal || o.Literal
+		a.IsHash = a.IsHash || o.IsHash
+		changed = true
 	}
 	if o.Plan.compare(a.Plan) > 0 {
 		a.Plan, changed = o.Plan, true
@@ -181,7 +186,9 @@ func (a *Account) Merge(o *Account) (changed bool) {
 			continue
 		}
 		if shared {
-			a.Overrides, shared, changed = slices.Clone(a.Overrides), false, true
+			a.Overrides = slices.Clone(a.Overrides)
+			shared = false
+			changed = true
 		}
 		if found {
 			a.Overrides[i] = theirs

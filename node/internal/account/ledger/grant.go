@@ -46,7 +46,10 @@ func (g *Grant) Merge(o *Grant) (changed bool) {
 	raises := o.Amount > g.Amount || o.At > g.At || o.Until > g.Until
 	revokes := o.Revoked && !g.Revoked
 	changed = raises || revokes || o.Window < g.Window
-	g.Amount, g.Window, g.At, g.Until = max(g.Amount, o.Amount), min(g.Window, o.Window), max(g.At, o.At), max(g.Until, o.Until)
+	g.Amount = max(g.Amount, o.Amount)
+	g.Window = min(g.Window, o.Window)
+	g.At = max(g.At, o.At)
+	g.Until = max(g.Until, o.Until)
 	g.Revoked = g.Revoked || o.Revoked
 	if slices.CompareFunc(o.Owners, g.Owners, func(a, b Who) int { return bytes.Compare(a[:], b[:]) }) > 0 {
 		g.Owners, changed = o.Owners, true

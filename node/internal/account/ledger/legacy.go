@@ -62,7 +62,9 @@ func FromLegacy(c crdt.Customer) Account {
 	if c.At&stampBlock != 0 {
 		later, earlier = earlier, later
 	}
-	later.Replaces, earlier.At, earlier.Replaces = 0, c.Replaces, 0 // the legacy format does not preserve Replaces
+	later.Replaces = 0
+	earlier.At = c.Replaces
+	earlier.Replaces = 0 // the legacy format does not preserve Replaces
 	if earlier.At == 0 {
 		earlier.Value = ""
 	}

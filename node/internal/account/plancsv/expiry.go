@@ -32,7 +32,9 @@ func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
 	if m == nil {
 		return cell, nil
 	}
-	number, duration, until := m[1], m[3], ""
+	number := m[1]
+	duration := m[3]
+	until := ""
 	if number == remove || strings.EqualFold(number, "none") {
 		return "", errors.New("the removal of an override cannot have an expiry")
 	}

@@ -174,7 +174,9 @@ func (r *Row) hasChange() bool {
 
 func newReader(text io.Reader, delimiter rune) *csv.Reader {
 	in := csv.NewReader(text)
-	in.Comma, in.FieldsPerRecord, in.ReuseRecord = delimiter, -1, true
+	in.Comma = delimiter
+	in.FieldsPerRecord = -1
+	in.ReuseRecord = true
 	in.TrimLeadingSpace = delimiter != '\t' // it would swallow empty cells between tabs
 	return in
 }

@@ -41,7 +41,9 @@ func Write(w io.Writer, customers []api.Customer) error {
 			value = "sha256:" + value
 		}
 		clear(row)
-		row[0], row[1], row[2] = key+"="+quote(value, isPlainID), c.Plan, quote(c.Blocked, isNote)
+		row[0] = key + "=" + quote(value, isPlainID)
+		row[1] = c.Plan
+		row[2] = quote(c.Blocked, isNote)
 		if c.BlockedUntil != nil {
 			row[3] = c.BlockedUntil.UTC().Format(time.RFC3339Nano)
 		}
@@ -84,7 +86,10 @@ func rateCell(perSecond float64) string {
 // exactRate returns the rate in config syntax whose floating-point value is perSecond.
 func exactRate(perSecond float64) string {
 	// The convergents of the continued fraction find rates such as 5/7m.
-	tokens, seconds, lastTokens, lastSeconds := 1.0, 0.0, 0.0, 1.0
+	tokens := 1.0
+	seconds := 0.0
+	lastTokens := 0.0
+	lastSeconds := 1.0
 	for x := perSecond; ; x = 1 / (x - math.Floor(x)) {
 		tokens, lastTokens = math.Floor(x)*tokens+lastTokens, tokens
 		seconds, lastSeconds = math.Floor(x)*seconds+lastSeconds, seconds

@@ -70,7 +70,9 @@ func reserved(s *decision.Service, b *limiter.Bucket, key string) float64 {
 
 // Row returns the state as a row of the usage export.
 func (k *Key) Row() api.Used {
-	b, l, window := &k.Bucket, k.Numbers, k.Bucket.Limit
+	b := &k.Bucket
+	l := k.Numbers
+	window := k.Bucket.Limit
 	u := api.Used{
 		Limit: l.Name, Key: l.Shown(k.Next.Key), Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: k.Reserved, Remaining: b.Level.Whole(),
 		Capacity: l.Base().Tokens(), CapacityFrom: l.CapacityFrom(k.Next.Key), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.RefillRate().PerSecond(),

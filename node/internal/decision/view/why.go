@@ -84,7 +84,9 @@ func denying(chains []chain) (all []chain) {
 
 // why explains a denial.
 func (k *Key) why() string {
-	a, b, l := &k.Next, &k.Bucket, k.Numbers
+	a := &k.Next
+	b := &k.Bucket
+	l := k.Numbers
 	name, left := l.Name+k.scope(), l.Effective()-b.Used
 	used := fmt.Sprintf("%s of %s", amount(b.Used), amount(l.Effective()))
 	switch {

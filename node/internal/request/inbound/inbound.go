@@ -40,7 +40,9 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownK
 	*s = Source{request: r, trusted: trust.Proxies, name: req.Name, keys: s.keys[:0]}
 	req.Attributes, req.Client = caller.Subject(&s.request, trust.Proxies, trust.Tokens), s
 	if ownKeys {
-		req.Source, s.defaultKey, req.Key = s, req.Key, ""
+		req.Source = s
+		s.defaultKey = req.Key
+		req.Key = ""
 	}
 }
 

@@ -79,9 +79,13 @@ func (p payload) mismatch(cfg *config.JWT, result Result) *mismatch {
 	if result == Valid {
 		return nil
 	}
-	claim, setting, accepted := "iss", "issuer", cfg.Issuers
+	claim := "iss"
+	setting := "issuer"
+	accepted := cfg.Issuers
 	if result == OtherAudience {
-		claim, setting, accepted = "aud", "audience", cfg.Audiences
+		claim = "aud"
+		setting = "audience"
+		accepted = cfg.Audiences
 	}
 	actual := "missing"
 	if values := p.claim(claim).values; values != nil {

@@ -46,11 +46,14 @@ func (p *pattern) matches(path []string, fold bool) bool {
 
 // matchTail matches a pattern that starts with **.
 func matchTail(tail []segment, path []string, fold bool) bool {
-	i, star, resume := 0, 0, 0
+	i := 0
+	star := 0
+	resume := 0
 	for j := 0; j < len(path); {
 		switch {
 		case i < len(tail) && tail[i].text == anySegments:
-			i, star, resume = i+1, i, j
+			star, resume = i, j
+			i++
 		case i < len(tail) && tail[i].matches(path[j], fold):
 			i, j = i+1, j+1
 		default: // the last ** takes one more segment
@@ -69,13 +72,16 @@ func (s *segment) matches(text string, fold bool) bool {
 }
 
 func matchGlob(glob, text string, fold bool) bool {
-	i, star, resume := 0, -1, 0
+	i := 0
+	star := -1
+	resume := 0
 	for j := 0; j < len(text); {
 		_, m := utf8.DecodeRuneInString(glob[i:])
 		_, n := utf8.DecodeRuneInString(text[j:])
 		switch {
 		case m > 0 && glob[i] == '*':
-			i, star, resume = i+1, i, j
+			star, resume = i, j
+			i++
 		case m > 0 && equal(glob[i:i+m], text[j:j+n], fold):
 			i, j = i+m, j+n
 		case star < 0:

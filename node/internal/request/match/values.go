@@ -30,7 +30,9 @@ type tally struct {
 }
 
 func (t *tally) add(o outcome) {
-	t.seen, t.some, t.notAll = true, t.some || o != no, t.notAll || o != yes
+	t.seen = true
+	t.some = t.some || o != no
+	t.notAll = t.notAll || o != yes
 }
 
 // fits adds the length of a value to the total. If the clause has regular expressions and the total exceeds maxValue, it makes the result uncertain

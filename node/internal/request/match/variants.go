@@ -28,7 +28,9 @@ func (r *Request) variantsOf(f field) []Request {
 	case hostField:
 		single, name = r.Attributes.Host(), api.AttrHost
 	case pathField, queryField:
-		f, single, name = pathField, r.Attributes.Target(), api.AttrPath
+		f = pathField
+		single = r.Attributes.Target()
+		name = api.AttrPath
 	default:
 		return nil
 	}

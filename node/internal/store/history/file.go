@@ -61,7 +61,10 @@ func (h *History) Open(path string) {
 		h.editedAt.Store(h.edits[len(h.edits)-1].At)
 	}
 	h.beforePrevious, _ = crdt.DecodeSet(f.Before) // nil if there is none
-	h.path, h.recorded, h.previous, h.retired = path, set, set, f.Retired
+	h.path = path
+	h.recorded = set
+	h.previous = set
+	h.retired = f.Retired
 }
 
 // Unsaved reports whether Save has something to write.

@@ -48,8 +48,13 @@ func (req *request) encode() []byte {
 
 func decodeRequest(b []byte) (req request, err error) {
 	r := codec.NewReader(b)
-	req.nonce, req.term.Log, req.term.Number, req.limits = r.Uint(), r.Uint(), r.Uint(), r.Uint()
-	req.Limit, req.Key, req.ID = string(r.Bytes()), string(r.Bytes()), string(r.Bytes())
+	req.nonce = r.Uint()
+	req.term.Log = r.Uint()
+	req.term.Number = r.Uint()
+	req.limits = r.Uint()
+	req.Limit = string(r.Bytes())
+	req.Key = string(r.Bytes())
+	req.ID = string(r.Bytes())
 	req.Tokens = r.Int()
 	r.Flags(&req.Revoke)
 	isTooLong := len(req.Key) > crdt.MaxKey || len(req.ID) > ledger.MaxGrantID

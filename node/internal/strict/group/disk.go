@@ -118,7 +118,9 @@ func (g *Group) save(ctx context.Context) {
 		return
 	}
 	saved, origin := g.saved, d.origin
-	d.dirty, d.writing, d.began = false, true, time.Now()
+	d.dirty = false
+	d.writing = true
+	d.began = time.Now()
 	g.background(func() error { return g.write(ctx, saved, origin) }, func(err error) {
 		switch {
 		case err != nil && d.err == nil && ctx.Err() == nil:

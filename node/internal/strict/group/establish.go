@@ -57,7 +57,9 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	e := &g.establishment
 	if !e.checked {
 		e.established = g.saved.Runs() || e.established && !g.cfg.Peers.View().Founded
-		e.checked, e.isNew, e.asking = true, map[uint64]bool{}, map[uint64]bool{}
+		e.checked = true
+		e.isNew = map[uint64]bool{}
+		e.asking = map[uint64]bool{}
 	}
 	if g.cfg.NonVoter || g.hasData() {
 		return ""

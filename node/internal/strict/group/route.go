@@ -151,7 +151,9 @@ func (g *Group) canRelay(p *peer) bool {
 // isBetterRelay reports whether p is a better relay than other. Among other criteria, it prefers a follower to the leader, because a
 // follower can report the outcome of a batch if the leader fails.
 func (g *Group) isBetterRelay(p, other *peer) bool {
-	a, b, current := p.status, other.status, g.own.route.To
+	a := p.status
+	b := other.status
+	current := g.own.route.To
 	switch {
 	case a.route.Term.Number != b.route.Term.Number:
 		return a.route.Term.Number > b.route.Term.Number

@@ -63,7 +63,9 @@ func (b *Bridge) blank() status {
 // report returns this node's real election state. It must be sent only to upgraded nodes.
 func (b *Bridge) report() status {
 	s := b.blank()
-	s.saved, s.synced, s.leaving = b.saved, b.synced(), b.own.Leaving
+	s.saved = b.saved
+	s.synced = b.synced()
+	s.leaving = b.own.Leaving
 	return s
 }
 

@@ -167,7 +167,9 @@ func (b *Bridge) findCoordinator(s *survey) Advice {
 		direct := peer.serving && peer.working
 		relayed := peer.relays && advice.Via == 0 && s.statusOf(highest.node) == nil
 		if peer.term == highest && (direct || relayed) {
-			advice.Coordinator, advice.Via, advice.Term = highest.writer, m.Writer, highest.number
+			advice.Coordinator = highest.writer
+			advice.Via = m.Writer
+			advice.Term = highest.number
 		}
 	}
 	// An older node that reaches every voter claims that it can become the coordinator. Ignore that claim, because it needs the upgraded voters to accept

@@ -181,7 +181,9 @@ func (s *session) tickElection() {
 // others from replacing it.
 func (s *session) tickLeader() {
 	e := &s.election
-	e.silence, e.wait, e.announced = 0, settleTicks, candidate{}
+	e.silence = 0
+	e.wait = settleTicks
+	e.announced = candidate{}
 	s.resign = s.resign || e.impaired >= impairedTicks || !s.isMajority(s.isHeard)
 	s.tickRace()
 	s.node.Tick()

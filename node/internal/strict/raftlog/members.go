@@ -113,7 +113,9 @@ func (s *session) invite() {
 func (s *session) manageMembers() {
 	m := &s.membership
 	if wanted := s.voters.Load(); wanted != m.wanted {
-		m.wanted, m.due, m.helloDue = wanted, true, true
+		m.wanted = wanted
+		m.due = true
+		m.helloDue = true
 	}
 	if s.leaving.Load() && !m.leaving {
 		m.leaving, m.helloDue = true, true

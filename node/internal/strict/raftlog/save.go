@@ -49,7 +49,9 @@ func (s *Store) edit(change func(*contents)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &s.contents
-	before, commit, size := c.header, c.commit, c.size
+	before := c.header
+	commit := c.commit
+	size := c.size
 	change(c)
 	if !c.isReplica(before) || c.commit < commit {
 		s.applied = c.base

@@ -94,7 +94,9 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.contents, s.applied, s.writtenCommit = c, c.base, c.commit
+	s.contents = c
+	s.applied = c.base
+	s.writtenCommit = c.commit
 	return c.extra, err
 }
 

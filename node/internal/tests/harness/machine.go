@@ -59,7 +59,10 @@ type Machine struct {
 // NewMachine returns the i-th machine of a network, with the limits "slow" and "hourly". It starts no node.
 func NewMachine(t *testing.T, net *memnet.Network, i int, dir string) *Machine {
 	m := &Machine{T: t, Net: net, Addr: fmt.Sprintf("10.0.0.%d:7946", i+1), Config: config.Default(), Log: &program.Output{}}
-	m.Config.Node, m.Config.Gossip, m.Config.NoListen, m.Config.DataDir = fmt.Sprint("edge-", i), m.Addr, true, dir
+	m.Config.Node = fmt.Sprint("edge-", i)
+	m.Config.Gossip = m.Addr
+	m.Config.NoListen = true
+	m.Config.DataDir = dir
 	m.Config.Logger = slog.New(slog.NewTextHandler(m.Log, nil))
 	m.Config.Limits = []crdt.Definition{fixture.Definition(t, "slow", 100, "60/m"), fixture.Definition(t, "hourly", 1000, "100/h")}
 	m.Config.LimitsVersion, m.Config.Tick = 1, 50*time.Millisecond

@@ -72,7 +72,9 @@ func (m *Model) countDecision(d Decision) {
 		if v.Report || c.Statuses != nil || !m.selects(v.Limit, v.request) {
 			continue
 		}
-		surely, possibly, as := d.Outcome == Allowed, d.Outcome == Allowed, BanCountsAllowed
+		surely := d.Outcome == Allowed
+		possibly := d.Outcome == Allowed
+		as := BanCountsAllowed
 		if c.DeniedBy != nil {
 			surely, possibly = d.isDeniedBy(c.DeniedBy, v.position)
 			as = BanCountsDenial
@@ -127,7 +129,9 @@ func (m *Model) Observe(r Request, status int) (least, most int) {
 func (m *Model) count(b *Bucket, tokens int64, as Feature) (surely, possibly bool) {
 	l, capacity := m.Config.Limit(b.Limit), m.SizeOf(b).Capacity
 	v := Verdict{Limit: *l, Bucket: m.Visible(b), Capacity: capacity, ToppedUp: m.ToppedUp(b)}
-	level, margin, lock := v.Effective()*Token-v.Bucket.Used, v.Bucket.Margin, m.LockOf(b)
+	level := v.Effective()*Token - v.Bucket.Used
+	margin := v.Bucket.Margin
+	lock := m.LockOf(b)
 	if !v.locks() {
 		lock = Lock{}
 	}

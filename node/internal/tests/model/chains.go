@@ -60,11 +60,15 @@ func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict 
 	for _, l := range chain {
 		q := m.judge(r, l, earlier)
 		held := m.estimated(chain, &q.Bucket) * Token
-		v.Capacity, v.ToppedUp, v.Level = v.Capacity+q.Capacity, v.ToppedUp+q.ToppedUp, v.Level+max(-held, q.Level)
+		v.Capacity = v.Capacity + q.Capacity
+		v.ToppedUp = v.ToppedUp + q.ToppedUp
+		v.Level = v.Level + max(-held, q.Level)
 		if isEstimate {
 			held = 0
 		}
-		v.Shares, balances, prepaid = append(v.Shares, q), append(balances, max(0, q.Level+held)/Token), prepaid || q.Capacity == 0
+		v.Shares = append(v.Shares, q)
+		balances = append(balances, max(0, q.Level+held)/Token)
+		prepaid = prepaid || q.Capacity == 0
 	}
 	v.Level = max(0, v.Level)
 	switch need := max(1, v.Cost); {

@@ -84,7 +84,9 @@ type Limit struct {
 
 // Clone returns a copy whose limits, groups and plans can be replaced without changing c.
 func (c Config) Clone() Config {
-	c.Limits, c.Groups, c.Plans = slices.Clone(c.Limits), maps.Clone(c.Groups), maps.Clone(c.Plans)
+	c.Limits = slices.Clone(c.Limits)
+	c.Groups = maps.Clone(c.Groups)
+	c.Plans = maps.Clone(c.Plans)
 	for name, sizes := range c.Plans {
 		c.Plans[name] = maps.Clone(sizes)
 	}

@@ -208,7 +208,9 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	case !l.Shadow && (!sizeOK || !costOK):
 		v.Outcome = Invalid
 	case l.exempts(r.Keys), !sizeOK, l.InFlight && !r.Reserve: // a shadow limit is skipped where it cannot judge
-		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
+		v.Exempt = true
+		v.Level = v.Effective() * Token
+		v.Bucket = Bucket{BucketID: b.BucketID, Keys: b.Keys}
 	case v.Capacity == Unlimited:
 	case need > v.Effective() && (v.Capacity > 0 || l.Sized):
 		v.Outcome = ExceedsCapacity
@@ -371,7 +373,9 @@ func (m *Model) applyLock(d Decision, v Verdict) {
 	}
 	// Another verdict of this decision, or another node at the same moment, may have changed the lockout since v was made.
 	if other := m.LockOf(&v.Bucket); other != v.Lock {
-		lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
+		lock.AtLeast = latest(lock.AtLeast, other.AtLeast)
+		lock.AtMost = latest(lock.AtMost, other.AtMost)
+		lock.RetryBy = latest(lock.RetryBy, other.RetryBy)
 		lock.Steps = lock.Steps.join(other.Steps, m.Now)
 	}
 	m.locks[v.Bucket.anyRate()] = lock

@@ -234,9 +234,13 @@ func (m *Model) bringBack(l Limit) {
 			b.Previous = a.Used
 			continue
 		}
-		b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn
+		b.Used = a.Used
+		b.Margin = a.Margin
+		b.mayReturn = a.mayReturn
 		if l.UsesRefillClock() {
-			b.log, b.left, b.mayOwe = a.log, a.left, true
+			b.log = a.log
+			b.left = a.left
+			b.mayOwe = true
 			m.adaptLog(b, a.limit.Sliding)
 			m.refillReturned(b, a)
 		}
@@ -250,8 +254,12 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 		b = &Bucket{BucketID: a.BucketID, Keys: keys}
 		m.buckets[a.BucketID] = b
 	}
-	b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
-	b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
+	b.Unknown = b.Unknown || a.Unknown
+	b.written = b.written || a.written
+	b.credited = b.credited || a.credited
+	b.requested = b.requested || a.requested
+	b.evicted = b.evicted || a.evicted
+	b.charged = max(b.charged, a.charged)
 	b.owners = a.ownersUnder(l)
 	return b
 }
@@ -266,7 +274,9 @@ func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 // refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If its size or its clock has changed meanwhile, the
 // model only knows that its usage has not grown.
 func (m *Model) refillReturned(b *Bucket, a aside) {
-	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
+	l := m.Config.Limit(b.Limit)
+	size := m.SizeOf(b)
+	away := m.Now.Sub(a.since)
 	if l.Sliding > 0 && len(b.log) > 0 && m.Tolerates(EditedBucket) {
 		m.keepOnlyDebt(b, a.size.Capacity, false)
 	}
@@ -303,7 +313,9 @@ func (m *Model) bringLocksBack(l Limit) {
 			continue
 		}
 		lock := m.locks[id.BucketID]
-		lock.AtMost, lock.RetryBy, lock.Waiting = latest(lock.AtMost, a.AtMost), latest(lock.RetryBy, a.RetryBy), lock.Waiting || a.Waiting
+		lock.AtMost = latest(lock.AtMost, a.AtMost)
+		lock.RetryBy = latest(lock.RetryBy, a.RetryBy)
+		lock.Waiting = lock.Waiting || a.Waiting
 		if id.counting != l.counting() {
 			a.Steps = a.Steps.mayBeLost()
 		}

@@ -81,7 +81,9 @@ func (m *Model) FollowEvictions() {
 		case m.Holds == nil:
 			m.Forget(b, Eviction)
 		case !m.Holds(b) && m.Tolerates(Eviction):
-			b.Used, b.Margin, b.evicted = 0, 0, true
+			b.Used = 0
+			b.Margin = 0
+			b.evicted = true
 		}
 	}
 }

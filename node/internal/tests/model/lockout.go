@@ -32,7 +32,9 @@ func (m *Model) Reset(r Request) {
 			if b.anyRate() == id && !b.Overflow {
 				m.reach(BanReset, l.IsBan() && m.Used(b) > 0)
 				m.reach(SlidingReset, len(b.log) > 0)
-				b.Used, b.Margin, b.log = 0, 0, nil
+				b.Used = 0
+				b.Margin = 0
+				b.log = nil
 				if !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
 					b.resetAt = m.Now
 				}
@@ -93,7 +95,9 @@ func (m *Model) MayLoseLock(b *Bucket, why Limitation) {
 		return
 	}
 	lock := m.LockOf(b)
-	lock.AtLeast, lock.RetryFrom, lock.Waiting = time.Time{}, time.Time{}, true
+	lock.AtLeast = time.Time{}
+	lock.RetryFrom = time.Time{}
+	lock.Waiting = true
 	lock.Steps = lock.Steps.mayBeLost()
 	m.locks[b.anyRate()] = lock
 }

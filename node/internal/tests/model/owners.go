@@ -47,7 +47,9 @@ func (m *Model) eraseRekeyed(c Customer, b *Bucket) {
 	l := *m.Config.Limit(b.Limit)
 	isInvolved := m.belongsTo(b, c) || slices.ContainsFunc(b.owners.former, func(was Limit) bool { return was.isKeyOf(b.Key, c) })
 	if lock, isLocked := m.locks[b.anyRate()]; isLocked && isInvolved && m.Tolerates(SharedBucket) {
-		lock.AtLeast, lock.RetryFrom, lock.Steps = time.Time{}, time.Time{}, lock.Steps.mayBeLost()
+		lock.AtLeast = time.Time{}
+		lock.RetryFrom = time.Time{}
+		lock.Steps = lock.Steps.mayBeLost()
 		m.locks[b.anyRate()] = lock
 	}
 	if m.erases(c, b, l) {

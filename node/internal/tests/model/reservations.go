@@ -157,7 +157,9 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			p = m.chargeRest(p.own())
 		}
 		if l != nil && !aside {
-			p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
+			p.Made = m.Now
+			p.counted = l.placeAt(m.Now)
+			p.cleared = false
 		}
 		next.Parts = append(next.Parts, p)
 	}

@@ -16,7 +16,9 @@ func (m *Model) Restore(backup, earlier *Model) {
 		}
 		b := m.Lookup(*l, theirs.Keys)
 		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
-		b.written, b.requested, b.charged = true, true, b.charged+theirs.charged
+		b.written = true
+		b.requested = true
+		b.charged = b.charged + theirs.charged
 		m.clearPartsBefore(b.BucketID, theirs.resetAt)
 	}
 	for id, g := range backup.grants {
@@ -48,7 +50,9 @@ func (m *Model) RestoreIntoEmpty() {
 		l := m.Config.Limit(b.Limit)
 		m.reach(SlidingRestored, len(b.log) > 0)
 		if l.Carries() {
-			b.Used, b.Margin, b.mayReturn = 0, 0, 0
+			b.Used = 0
+			b.Margin = 0
+			b.mayReturn = 0
 		}
 		if m.MayBeFull(*l) && (b.requested || b.Overflow) {
 			m.Forget(b, RestoreFull)

@@ -31,6 +31,8 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	if b.Unknown {
 		b.Previous = previous
 	}
-	b.Used, b.Margin, b.Unknown = used, min(used, tolerance), false
+	b.Used = used
+	b.Margin = min(used, tolerance)
+	b.Unknown = false
 	return true
 }

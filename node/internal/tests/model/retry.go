@@ -93,7 +93,9 @@ func (m *Model) untilFits(v Verdict, used int64) time.Duration {
 		return wait
 	}
 	later := m.Clone()
-	later.Tally, later.Holds, later.Reservations = NewTally(), nil, nil
+	later.Tally = NewTally()
+	later.Holds = nil
+	later.Reservations = nil
 	later.Without = []Limitation{OverrideDebt} // the wait must be long enough even if the debt is not canceled
 	b := later.buckets[v.Bucket.BucketID]
 	b.Used = used
@@ -105,7 +107,10 @@ func (m *Model) untilFits(v Verdict, used int64) time.Duration {
 
 // untilFitsAtSize is untilFits for a size that does not change.
 func (m *Model) untilFitsAtSize(v Verdict, used int64) time.Duration {
-	l, need, now, rate := v.Limit, max(1, v.Cost), m.Now, m.SizeOf(&v.Bucket).Rate
+	l := v.Limit
+	need := max(1, v.Cost)
+	now := m.Now
+	rate := m.SizeOf(&v.Bucket).Rate
 	switch lacking := used + (need-v.Effective())*Token; {
 	case lacking <= 0:
 		return 0

@@ -140,7 +140,9 @@ func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
 		certain = 0
 	}
 	// Real nodes keep one sum per time slice (cell), so a refund above what is left of the take may reduce other takes in that slice.
-	fromMost, fromLeast, rest := certain, amount, amount-certain
+	fromMost := certain
+	fromLeast := amount
+	rest := amount - certain
 	b.editLog(func(t *loggedTake) {
 		switch {
 		case t.at.Equal(made):
@@ -162,7 +164,9 @@ func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	}
 	m.reach(SlidingEdited, b.Used > 0 || was > 0 && len(b.log) > 0)
 	// A take that had left the old window may count in a longer one, because a snapshot can still have it.
-	b.log, b.left, b.mayOwe = slices.Concat(b.left, b.log), nil, true
+	b.log = slices.Concat(b.left, b.log)
+	b.left = nil
+	b.mayOwe = true
 	b.editLog(func(t *loggedTake) {
 		t.cell = max(t.cell, window/32)
 		if window == 0 || !m.Now.Before(t.countsUntil(was)) {
@@ -187,13 +191,19 @@ func (b *Bucket) setBounds(least, most int64) { b.Used, b.Margin = (least+most)/
 // LoseTake records that a crash has lost the last take of a sliding window. The parameter without is the bucket in a copy of the model that never had
 // the take.
 func (b *Bucket) LoseTake(without *Bucket) {
-	b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
+	b.Used = without.Used
+	b.Margin = max(b.Margin, without.Margin)
+	b.Unknown = b.Unknown || without.Unknown
 	b.log, b.left = without.log, without.left
 }
 
 // resumeSliding continues an Unknown sliding window from its usage. The times of the takes are not known, so they may leave at any moment.
 func (m *Model) resumeSliding(b *Bucket, used int64) {
-	b.log, b.Used, b.Margin, b.Unknown, b.mayOwe = nil, used, 0, false, used > 0
+	b.log = nil
+	b.Used = used
+	b.Margin = 0
+	b.Unknown = false
+	b.mayOwe = used > 0
 	m.logTake(b, 0, used)
 	if used > 0 {
 		b.mayHaveRefilled(m.SizeOf(b).Rate)

@@ -81,7 +81,9 @@ func (m *Model) reach(f Feature, reached bool) {
 // tallyEdit records, for test coverage, which situations (see Feature) a reload that is about to happen reaches.
 func (m *Model) tallyEdit(cfg Config) {
 	for _, b := range m.buckets {
-		was, l, locked := m.Config.Limit(b.Limit), cfg.Limit(b.Limit), m.locks[b.BucketID].AtLeast.Sub(m.Now)
+		was := m.Config.Limit(b.Limit)
+		l := cfg.Limit(b.Limit)
+		locked := m.locks[b.BucketID].AtLeast.Sub(m.Now)
 		m.reach(EditDuringLockout, locked > 0)
 		if l == nil {
 			continue
