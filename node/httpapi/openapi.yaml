@@ -286,7 +286,7 @@ components:
       required: [limit, key, tokens, remaining]
       properties: &credited
         <<: *bucket
-        tokens: {type: integer, description: "Tokens refunded, at most what was used."}
+        tokens: {type: integer, description: "Tokens given back, at most what was used."}
         spent: *spent
         remaining: *integer
     Credited:
@@ -721,15 +721,16 @@ paths:
     parameters: *byKey
     post:
       <<: &creditOp
+        description: Lowers the usage by `tokens`, but not below zero. To undo a take, use a refund. To add prepaid credits, use a top-up.
         tags: [decisions]
         security: *write
         parameters: [&tokens {$ref: "#/components/parameters/tokens"}, *named, *capacity, *rate, *once, *ttl]
-        responses: {"200": {description: The tokens are refunded., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Credited"}}}}, default: *error}
+        responses: {"200": {description: The usage is forgiven., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Credited"}}}}, default: *error}
       operationId: credit
-      summary: Refund tokens
+      summary: Forgive usage
   /v1/credit/{limit}:
     parameters: *byName
-    post: {<<: *creditOp, operationId: creditNamed, summary: "Refund tokens, with named keys"}
+    post: {<<: *creditOp, operationId: creditNamed, summary: "Forgive usage, with named keys"}
   /v1/refund/{limit}/{key}:
     parameters: *byKey
     post:

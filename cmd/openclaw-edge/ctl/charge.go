@@ -37,11 +37,13 @@ func (c *chargeCmd) Run(s *session) error {
 
 type creditCmd struct {
 	keyedArgs
-	Tokens int64 `default:"1" placeholder:"N" help:"Number of tokens to refund (default ${default})."`
+	Tokens int64 `default:"1" placeholder:"N" help:"Number of used tokens to forgive (default ${default})."`
 }
 
 func (*creditCmd) Help() string {
-	return `Use it to return the unused part of an estimate, for example. The refund never exceeds what was used.`
+	return `Use it to correct a charge that was too high, for example. It never forgives more than was used.
+
+To undo a take, use "refund". To add prepaid credits, use "topup".`
 }
 
 func (*creditCmd) Examples() string {

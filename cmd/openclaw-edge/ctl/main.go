@@ -36,7 +36,7 @@ type flags struct {
 
 	Take    takeCmd    `cmd:"" group:"Use limits" help:"Take tokens from a bucket." requires:"the API token if the node sets api.require_token"`
 	Charge  chargeCmd  `cmd:"" help:"Record usage that has already happened." requires:"the API token, if the node has one"`
-	Credit  creditCmd  `cmd:"" help:"Refund tokens to a bucket." requires:"the API token, if the node has one"`
+	Credit  creditCmd  `cmd:"" help:"Forgive some of a key's usage." requires:"the API token, if the node has one"`
 	Refund  refundCmd  `cmd:"" help:"Undo a take." requires:"the API token, if the node has one"`
 	Reset   resetCmd   `cmd:"" help:"Clear a key's usage and lockout." requires:"the API token, if the node has one"`
 	Bucket  bucketCmd  `cmd:"" help:"Show a bucket without consuming tokens." requires:"the read token or the API token, if the node has one"`
