@@ -95,7 +95,7 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 	case c.TokenEnv == "" || c.AccountID == "" || c.NamespaceID == "":
 		return
 	case token == "":
-		r.fail(kv.TokenEnv.pos, "persist.kv.token_env: environment variable %s is empty or not set; set it to a Cloudflare API token with the permission \"Workers KV Storage: Edit\"", c.TokenEnv)
+		r.fail(kv.TokenEnv.pos, "persist.kv.token_env: this environment variable is empty or not set; set it to a Cloudflare API token with the permission \"Workers KV Storage: Edit\", and keep the token itself out of the file")
 		token = "not-known"
 	}
 	_, err := cloudflare.New(cloudflare.Config{AccountID: c.AccountID, NamespaceID: c.NamespaceID, Token: token, BaseURL: c.BaseURL})

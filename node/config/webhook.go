@@ -76,7 +76,7 @@ func (r *reader) webhookKeys(section *webhookSchema) (keys []Secret) {
 	const howTo = "set it to whsec_ followed by the output of `openssl rand -base64 32`"
 	value := env(name.value)
 	if value == "" {
-		r.fail(name.pos, "webhook.secret_env: environment variable %s is empty or not set; %s", name.value, howTo)
+		r.fail(name.pos, "webhook.secret_env: this environment variable is empty or not set; %s", howTo)
 		return nil
 	}
 	for _, secret := range strings.SplitN(value, ",", 2) {

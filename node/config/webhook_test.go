@@ -13,7 +13,7 @@ func TestWebhookSectionRevealsNoSecret(t *testing.T) {
 	for _, c := range []struct{ section, secret, want string }{
 		{good, webhookSecret, ""},
 		{good, webhookSecret + ", " + webhookSecret, ""},
-		{good, "", "SECRET is empty or not set"},
+		{good, "", "variable is empty or not set"},
 		{good, strings.TrimPrefix(webhookSecret, "whsec_"), "must hold one or two secrets"},
 		{good, webhookSecret[:30], "must hold one or two secrets"},
 		{good, strings.Repeat(webhookSecret+",", 2) + webhookSecret, "must hold one or two secrets"},
