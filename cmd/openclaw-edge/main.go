@@ -232,6 +232,7 @@ func check(file, against string, strict bool) error {
 		for _, w := range warnings {
 			fmt.Printf("%s: warning: %s\n", file, w)
 		}
+		warnOfOutdatedVersion(&c, against)
 		if len(warnings) > 0 {
 			verdict = "valid, with " + ctl.Plural(len(warnings), "warning") + " about customer data"
 		}

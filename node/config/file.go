@@ -54,8 +54,8 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	return limits, r.err()
 }
 
-// ReadPolicy is like Read, but returns only what decides requests: Limits and TrustedProxies. The secrets and files that other sections name need not
-// exist.
+// ReadPolicy is like Read, but returns only what decides requests: Limits, LimitsVersion and TrustedProxies. The secrets and files that other
+// sections name need not exist.
 func ReadPolicy(path string) (c Config, warnings []string, err error) {
 	c = Default()
 	text, err := ReadFile(path)
@@ -69,6 +69,7 @@ func ReadPolicy(path string) (c Config, warnings []string, err error) {
 		return c, nil, r.err() // no YAML at all
 	}
 	r.level = int(f.Level.or(0))
+	c.LimitsVersion = f.Version.or(0)
 	r.policy(&f, &c)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
 	return c, r.warnings, r.err()
