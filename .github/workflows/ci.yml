@@ -43,6 +43,19 @@ jobs:
         if: inputs.long || matrix.stage == 'lint'
         with:
           init-shell: none
+      - name: Find the Go version
+        id: go
+        run: echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
+      # An entry never changes, so it mainly saves the dependencies and the old releases. Each stage compiles different ones.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            ~/.cache/openclaw-edge/lint
+            ~/.cache/openclaw-edge/releases
+          key: ${{ steps.go.outputs.version }}-${{ matrix.stage }}-${{ hashFiles('go.sum', 'cmd/caddy/go.sum', 'testnet/*/go.sum', 'testnet/release/nodes_test.go') }}
+          restore-keys: ${{ steps.go.outputs.version }}-${{ matrix.stage }}-
       - name: Test
         env:
           OPENCLAW_LONG: ${{ inputs.long && '1' || '' }}
