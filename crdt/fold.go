@@ -17,7 +17,7 @@ import (
 // Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it with a copy from before the fold. Join repairs
 // what they send. The slots that they open after the first fold have no tag, and are never folded.
 var (
-	foldSteps    = SlotID{Serial: 16} // a note (see reserved.go) with the number of compaction steps so far
+	foldSteps    = SlotID{Serial: 16} // a note (see reserved_slots.go) with the number of compaction steps so far
 	foldWitness  = SlotID{Serial: 17} // a note with the hash of round 0's oldest slot, to detect that folded slots have returned; see hasWitness
 	foldedTakes  = SlotID{Serial: 18}
 	foldedTopUps = SlotID{Serial: topUps}

@@ -1,7 +1,7 @@
 package crdt
 
 // Expired reports whether a node may delete a bucket at the refill-clock reading r. A token bucket expires when it is full, has not been touched for
-// the limit's idle time, and holds no metadata that is still needed (see reserved.go). A quota's bucket expires when its window ends, no matter how
+// the limit's idle time, and holds no metadata that is still needed (see reserved_slots.go). A quota's bucket expires when its window ends, no matter how
 // long it has been idle.
 func (d *Definition) Expired(b *Bucket, r Instant) bool {
 	if d.Window != NoWindow {

@@ -4,7 +4,7 @@ import "iter"
 
 // A bucket's key holds only values, such as acme. The limit supplies the names, such as org, that turn them into customers. If a config edit changes
 // those names, the bucket records its customers as owners, so that erasing one of them still erases the bucket. Each owner is stored in a note (a
-// metadata slot, see reserved.go). A bucket has no owners if its limit's key was never edited.
+// metadata slot, see reserved_slots.go). A bucket has no owners if its limit's key was never edited.
 //
 //	serial  001 | the upper 29 bits of Owner.Tag
 //	P, N    the lower 21 bits of Owner.Tag | Owner.Claim (32 bits)

@@ -21,7 +21,7 @@ import (
 //	└────────┴───────────┴───────────┴────────────────────────────────────────────┘
 //	slot: writer#  P  N, in tokens
 //
-// An estimate of 0 is written as described in zero.go.
+// An estimate of 0 is written as described in zero_estimate.go.
 //
 // A batch with a Tagged record has format 9, which older nodes never get. Such an entry ends with one more element: an array of
 // tag, value, tag, value…, in ascending order. Unknown tags are skipped.

@@ -1,15 +1,15 @@
 // Package config reads what flags, environment and file say about a node. Each error has a line, a column and advice. Text in
 // backquotes is a snippet that fixes the error, and advice_test.go applies each one.
 //
-//	config.go        all settings, and their defaults
-//	schema.go        every setting of the file, with its description and range
-//	setting.go       the struct tags of schema.go
-//	jsonschema.go    the JSON Schema that is derived from them
-//	yaml.go          how a file is read
-//	lenient.go       settings whose mistakes are warnings
-//	level.go         what compatibility level 2 rejects
-//	datawarnings.go  which changes of the limits affect customer data
-//	file.go          the file as a whole. Each section has a file of its own
+//	config.go         all settings, and their defaults
+//	schema.go         every setting of the file, with its description and range
+//	setting.go        the struct tags of schema.go
+//	jsonschema.go     the JSON Schema that is derived from them
+//	yaml.go           how a file is read
+//	lenient.go        settings whose mistakes are warnings
+//	compatibility.go  what compatibility level 2 rejects
+//	datawarnings.go   which changes of the limits affect customer data
+//	file.go           the file as a whole. Each section has a file of its own
 package config
 
 import (

@@ -8,12 +8,12 @@
 // A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
 // when the handler returns.
 //
-//	lane.go     the listener
-//	session.go  one connection, with or without TLS
-//	request.go  parsing, and which requests the fast path serves
-//	target.go   the request line
-//	answer.go   the response writer
-//	socket_*.go reading from and writing to the socket
+//	lane.go      the listener
+//	session.go   one connection, with or without TLS
+//	request.go   parsing, and which requests the fast path serves
+//	target.go    the request line
+//	response.go  the response writer
+//	socket_*.go  reading from and writing to the socket
 package lane
 
 import (

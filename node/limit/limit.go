@@ -1,23 +1,23 @@
 // Package limit turns the definitions in the config into active limits. It determines the keys of a limit's buckets, and the capacity, rate and
 // window that apply to a given customer at a given time. It holds no buckets and decides no requests: see package limiter for that.
 //
-//	limit.go         Limit, and the keys of its buckets
-//	inforce.go       InForce, the set of active limits
-//	registry.go      Registry, which builds that set from definitions
-//	measure.go       exempt addresses, and errors for limits that a take cannot use
-//	sized.go         limits whose capacity and rate the caller supplies
-//	plans.go         the capacity and rate of each plan, and blocked customers
-//	network.go       customers that are IP networks
-//	custom.go        overrides and top-ups of individual customers
-//	expiry.go        adjusting buckets when an override expires
-//	window.go        quotas and their windows
-//	step.go          windows shorter than a minute
-//	step_restart.go  resuming short windows after a restart
-//	chain.go         spending chains: quotas that are spent in order
-//	balance.go       the level, usage and debt of a bucket, for reporting
-//	lockout.go       the hidden limit that stores lockouts
-//	derived.go       values that front ends cache for each limit
-//	deprecated.go    released functions that the node no longer uses
+//	limit.go                 Limit, and the keys of its buckets
+//	active.go                InForce, the set of active limits
+//	registry.go              Registry, which builds that set from definitions
+//	checks.go                exempt addresses, and errors for limits that a take cannot use
+//	sized.go                 limits whose capacity and rate the caller supplies
+//	plans.go                 the capacity and rate of each plan, and blocked customers
+//	network.go               customers that are IP networks
+//	overrides.go             overrides and top-ups of individual customers
+//	expiry.go                adjusting buckets when an override expires
+//	window.go                quotas and their windows
+//	short_window.go          windows shorter than a minute
+//	short_window_restart.go  resuming short windows after a restart
+//	chain.go                 spending chains: quotas that are spent in order
+//	balance.go               the level, usage and debt of a bucket, for reporting
+//	lockout.go               the hidden limit that stores lockouts
+//	derived.go               values that front ends cache for each limit
+//	deprecated.go            released functions that the node no longer uses
 package limit
 
 import (

@@ -157,7 +157,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.shown = &g.Refill.Steady
 	}
 	if d.Interval().Short() {
-		l.Window = crdt.NoWindow // it is enforced as a token bucket; see step.go
+		l.Window = crdt.NoWindow // it is enforced as a token bucket; see short_window.go
 		l.step = g.stepClockOf(d.Interval(), l.shown)
 		l.shown = &l.step.shown
 	}

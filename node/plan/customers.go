@@ -5,11 +5,11 @@
 //	lookup.go      reading one account
 //	list.go        counting and listing accounts
 //	write.go       changing accounts
-//	temporary.go   blocks and overrides with an expiry
+//	expiry.go      blocks and overrides with an expiry
 //	networks.go    blocks of addresses and networks
 //	grants.go      top-ups
 //	grantlist.go   listing the top-ups of one bucket
-//	expire.go      erasures, and the expiry of tombstones and top-ups
+//	erase.go       erasures, and the expiry of tombstones and top-ups
 //	collection.go  all records, as peers and stores see them
 //	legacy.go      plans and blocks, as older nodes see them
 package plan

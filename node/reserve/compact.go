@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// compact holds the frozen records, which are finished and stored in less memory (see finished.go). A call is the records, or parts, of one request
+// compact holds the frozen records, which are finished and stored in less memory (see freeze.go). A call is the records, or parts, of one request
 // or reservation that count against the same budget. It is encoded as one string, which never leaves this process. Numbers are signed varints, and a
 // text is a length followed by its bytes:
 //

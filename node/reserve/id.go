@@ -36,7 +36,7 @@ func (r *Reservations) newID(now, deadline int64) reservations.ID {
 
 // checkID writes the checksum into id, and reports whether id already had it. The checksum distinguishes a mistyped ID, or one from another cluster,
 // from that of a reservation that has not arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also covers the
-// group's name. Some IDs replace half of the checksum with a hash of the limit's name: see ordinary.go.
+// group's name. Some IDs replace half of the checksum with a hash of the limit's name: see id_tag.go.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	var room [128]byte
 	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))

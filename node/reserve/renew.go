@@ -202,7 +202,7 @@ func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts [
 	if len(tries) == 0 {
 		return next, false
 	}
-	// Copy the checksum too, as it may include a hash of the limit's name (see ordinary.go). For a group, clientID replaces the checksum.
+	// Copy the checksum too, as it may include a hash of the limit's name (see id_tag.go). For a group, clientID replaces the checksum.
 	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:])
 	return next, true
 }

@@ -40,7 +40,7 @@ type Reservations struct {
 	byHash   map[uint64]*reservation // those that are not frozen, by prefixOf, linked by attempt
 	keyed    [budgets]int            // records of idempotency keys
 	families map[family]*reservation // those whose limit is known, linked by sibling
-	frozen   compact                 // see finished.go
+	frozen   compact                 // see freeze.go
 	spare    []*reservation          // see retire
 	checked  checkedID
 	scratch  scratch

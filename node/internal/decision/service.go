@@ -4,7 +4,7 @@
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
 //	normalize   the key, as each limit counts it                        key.go, hashed.go, and package key
-//	price       the caller's size, and requests or an amount            cost.go, free.go
+//	price       the caller's size, and requests or an amount            cost.go, zero_cost.go
 //	block       a blocked customer is denied, whatever follows          limiter.Ask.Prepare
 //	exempt      an exempt address is allowed, and nothing is taken      the same
 //	capacity    a cost above the customer's capacity is denied          the same
@@ -16,16 +16,16 @@
 //
 // The other files have one subject each:
 //
-//	args.go          the named arguments that HTTP and Redis share
-//	reservation.go   reserving, settling and renewing
-//	reset.go         resets
-//	refund.go        undoing a take
-//	shadow.go        the exceptions for limits in shadow mode
-//	count.go         limits with count_when, which count after the decision or the response
-//	audit.go         audit log events for credits and resets
-//	denials.go       the denial log
-//	idempotency.go   making a retry count once
-//	sequence.go      executing several requests with one call to the leader of strict limits
+//	args.go         the named arguments that HTTP and Redis share
+//	reservation.go  reserving, settling and renewing
+//	reset.go        resets
+//	refund.go       undoing a take
+//	shadow.go       the exceptions for limits in shadow mode
+//	ban.go          limits with count_when, which count after the decision or the response
+//	audit.go        audit log events for credits and resets
+//	denials.go      the denial log
+//	idempotency.go  making a retry count once
+//	sequence.go     executing several requests with one call to the leader of strict limits
 package decision
 
 import (

@@ -1,18 +1,18 @@
 // Package waiting lets takes and reservations wait for their turn in one queue per bucket, across the cluster. DESIGN.md describes the protocol.
 //
-//	request.go    options, and which queue a request is for
-//	caller.go     the node that has the caller's connection
-//	room.go       the same node: who may wait when it is full
-//	ownership.go  the same node: finding the owner of a queue
-//	owner.go      the node that has the queue: who is waiting
-//	turn.go       the same node: grants and denials
-//	rivals.go     the same node: queues that share a bucket
-//	undo.go       the same node: grants that nobody has received
-//	late.go       the same node: grants that are received late
-//	pause.go      pauses
-//	report.go     lowering a bucket to what a provider has left
-//	link.go       messages between the nodes
-//	relay.go      relaying messages around a failed link
+//	request.go      options, and which queue a request is for
+//	caller.go       the node that has the caller's connection
+//	admission.go    the same node: who may wait when it is full
+//	ownership.go    the same node: finding the owner of a queue
+//	queue.go        the node that has the queue: who is waiting
+//	serve.go        the same node: grants and denials
+//	contention.go   the same node: queues that share a bucket
+//	refund.go       the same node: grants that nobody has received
+//	late_grants.go  the same node: grants that are received late
+//	pause.go        pauses
+//	report.go       lowering a bucket to what a provider has left
+//	link.go         messages between the nodes
+//	relay.go        relaying messages around a failed link
 package waiting
 
 import (
@@ -82,8 +82,8 @@ type Service struct {
 	epochs   map[uint64]time.Time // for each sender, the local time at which its clock read zero; see arrival
 	swept    time.Time
 
-	claimants   map[bucket]map[*queue]bool // for each bucket, the queues whose first job needs it; see rivals.go
-	undelivered map[jobID]time.Time        // the times of grants whose delivery is unconfirmed; see late.go
+	claimants   map[bucket]map[*queue]bool // for each bucket, the queues whose first job needs it; see contention.go
+	undelivered map[jobID]time.Time        // the times of grants whose delivery is unconfirmed; see late_grants.go
 }
 
 // New returns a Service without waiters.

@@ -3,15 +3,15 @@
 // Events are derived from state. A node compares the usage in each bucket with the bucket's replicated markers (crdt.Marker), and raises a marker
 // after a 2xx response. So allowed takes do no work for webhooks, and there is no outbox that a crash could lose. Delivery is at least once.
 //
-//	sender.go   the loop of rounds
-//	round.go    sending a batch, and raising markers
-//	attempts.go when an event is retried
-//	throttle.go how fast requests start
-//	denied.go   denied costs, which no bucket shows
-//	scan.go     which buckets have events
-//	event.go    what the events are, with their IDs and bodies
-//	senders.go  which node sends for a key
-//	request.go  one signed HTTP request
+//	sender.go     the loop of rounds
+//	pass.go       sending a batch, and raising markers
+//	attempts.go   when an event is retried
+//	throttle.go   how fast requests start
+//	denied.go     denied costs, which no bucket shows
+//	scan.go       which buckets have events
+//	event.go      what the events are, with their IDs and bodies
+//	ownership.go  which node sends for a key
+//	request.go    one signed HTTP request
 package webhook
 
 import (

@@ -1,14 +1,14 @@
 // Package replay plays access logs through the limiter of a node, in virtual time. It reports whom each limit would deny, and which capacity
 // each key needs.
 //
-//	replay.go    Run, and its options
-//	needs.go     the attributes that a limit reads, and whether a line has them
-//	player.go    the decision about one request
-//	bans.go      limits with count_when
-//	node.go      limiters on a virtual clock
-//	report.go    the result
-//	warnings.go  what may make the result misleading
-//	redact.go    keeping secrets out of the skipped lines that are shown
+//	replay.go        Run, and its options
+//	requirements.go  the attributes that a limit reads, and whether a line has them
+//	player.go        the decision about one request
+//	bans.go          limits with count_when
+//	node.go          limiters on a virtual clock
+//	report.go        the result
+//	warnings.go      what may make the result misleading
+//	redact.go        keeping secrets out of the skipped lines that are shown
 package replay
 
 import (

@@ -2,7 +2,7 @@
 //
 //	legacy.go    the interface
 //	peers.go     polling peers, and finding the coordinator
-//	answer.go    responses to older nodes
+//	handlers.go  responses to older nodes
 //	takeover.go  ending the election before a log is founded
 //	quorum.go    the members that a takeover must wait for
 //	history.go   terms and voters of the election

@@ -23,12 +23,12 @@ const (
 	editsFile   = "internal/store/edits.go"
 	asideFile   = "internal/store/aside.go"
 	plansFile   = "limit/plans.go"
-	stepFile    = "limit/step.go"
+	stepFile    = "limit/short_window.go"
 	lockoutFile = "limiter/lockout.go"
 	resetFile   = "limiter/reset.go"
 	matchFile   = "internal/request/match/match.go"
 	banFile     = "limiter/ban.go"
-	countFile   = "internal/decision/count.go"
+	countFile   = "internal/decision/ban.go"
 	cellsDir    = "../crdt/internal/sliding/"
 	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
 )
@@ -52,8 +52,8 @@ var mutations = []mutation{
 	{"capacity of the override", plansFile, ".with(override, bought)", ".with([]ledger.Override{override, {}}[1], bought)"},
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
 	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
-	{"forgive on a downgrade", "limiter/replan.go", "b.Limit.Adopt(b.Bucket, was)", ""},
-	{"admit accounts at max_buckets", "internal/store/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
+	{"forgive on a downgrade", "limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
+	{"admit accounts at max_buckets", "internal/store/evict.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
 	{"erase usage", "internal/store/erase.go", "return e.At > 0 &&", "return false &&"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
@@ -65,8 +65,8 @@ var mutations = []mutation{
 	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
 	{"capacity of 0", drawFile, "prepaid := b.Limit.Base() == 0 &&", "prepaid := false &&"},
 	{"unlimited", "limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
-	{"override of 0", "limit/custom.go", "o.Special == ledger.Zero || ", ""},
-	{"unlimited override", "limit/custom.go", "n.Capacity = crdt.Unlimited", ""},
+	{"override of 0", "limit/overrides.go", "o.Special == ledger.Zero || ", ""},
+	{"unlimited override", "limit/overrides.go", "n.Capacity = crdt.Unlimited", ""},
 	{"when", matchFile, "r.when == nil ||", "true ||"},
 	{"when without the attribute", matchFile, "anyReaches(r.when, req, uncertain)", "anyReaches(r.when, req, yes)"},
 	{"unless", matchFile, " && !anyReaches(r.unless, req, yes)", ""},
@@ -77,7 +77,7 @@ var mutations = []mutation{
 	{"lower-case a single key", "internal/request/key/normalize.go", "return strings.ToLower(value)", "return value"},
 	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
 	{"block a network", "limit/network.go", "if shortest == 0 || shortest >= own.bits {", "if shortest >= 0 {"},
-	{"end a block", "plan/temporary.go", "c.endDue(now)", ""},
+	{"end a block", "plan/expiry.go", "c.endDue(now)", ""},
 	{"end an override", plansFile, "stored.AsOf(cmp.Or(at, now))", "stored.AsOf(cmp.Or(at, now-now))"},
 	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
 	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
@@ -96,7 +96,7 @@ var mutations = []mutation{
 
 	{"mark a change", "internal/store/handle.go", "h.row.touch(dirtyBucket)", ""},
 	{"end an override in Open", "internal/store/handle.go", "l.EndOverrides(b.key(), &b.Bucket, l.Reading())", "false"},
-	{"evict no reset", "internal/store/room.go", "return !b.RetainedAt(s.now())", "return true"},
+	{"evict no reset", "internal/store/evict.go", "return !b.RetainedAt(s.now())", "return true"},
 	{"adapt buckets to an edit", editsFile, "if adapt && resizes(", "if false && resizes("},
 	{"adapt no lockout", editsFile, "!isLocks(l) && ", ""},
 	{"bring back what a revert claims", editsFile, "\tcase b.aside:", "\tcase false:"},
@@ -116,11 +116,11 @@ var mutations = []mutation{
 
 	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
 	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
-	{"release the estimate of a chain", "reserve/split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
-	{"fill the reserved shares of a chain first", "reserve/split.go", "return p.past > 0", "return false"},
+	{"release the estimate of a chain", "reserve/chain_split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
+	{"fill the reserved shares of a chain first", "reserve/chain_split.go", "return p.past > 0", "return false"},
 	{"split the takes of a chain by confirmed usage", "limiter/chainestimates.go", "c.levels[i] + c.held[i]", "c.levels[i]"},
-	{"split the settlements of a chain by confirmed usage", "reserve/split.go", "room.Whole() < used {", "used < 0 {"},
-	{"wait for an override in a chain", "limiter/chainwait.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
+	{"split the settlements of a chain by confirmed usage", "reserve/chain_split.go", "room.Whole() < used {", "used < 0 {"},
+	{"wait for an override in a chain", "limiter/chainretryafter.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
 	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
 	// The prefix of these names makes playUntilFailure run TestBansMatchModel.
 	{"ban: start the lockout", banFile, "n.startLockout(a, a.ResetAfter)", ""},

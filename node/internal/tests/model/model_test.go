@@ -17,7 +17,7 @@ package model_test
 //	model_chains_test.go       histories with a spending chain
 //	model_sliding_test.go      histories with sliding windows
 //	model_bans_test.go         histories with count_when
-//	model_keyed_test.go        takes, refunds and resets with idempotency keys
+//	model_idempotency_test.go  takes, refunds and resets with idempotency keys
 //	model_compare_test.go      comparison of decisions and metrics
 //	model_usage_test.go        comparison of buckets and usage
 //	model_views_test.go        comparison of predictions, exports and statistics

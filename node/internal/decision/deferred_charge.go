@@ -15,7 +15,7 @@ import (
 func Applied(res *Result) *bool { return res.applied }
 
 // unpaidRecords gives access to unpaid usage, which a node has accepted but the leader of strict limits has yet to charge. It is implemented in
-// reserve/owed.go.
+// reserve/strict_deferred_usage.go.
 type unpaidRecords interface {
 	IsUnpaid(op *limiter.Operation) bool
 	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket

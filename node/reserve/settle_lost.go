@@ -31,7 +31,7 @@ var (
 )
 
 // SettleUnlessLost is like SettleTogether, but returns status 410 and records nothing if all members confirm that they lack the reservation. It may
-// wait up to a second for them. A repeated settlement also gets 410 once it has been withdrawn: see withdraw.go.
+// wait up to a second for them. A repeated settlement also gets 410 once it has been withdrawn: see settle_withdraw.go.
 func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	out, err := r.settle(id, used, false)
 	if err == nil && out[0].Again && r.withdrawIfLost(id) {

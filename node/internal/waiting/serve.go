@@ -22,7 +22,7 @@ type head struct {
 	job *job
 	*prepared
 	claims []claim
-	isLate bool // the job retries a request whose earlier grant was not delivered in time; see late.go
+	isLate bool // the job retries a request whose earlier grant was not delivered in time; see late_grants.go
 }
 
 // serve executes the jobs of a queue, and the jobs of rivals that are ahead of them, for as long as there are enough tokens. Caller holds mu.

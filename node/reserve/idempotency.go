@@ -96,7 +96,7 @@ func (r *Reservations) knows(op *limiter.Operation) bool {
 }
 
 // Do executes an operation, on the leader if a limit is strict, and stores the result in op. If there is no leader, usage that cannot be denied is
-// recorded on this node as unpaid: see unpaid.go.
+// recorded on this node as unpaid: see strict_deferred_charge.go.
 func (k Keyed) Do(op *limiter.Operation) error {
 	r := k.R
 	asks := op.Asks

@@ -20,7 +20,7 @@ type bounds struct {
 }
 
 // frozenPerFull is how many frozen (compacted) records use as much memory as one full record. The data that the frozen records of one request share
-// counts as one more frozen record. See finished.go.
+// counts as one more frozen record. See freeze.go.
 const frozenPerFull = 5
 
 // defaultBounds holds the budgets that a node uses. A settlement that arrives before its reservation is kept as a placeholder record. A peer can hold up
