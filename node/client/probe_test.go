@@ -11,7 +11,7 @@ import (
 
 func lineFor(key, tenant string, rank int) lineID { return lineID{tenantID{tenant, rank}, key} }
 
-// newFullBench returns a bench whose only place for a wait is taken.
+// newFullBench returns a bench whose only permit for a wait is taken.
 func newFullBench() *bench {
 	b := newBench(1)
 	b.arriveAt(lineFor("other", "", normalRank), 1, time.Hour)
@@ -71,9 +71,9 @@ func TestOnlyAJobThatCouldBeNextIsProbed(t *testing.T) {
 	b.arriveAt(lineFor("k", "open", normalRank), 5, time.Hour)
 	b.arriveAt(lineFor("k", "low", lowRank), 1, time.Hour)
 	b.arriveAt(lineFor("k", "equal", normalRank), 5, time.Hour)
-	expectStates(t, b.jobs, jobPlaced, jobHeld, jobHeld)
+	expectStates(t, b.jobs, jobPermitted, jobHeld, jobHeld)
 	b.arriveAt(lineFor("k", "cheaper", normalRank), 1, time.Hour)
-	expectStates(t, b.jobs, jobPlaced, jobHeld, jobHeld, jobProbing)
+	expectStates(t, b.jobs, jobPermitted, jobHeld, jobHeld, jobProbing)
 }
 
 func TestAnOverdueJobGetsTheDenialOfTheJobAhead(t *testing.T) {
@@ -137,9 +137,9 @@ func TestDoubtfulJobsTakeTurnsOnTheSparePlaces(t *testing.T) {
 		b.arriveAt(lineFor(fmt.Sprint(key), "", normalRank), 1, time.Minute)
 	}
 	b.denyProbes(time.Hour)
-	expectStates(t, b.jobs[2:], jobPlaced, jobHeld)
+	expectStates(t, b.jobs[2:], jobPermitted, jobHeld)
 	b.remove(b.jobs[2], false)
-	expectStates(t, b.jobs[3:], jobPlaced)
+	expectStates(t, b.jobs[3:], jobPermitted)
 }
 
 func TestASettlementResumesJobsThatShareAKey(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The scheduler decides which queued jobs may have a wait open on a node. The permission to open one wait is called a place. The scheduler has no
+// The scheduler decides which queued jobs may have a wait open on a node. A job needs a permit to open one wait. The scheduler has no
 // clock, timer or I/O: each job's goroutine calls check, and then sleeps for the returned duration or until it is woken. DESIGN.md has the rules,
 // which the Go, JavaScript and Python clients share.
 
@@ -15,19 +15,19 @@ const (
 	defaultMaxWaits = 96
 	priorities      = 3
 
-	earlyDenial    = time.Second           // a job is denied at once if its line's Retry-After is this far beyond its deadline
-	longestHold    = 5 * time.Second       // the longest back-off of a line, because a config edit or a reset may have freed tokens
-	settlementLag  = time.Second           // the time that a settlement may need to reach the node that owns the queue
-	quickestRetry  = 20 * time.Millisecond // the shortest retry delay during settlementLag
-	grantsPerPlace = 8                     // after a denial, a line may open one more wait for every this many grants
+	earlyDenial     = time.Second           // a job is denied at once if its line's Retry-After is this far beyond its deadline
+	longestHold     = 5 * time.Second       // the longest back-off of a line, because a config edit or a reset may have freed tokens
+	settlementLag   = time.Second           // the time that a settlement may need to reach the node that owns the queue
+	quickestRetry   = 20 * time.Millisecond // the shortest retry delay during settlementLag
+	grantsPerPermit = 8                     // after a denial, a line may open one more wait for every this many grants
 )
 
 type jobState int
 
 const (
-	jobHeld    jobState = iota // waiting in memory for a place
-	jobPlaced                  // has a place, and so may have a wait open on a node
-	jobProbing                 // has a place for a probe; see probe.go
+	jobHeld      jobState = iota // waiting in memory for a permit
+	jobPermitted                 // has a permit, and so may have a wait open on a node
+	jobProbing                   // has a permit for a probe; see probe.go
 	jobEnded
 )
 
@@ -51,15 +51,15 @@ type queuedJob struct {
 	woken    chan struct{} // signaled by wake; buffered, with capacity 1
 
 	// The rest belongs to the scheduler.
-	entry    entry[*queuedJob] // in line.held, or in bucket.open while it is placed
+	entry    entry[*queuedJob] // in line.held, or in bucket.open while it is permitted
 	line     *line
 	state    jobState
-	sent     bool          // it has had a place for a wait
+	sent     bool          // it has had a permit for a wait
 	denial   outcome       // the latest one, if any
 	probeAt  time.Time     // when it may be probed again; zero if it may be now
 	forecast time.Duration // the Retry-After of its latest probe
 	doubtful bool          // that Retry-After is beyond its deadline
-	spare    bool          // its wait has a spare place
+	spare    bool          // its wait has a spare permit
 }
 
 func (j *queuedJob) wake() {
@@ -115,11 +115,11 @@ type tenant struct {
 	holdingBack minHeap[*line] // ordered by the arrival of each line's oldest job
 }
 
-// tier holds the lines of one priority that are ready for a place, which is the permission to open one wait on a node.
+// tier holds the lines of one priority that are ready for a permit.
 type tier struct {
 	first, further       minHeap[*line] // lines without an open wait, and lines that already have one
-	maxFirst, maxFurther int            // the tier gets no place once all tiers together have this many open waits of that kind
-	clock                float64        // virtual time: the highest start tag that has got a place
+	maxFirst, maxFurther int            // the tier gets no permit once all tiers together have this many open waits of that kind
+	clock                float64        // virtual time: the highest start tag that has got a permit
 }
 
 type scheduler struct {
@@ -133,27 +133,27 @@ type scheduler struct {
 	sharing map[string]*minHeap[*bucket]    // by share, the buckets whose first job depends on probes
 	overdue map[*bucket]map[*queuedJob]bool // the held jobs that have reached their deadline, and wait for a node's decision
 
-	places, spares                  int // spares is the number of spare places that are free
-	firstOpen, furtherOpen, probing int // the places in use
+	permits, spares                 int // spares is the number of spare permits that are free
+	firstOpen, furtherOpen, probing int // the permits in use
 	arrivals                        uint64
 }
 
 func newScheduler(maxWaits int) *scheduler {
-	places := max(2, maxWaits) // one for a wait, and one for probes
+	permits := max(2, maxWaits) // one for a wait, and one for probes
 	s := &scheduler{
-		places:  places,
+		permits: permits,
 		buckets: map[string]*bucket{},
 		lines:   map[lineID]*line{},
 		tenants: map[tenantID]*tenant{},
 		sharing: map[string]*minHeap[*bucket]{},
 		overdue: map[*bucket]map[*queuedJob]bool{},
 	}
-	further := places / 3
-	headroom := (places-1)/12 + 1
-	forProbes := (places-1)/24 + 1
+	further := permits / 3
+	headroom := (permits-1)/12 + 1
+	forProbes := (permits-1)/24 + 1
 	s.spares = forProbes
 	for rank := range s.tiers {
-		s.tiers[rank].maxFirst = max(1, places-max(further, forProbes)-rank*headroom)
+		s.tiers[rank].maxFirst = max(1, permits-max(further, forProbes)-rank*headroom)
 		s.tiers[rank].maxFurther = further - max(rank*headroom, forProbes)
 	}
 	return s
@@ -233,7 +233,7 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 		l.served += j.cost
 		clock := &l.bucket.clocks[l.id.tenant.rank]
 		*clock = max(*clock, l.served)
-		l.window += 1.0 / grantsPerPlace
+		l.window += 1.0 / grantsPerPermit
 		l.freed = max(0, l.freed-1)
 	}
 	s.end(j)

@@ -1,6 +1,6 @@
 package client
 
-// This part of the scheduler orders the lines, and gives them the places that are free.
+// This part of the scheduler orders the lines, and gives them the permits that are free.
 
 // update must be called after a line of jobs has changed.
 func (s *scheduler) update(changed *line) {
@@ -8,18 +8,18 @@ func (s *scheduler) update(changed *line) {
 	s.dispatch()
 }
 
-// dispatch hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes.
+// dispatch hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes.
 func (s *scheduler) dispatch() {
-	for s.firstOpen+s.furtherOpen+s.probing < s.places {
-		mayWait := s.firstOpen+s.furtherOpen < s.places-1 // the last place is for probes
+	for s.firstOpen+s.furtherOpen+s.probing < s.permits {
+		mayWait := s.firstOpen+s.furtherOpen < s.permits-1 // the last permit is for probes
 		next, doubt := s.nextLine(), s.doubts.first()
 		switch {
 		case mayWait && next != nil:
-			s.place(next)
+			s.issuePermit(next)
 		case mayWait && doubt != nil && s.spares > 0:
 			s.spares--
 			doubt.lines.first().held.first().spare = true
-			s.place(doubt.lines.first())
+			s.issuePermit(doubt.lines.first())
 		case s.probes.first() != nil:
 			s.startProbe(s.probes.first())
 		default:
@@ -104,14 +104,14 @@ func (s *scheduler) nextLine() *line {
 	return nil
 }
 
-func (s *scheduler) place(l *line) {
+func (s *scheduler) issuePermit(l *line) {
 	j := l.held.first()
 	j.entry.remove()
 	j.entry.rank, j.entry.order = l.turn.rank, l.turn.order
 	l.bucket.open.add(&j.entry)
 	l.pending += j.cost
 	j.sent, j.doubtful = true, false
-	s.setState(j, jobPlaced)
+	s.setState(j, jobPermitted)
 	s.takeTurn(l)
 	if l.open == 0 {
 		s.firstOpen++
@@ -122,14 +122,14 @@ func (s *scheduler) place(l *line) {
 	s.file(l)
 }
 
-// vacate frees a job's place, if it has one, and holds the job at its original position in its line.
+// vacate frees a job's permit, if it has one, and holds the job at its original position in its line.
 func (s *scheduler) vacate(j *queuedJob) {
 	l := j.line
 	switch j.state {
 	case jobProbing:
 		l.bucket.probe = nil
 		s.probing--
-	case jobPlaced:
+	case jobPermitted:
 		j.entry.remove()
 		j.entry.rank, j.entry.order = 0, 0
 		l.held.add(&j.entry)

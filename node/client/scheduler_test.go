@@ -16,8 +16,8 @@ type bench struct {
 	jobs []*queuedJob
 }
 
-func newBench(places int) *bench {
-	return &bench{scheduler: newScheduler(places), now: time.Unix(1e9, 0)}
+func newBench(permits int) *bench {
+	return &bench{scheduler: newScheduler(permits), now: time.Unix(1e9, 0)}
 }
 
 // arrive adds jobs that can wait for an hour, and returns them.
@@ -55,26 +55,26 @@ func (b *bench) denyProbes(retryAfter time.Duration) (count int) {
 	return count
 }
 
-// placed returns the indexes in b.jobs of the jobs that the scheduler has allowed to open a wait.
-func (b *bench) placed() (positions []int) {
+// permitted returns the indexes in b.jobs of the jobs that the scheduler has allowed to open a wait.
+func (b *bench) permitted() (positions []int) {
 	for i, j := range b.jobs {
-		if j.state == jobPlaced {
+		if j.state == jobPermitted {
 			positions = append(positions, i)
 		}
 	}
 	return positions
 }
 
-func TestEachPriorityLeavesPlacesForTheNext(t *testing.T) {
-	for places, want := range map[int][3][2]int{96: {{16, 48}, {24, 56}, {28, 64}}, 3: {{0, 1}, {0, 1}, {0, 2}}, 1: {{0, 1}, {0, 1}, {0, 1}}} {
+func TestEachPriorityLeavesPermitsForTheNext(t *testing.T) {
+	for permits, want := range map[int][3][2]int{96: {{16, 48}, {24, 56}, {28, 64}}, 3: {{0, 1}, {0, 1}, {0, 2}}, 1: {{0, 1}, {0, 1}, {0, 1}}} {
 		for i, rank := range []int{lowRank, normalRank, highRank} {
-			b := newBench(places)
+			b := newBench(permits)
 			b.arrive(100, "", rank, 1)
 			for tenant := range 100 {
 				b.arrive(1, fmt.Sprint(tenant), rank, 1)
 			}
 			if got := [2]int{b.furtherOpen, b.firstOpen}; got != want[i] {
-				t.Errorf("rank %d has %v of %d places, want %v", rank, got, places, want[i])
+				t.Errorf("rank %d has %v of %d permits, want %v", rank, got, permits, want[i])
 			}
 		}
 	}
@@ -85,12 +85,12 @@ func TestALineAsksAgainBeforeALongRetryAfter(t *testing.T) {
 	j := b.arrive(1, "acme", normalRank, 1)[0]
 	b.retry(j, b.now, 30*time.Minute, outcome{})
 	_, wait := b.check(j, b.now)
-	if state, _ := b.check(j, b.now.Add(wait)); wait != 5*time.Second || state != jobPlaced {
+	if state, _ := b.check(j, b.now.Add(wait)); wait != 5*time.Second || state != jobPermitted {
 		t.Errorf("after %v, the job has the state %v", wait, state)
 	}
 }
 
-func TestTenantsShareAPlaceByCost(t *testing.T) {
+func TestTenantsShareAPermitByCost(t *testing.T) {
 	b := newBench(1)
 	b.arrive(100, "small", normalRank, 1)
 	b.arrive(100, "large", normalRank, 10)
@@ -100,7 +100,7 @@ func TestTenantsShareAPlaceByCost(t *testing.T) {
 			b.arrive(100, "late", normalRank, 1)
 		}
 		b.denyProbes(time.Second)
-		j := b.jobs[b.placed()[0]]
+		j := b.jobs[b.permitted()[0]]
 		served[j.id.tenant.name] += j.cost
 		b.remove(j, true)
 	}
@@ -113,8 +113,8 @@ func TestADeniedLineSendsOnlyItsFirstJob(t *testing.T) {
 	b := newBench(96)
 	jobs := b.arrive(3, "acme", normalRank, 1)
 	expect := func(when string, want ...int) {
-		if got := b.placed(); !slices.Equal(got, want) {
-			t.Fatalf("%s, the jobs %v have places, want %v", when, got, want)
+		if got := b.permitted(); !slices.Equal(got, want) {
+			t.Fatalf("%s, the jobs %v have permits, want %v", when, got, want)
 		}
 	}
 	for _, j := range slices.Backward(jobs) {

@@ -91,7 +91,7 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 	open, cancel := withoutDeadline(ctx)
 	defer cancel()
 	for backoff := firstBackoff; ; {
-		state := c.awaitPlace(open, j)
+		state := c.awaitPermit(open, j)
 		switch {
 		case errors.Is(ctx.Err(), context.Canceled):
 			return outcome{}, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
@@ -169,8 +169,8 @@ func sharesOf(r Request) []string {
 	return shares
 }
 
-// awaitPlace blocks while the job is held and ctx has not ended, and returns the job's state.
-func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) jobState {
+// awaitPermit blocks while the job is held and ctx has not ended, and returns the job's state.
+func (c *Client) awaitPermit(ctx context.Context, j *queuedJob) jobState {
 	for ctx.Err() == nil {
 		state, wait := c.jobs.check(j, time.Now())
 		if state != jobHeld {

@@ -182,12 +182,12 @@ func (r *reader) namedValues(n ast.Node, f namedField, path string) (all []crdt.
 			r.fail(e.Name.pos, "%s: %s appears twice; put its values in one list", path, e.Name.value)
 		}
 		seen[name] = true
-		h, place := crdt.HeaderCondition{Name: name}, join(path, e.Name.value)
-		h.Values, h.Expressions = r.matchers(e.Value.node, place, func(a at[string]) (string, error) {
+		h, entryPath := crdt.HeaderCondition{Name: name}, join(path, e.Name.value)
+		h.Values, h.Expressions = r.matchers(e.Value.node, entryPath, func(a at[string]) (string, error) {
 			if name == "matches" && (f.kind == "header" || valueLooksLikePattern(f, name, a.value)) {
-				r.warn(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`", place, f.example)
+				r.warn(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`", entryPath, f.example)
 			} else if valueLooksLikePattern(f, name, a.value) {
-				r.warnOfPattern(a, place, valueExpression(a.value))
+				r.warnOfPattern(a, entryPath, valueExpression(a.value))
 			}
 			return a.value, crdt.CheckHeaderValue(a.value)
 		})

@@ -36,9 +36,9 @@ func (r *reader) matchers(n ast.Node, path string, canonical func(at[string]) (s
 		if !item.isSet() {
 			continue
 		}
-		place := path
+		itemPath := path
 		if n.Type() == ast.SequenceType {
-			place = fmt.Sprintf("%s[%d]", path, i)
+			itemPath = fmt.Sprintf("%s[%d]", path, i)
 		}
 		var a at[string]
 		switch err := a.read(item.node); {
@@ -49,9 +49,9 @@ func (r *reader) matchers(n ast.Node, path string, canonical func(at[string]) (s
 			}
 			values = append(values, value)
 		case item.node.Type() == ast.MappingType || item.node.Type() == ast.MappingValueType:
-			expressions = append(expressions, r.expressions(item.node, place)...)
+			expressions = append(expressions, r.expressions(item.node, itemPath)...)
 		default:
-			r.fail(a.pos, "%s: %v", place, err)
+			r.fail(a.pos, "%s: %v", itemPath, err)
 		}
 	}
 	slices.Sort(values)

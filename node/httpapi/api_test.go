@@ -96,7 +96,7 @@ func TestLargeBodiesDoNotFillTheMemory(t *testing.T) {
 	request := func() *http.Request {
 		return httptest.NewRequest("POST", "/v1/take/per-user/a", strings.NewReader(body))
 	}
-	place := placeOf(request())
+	place := semaphoreOf(request())
 	for range cap(place) {
 		place <- struct{}{}
 	}
@@ -105,10 +105,10 @@ func TestLargeBodiesDoNotFillTheMemory(t *testing.T) {
 		t.Errorf("a small body beside many large ones: %q, %v", b, err)
 	}
 	other := request()
-	for i := 0; i < 255 && placeOf(other) == place; i++ {
+	for i := 0; i < 255 && semaphoreOf(other) == place; i++ {
 		other.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", i)
 	}
-	if placeOf(other) == place {
+	if semaphoreOf(other) == place {
 		t.Fatal("all clients share one place")
 	}
 	if b, err := readBody(httptest.NewRecorder(), other); len(b) != len(body) || err != nil {

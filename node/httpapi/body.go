@@ -91,19 +91,19 @@ const smallBody = 64 << 10
 
 // largeBodies holds the semaphores that limit concurrent reads of large bodies. A hash of the client's address selects one, so clients share a semaphore
 // only by chance.
-var largeBodies = func() (places [64]chan struct{}) {
-	for i := range places {
-		places[i] = make(chan struct{}, 8)
+var largeBodies = func() (semaphores [64]chan struct{}) {
+	for i := range semaphores {
+		semaphores[i] = make(chan struct{}, 8)
 	}
-	return places
+	return semaphores
 }()
 
-var placeSeed = maphash.MakeSeed()
+var semaphoreSeed = maphash.MakeSeed()
 
-func placeOf(r *http.Request) chan struct{} {
+func semaphoreOf(r *http.Request) chan struct{} {
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	client := api.AppendNet(nil, peer.Addr().Unmap().WithZone(""), api.Subscriber)
-	return largeBodies[maphash.Bytes(placeSeed, client)%uint64(len(largeBodies))]
+	return largeBodies[maphash.Bytes(semaphoreSeed, client)%uint64(len(largeBodies))]
 }
 
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
@@ -116,9 +116,9 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	in := http.MaxBytesReader(w, r.Body, maxBody)
 	body, err := io.ReadAll(io.LimitReader(in, smallBody))
 	if err == nil && len(body) == smallBody {
-		place := placeOf(r)
-		place <- struct{}{}
-		defer func() { <-place }()
+		semaphore := semaphoreOf(r)
+		semaphore <- struct{}{}
+		defer func() { <-semaphore }()
 		var rest []byte
 		rest, err = io.ReadAll(in)
 		body = append(body, rest...)

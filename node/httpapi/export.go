@@ -82,7 +82,7 @@ func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err 
 	return l, l.Previous(), nil
 }
 
-func readCursor(cursor, scope string) (place uint32, err error) {
+func readCursor(cursor, scope string) (position uint32, err error) {
 	if cursor == "" {
 		return 0, nil
 	}

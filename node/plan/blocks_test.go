@@ -31,7 +31,7 @@ func (n *node) pass(d time.Duration) {
 	n.Tick()
 }
 
-func TestABlockThatEndsFreesItsPlace(t *testing.T) {
+func TestABlockThatEndsFreesItsRow(t *testing.T) {
 	n := newRecordsNode()
 	n.most = 3 * endsPerLock
 	for i := range n.most {

@@ -23,7 +23,7 @@ func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 -
 // RecordsSince is the first gossip.Version that supports Records.
 const RecordsSince = peerapi.RecordsSince
 
-// The ID of an item in Records combines the kind of the record with its place, which is its index in the table of that kind. Erasures have
+// The ID of an item in Records combines the kind of the record with its row in the table of that kind. Erasures have
 // the lowest IDs, so that a syncing node receives them before the records that they discard.
 const (
 	erasureItem = iota
@@ -31,11 +31,11 @@ const (
 	grantItem
 	itemKinds
 
-	placeBits = 24
-	ItemBits  = placeBits + 2 // see replica.Kind.Bits
+	rowBits  = 24
+	ItemBits = rowBits + 2 // see replica.Kind.Bits
 )
 
-func itemOf(kind, place uint32) uint32 { return kind<<placeBits | place }
+func itemOf(kind, row uint32) uint32 { return kind<<rowBits | row }
 
 // Records exposes all accounts, grants and erasures as a replica.Collection.
 type Records struct {
@@ -48,13 +48,13 @@ func (c *Customers) Records() *Records { return &Records{c: c} }
 
 // touch marks an item as changed, so that it is sent to peers. Caller holds the lock.
 func (c *Customers) touch(item uint32) {
-	c.dirty[item>>placeBits].Add(item & (1<<placeBits - 1))
+	c.dirty[item>>rowBits].Add(item & (1<<rowBits - 1))
 }
 
 // touchAccount marks an account as changed in both Records and Values, the collection in the legacy format, so that older peers receive it too.
-func (c *Customers) touchAccount(place uint32) {
-	c.touch(itemOf(accountItem, place))
-	c.table.Touch(place)
+func (c *Customers) touchAccount(row uint32) {
+	c.touch(itemOf(accountItem, row))
+	c.table.Touch(row)
 }
 
 // entry is a record together with its metadata from the table. Record is nil if the item ID is not in use.
@@ -82,20 +82,20 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 // entry returns the record for an item ID. The result is valid while the caller holds the lock. If the record is an account, it is stored in *room,
 // which avoids an allocation.
 func (c *Customers) entry(item uint32, room *ledger.Account) entry {
-	place := item & (1<<placeBits - 1)
-	switch item >> placeBits {
+	row := item & (1<<rowBits - 1)
+	switch item >> rowBits {
 	case erasureItem:
-		if e := c.erasures.at(place); e != nil {
+		if e := c.erasures.at(row); e != nil {
 			return entry{&e.Erasure, e.segment(), e.changed, nil}
 		}
 	case accountItem:
-		if place > 0 && int(place) < len(c.table.All) && c.table.All[place].Name != "" {
-			e := c.table.All[place]
+		if row > 0 && int(row) < len(c.table.All) && c.table.All[row].Name != "" {
+			e := c.table.All[row]
 			*room = e.account()
 			return entry{room, e.segment, e.changed, nil}
 		}
 	case grantItem:
-		if g := c.grants.at(place); g != nil {
+		if g := c.grants.at(row); g != nil {
 			return entry{&g.Grant, g.segment, g.changed, g}
 		}
 	}
@@ -107,10 +107,10 @@ func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uint32 {
 	ends := [itemKinds]func() int{erasureItem: c.erasures.len, accountItem: func() int { return len(c.table.All) }, grantItem: c.grants.len}
 	var room ledger.Account
-	for kind, first := from>>placeBits, from&(1<<placeBits-1); kind < itemKinds; kind, first = kind+1, 0 {
-		stopped := c.walk(first, ends[kind], false, func(place uint32) bool {
-			e := c.entry(itemOf(kind, place), &room)
-			return e.Record == nil || visit(itemOf(kind, place), e)
+	for kind, first := from>>rowBits, from&(1<<rowBits-1); kind < itemKinds; kind, first = kind+1, 0 {
+		stopped := c.walk(first, ends[kind], false, func(row uint32) bool {
+			e := c.entry(itemOf(kind, row), &room)
+			return e.Record == nil || visit(itemOf(kind, row), e)
 		})
 		if stopped != 0 {
 			return itemOf(kind, stopped)
@@ -180,9 +180,9 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	item, changed := uint32(0), false
 	switch in := record.(type) {
 	case *ledger.Account:
-		if place := c.mergeAccount(in); place != 0 {
-			c.table.Touch(place) // this node may be an older node's only source for the change
-			item, changed = itemOf(accountItem, place), true
+		if row := c.mergeAccount(in); row != 0 {
+			c.table.Touch(row) // this node may be an older node's only source for the change
+			item, changed = itemOf(accountItem, row), true
 		}
 	case *ledger.Grant:
 		item, changed = c.mergeGrant(in)
@@ -196,7 +196,7 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 
 // mergeAccount merges a copy of an account into the table. It returns the account's index in the table if the account changed, and otherwise 0.
 // Caller holds the lock.
-func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
+func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 	whos := identities(in.Name)
 	if e := c.at(whos[0]); in.IsHash || e != nil && e.isHash && e.Name == in.Name { // the legacy format lacks IsHash
 		whos[1] = whos[0]
@@ -209,8 +209,8 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	}
 	var a ledger.Account
 	wasSet, isSet := false, c.isSetNow(*in)
-	if place = c.placeToMerge(whos[0], in.Name); place != 0 {
-		a, wasSet = c.table.All[place].account(), c.table.All[place].isSet()
+	if row = c.rowToMerge(whos[0], in.Name); row != 0 {
+		a, wasSet = c.table.All[row].account(), c.table.All[row].isSet()
 	}
 	switch {
 	case in.Changed() == 0:
@@ -218,7 +218,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	case isSet && !wasSet && c.live >= c.most+c.most/4:
 		c.Dropped.Record(dropped.CustomerNoMemory, "most", c.most)
 		return 0
-	case place == 0 && !isSet && c.refusesTombstone():
+	case row == 0 && !isSet && c.refusesTombstone():
 		return 0
 	}
 	for _, r := range []struct {
@@ -233,12 +233,12 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	}
 	changed := a.Merge(in)
 	if changed {
-		place = c.put(place, &a)
+		row = c.put(row, &a)
 	}
-	if renamed := erasedAt > 0 && c.dropStoredSecret(place); !changed && !renamed {
+	if renamed := erasedAt > 0 && c.dropStoredSecret(row); !changed && !renamed {
 		return 0
 	}
-	return place
+	return row
 }
 
 // Sums passes hashes of the name and the state of every record to the callback, so that nodes can compare their records. It skips records that have

@@ -44,8 +44,8 @@ type Customers struct {
 	lengths atomic.Pointer[[]keyLengths] // see BlockedLengths
 
 	table     items.Table[customer] // its lock also guards the fields below; its Touch marks changes for Values
-	places    map[ledger.Who]uint32
-	former    map[uint32][]ledger.Who // by place (index in table): the earlier identities of a renamed account, which still find it
+	rows      map[ledger.Who]uint32
+	former    map[uint32][]ledger.Who // by row of table: the earlier identities of a renamed account, which still find it
 	free      []uint32                // unused indexes in table, for reuse
 	live      int                     // the number of accounts with a plan, a block or an override
 	temporary expiries
@@ -162,30 +162,30 @@ func (e *customer) asOf() crdt.Stamp {
 // New returns an empty table.
 func New(cfg Config) *Customers {
 	return &Customers{
-		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, byTag: map[uint64]*erasure{},
+		Config: cfg, newErasure: make(chan struct{}, 1), rows: map[ledger.Who]uint32{}, byTag: map[uint64]*erasure{},
 		granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
 		revoked: map[grantedTo]crdt.Milli{},
 		former:  map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}
 }
 
-// put stores an account at the given place (its index in the table), or at a new place if that is 0. It returns the place. Caller holds the lock.
-func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
+// put stores an account in the given row of the table, or in a new row if that is 0. It returns the row. Caller holds the lock.
+func (c *Customers) put(row uint32, a *ledger.Account) uint32 {
 	switch n := len(c.free); {
-	case place != 0:
+	case row != 0:
 	case n > 0:
-		place, c.free = c.free[n-1], c.free[:n-1]
+		row, c.free = c.free[n-1], c.free[:n-1]
 	default:
-		place = c.table.Add(new(customer))
+		row = c.table.Add(new(customer))
 	}
-	e := c.table.All[place]
+	e := c.table.All[row]
 	if e.Name != a.Name && e.Name != "" {
-		c.former[place] = c.identitiesAt(place)
+		c.former[row] = c.identitiesAt(row)
 	}
 	if e.Name != a.Name || e.literal != a.Literal {
 		for i, who := range identities(a.Name) {
-			if i == 0 || a.Literal || c.places[who] == 0 { // do not displace another customer's account; see placeOf
-				c.places[who] = place
+			if i == 0 || a.Literal || c.rows[who] == 0 { // do not displace another customer's account; see rowOf
+				c.rows[who] = row
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	}
 	c.enter(e)
 	c.noteAccount(e)
-	return place
+	return row
 }
 
 // enter adds an entry to the count of live accounts, and its block to the indexes. Caller holds the lock.
@@ -259,17 +259,17 @@ func (c *Customers) note(segment uint8) {
 }
 
 // remove deletes the account at an index of the table, and frees the index for reuse. Caller holds the lock.
-func (c *Customers) remove(place uint32) {
-	e := c.table.All[place]
-	for _, who := range c.identitiesAt(place) {
-		if c.places[who] == place {
-			delete(c.places, who)
+func (c *Customers) remove(row uint32) {
+	e := c.table.All[row]
+	for _, who := range c.identitiesAt(row) {
+		if c.rows[who] == row {
+			delete(c.rows, who)
 		}
 	}
-	delete(c.former, place)
+	delete(c.former, row)
 	c.release(e)
 	c.publishNetworks()
-	*e, c.free = customer{}, append(c.free, place)
+	*e, c.free = customer{}, append(c.free, row)
 }
 
 // ID returns the number that identifies a plan name in this process, and assigns one if necessary. It returns 0 if the process has seen too many names.

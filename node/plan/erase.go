@@ -84,17 +84,17 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	}
 	e.changed = c.Local()
 	c.steady(e.Steady) // advance the strict clock; if it stayed behind the tombstone, new usage would look erased
-	if place := c.placeOf(in.Who); place != 0 {
-		c.dropStoredSecret(place)
-		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
-			c.shrink(place, &a)
+	if row := c.rowOf(in.Who); row != 0 {
+		c.dropStoredSecret(row)
+		if a := c.table.All[row].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
+			c.shrink(row, &a)
 		}
 	}
 	c.hasErased.Store(true)
 	c.erasureCount.Add(1)
 	c.note(e.segment())
 	RequestPurge(c)
-	return itemOf(erasureItem, c.erasures.places[in.Who]), true
+	return itemOf(erasureItem, c.erasures.rows[in.Who]), true
 }
 
 // RequestPurge signals NewErasure if c holds any erasure tombstone. It is for use within this module.
@@ -120,11 +120,11 @@ func (c *Customers) refusesTombstone() bool {
 
 // shrink stores an account from which a plan, a block or overrides have been dropped. If nothing is left, it removes the account from the table.
 // Caller holds the lock.
-func (c *Customers) shrink(place uint32, a *ledger.Account) {
+func (c *Customers) shrink(row uint32, a *ledger.Account) {
 	if a.Changed() == 0 {
-		c.remove(place)
+		c.remove(row)
 	} else {
-		c.put(place, a)
+		c.put(row, a)
 	}
 }
 
@@ -213,8 +213,8 @@ func Owners(keys []string, key string) (all []ledger.Who) {
 }
 
 func (c *Customers) removeGrants(remove func(*grant) bool) {
-	c.walk(1, c.grants.len, true, func(place uint32) bool {
-		if g := c.grants.at(place); g != nil && remove(g) {
+	c.walk(1, c.grants.len, true, func(row uint32) bool {
+		if g := c.grants.at(row); g != nil && remove(g) {
 			c.removeGrant(g)
 		}
 		return true
@@ -238,8 +238,8 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 			stamps = append(stamps, max(a.Changed(), a.LastEnd()))
 		}
 	})
-	c.walk(1, c.erasures.len, false, func(place uint32) bool {
-		if e := c.erasures.at(place); e != nil {
+	c.walk(1, c.erasures.len, false, func(row uint32) bool {
+		if e := c.erasures.at(row); e != nil {
 			stamps = append(stamps, e.At)
 		}
 		return true
@@ -254,22 +254,22 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 
 // dropTombstones removes the tombstones up to and including the given stamp, and returns how many entries that freed.
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
-	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
+	c.walk(1, func() int { return len(c.table.All) }, true, func(row uint32) bool {
 		before, until := len(c.free), until
-		if e := c.table.All[place]; e.terms != nil && e.terms.next != 0 {
+		if e := c.table.All[row]; e.terms != nil && e.terms.next != 0 {
 			until = min(until, e.terms.next-1) // the cutoff can be in the future, so keep a value that has not expired yet
 		}
-		if a := c.table.All[place].account(); a.DropTombstones(until) {
-			c.shrink(place, &a)
+		if a := c.table.All[row].account(); a.DropTombstones(until) {
+			c.shrink(row, &a)
 		}
 		freed += len(c.free) - before
 		return true
 	})
-	c.walk(1, c.erasures.len, true, func(place uint32) bool {
-		if e := c.erasures.at(place); e != nil && e.At <= until {
+	c.walk(1, c.erasures.len, true, func(row uint32) bool {
+		if e := c.erasures.at(row); e != nil && e.At <= until {
 			c.erasures.remove(e.Who)
 			delete(c.byTag, e.Who.Tag())
-			c.hasErased.Store(len(c.erasures.places) > 0)
+			c.hasErased.Store(len(c.erasures.rows) > 0)
 			c.note(e.segment())
 			freed++
 		}

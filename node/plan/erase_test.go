@@ -194,8 +194,8 @@ func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 			t.Fatalf("seed %d: %+v, %+v", seed, got, n.Len())
 		}
 		n.Erase("org", []string{hash}, at+3, crdt.Readings{})
-		if len(n.places)+len(n.former) > 0 {
-			t.Fatalf("seed %d: the secret would find the next account in this place", seed)
+		if len(n.rows)+len(n.former) > 0 {
+			t.Fatalf("seed %d: the secret would find the next account in this row", seed)
 		}
 	}
 }

@@ -52,8 +52,8 @@ func (c *Customers) HasExpired() bool { return c.lastEnd.Load() != 0 }
 // resume restores the blocks and overrides that were marked as ended but are valid again, because the clock has been set back.
 func (c *Customers) resume() {
 	c.lastEnd.Store(0)
-	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
-		if e := c.table.All[place]; e.terms != nil && (e.terms.ended || e.hasEndedOverride()) {
+	c.walk(1, func() int { return len(c.table.All) }, true, func(row uint32) bool {
+		if e := c.table.All[row]; e.terms != nil && (e.terms.ended || e.hasEndedOverride()) {
 			c.refresh(e)
 		}
 		return true

@@ -143,7 +143,7 @@ func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copie
 		}
 		return copies, nil
 	}
-	if known == nil && len(c.grants.places) >= c.mostGrants {
+	if known == nil && len(c.grants.rows) >= c.mostGrants {
 		return nil, &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf(
 			"the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
 	}
@@ -182,7 +182,7 @@ func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 	switch {
 	case !changed:
 		return 0, false
-	case g == nil && len(c.grants.places) >= c.mostGrants+c.mostGrants/4:
+	case g == nil && len(c.grants.rows) >= c.mostGrants+c.mostGrants/4:
 		c.Dropped.Record(dropped.GrantNoMemory, "limit", in.Limit)
 		return 0, false
 	case g == nil:
@@ -191,7 +191,7 @@ func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 		c.grantsOf.add(in.GrantName, g)
 	}
 	c.setCopies(g, copies)
-	return itemOf(grantItem, c.grants.places[g.GrantName]), true
+	return itemOf(grantItem, c.grants.rows[g.GrantName]), true
 }
 
 // setCopies replaces the copies of a grant. There must be at least one. Caller holds the lock.

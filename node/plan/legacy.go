@@ -47,9 +47,9 @@ func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 		a := ledger.FromLegacy(in)
 		v.Lock()
 		defer v.Unlock()
-		if place := v.c.mergeAccount(&a); place != 0 {
-			v.c.touch(itemOf(accountItem, place)) // this node may be a newer node's only source for the change
-			learnt(place)
+		if row := v.c.mergeAccount(&a); row != 0 {
+			v.c.touch(itemOf(accountItem, row)) // this node may be a newer node's only source for the change
+			learnt(row)
 		}
 	})
 }
@@ -58,10 +58,10 @@ func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 // have changed within Config.Quiet, because gossip may still be delivering those.
 func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
 	now := v.c.Local()
-	v.Walk(func(place uint32, e *customer) {
+	v.Walk(func(row uint32, e *customer) {
 		if e.At != 0 && now-e.changed >= int64(v.c.Quiet) {
 			name := xxhash.Sum64String(e.Name)
-			each(place, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.legacy().Blocked))))
+			each(row, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.legacy().Blocked))))
 		}
 	})
 }

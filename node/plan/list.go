@@ -12,11 +12,11 @@ type Len struct{ Customers, Grants, Tombstones int }
 func (c *Customers) Len() Len {
 	c.table.RLock()
 	defer c.table.RUnlock()
-	return Len{c.live, len(c.grants.places), c.tombstones()}
+	return Len{c.live, len(c.grants.rows), c.tombstones()}
 }
 
 func (c *Customers) tombstones() int {
-	return max(0, len(c.table.All)-1) - len(c.free) - c.live + len(c.erasures.places)
+	return max(0, len(c.table.All)-1) - len(c.free) - c.live + len(c.erasures.rows)
 }
 
 // PerPlan counts the customers of each plan.
@@ -43,8 +43,8 @@ func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint
 // Select is like Page, but returns the accounts that have a plan, a block or an override and for which keep returns true. keep must not call c.
 func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) bool) (page []ledger.Account, next uint32) {
 	var a ledger.Account
-	next = c.walk(from, func() int { return len(c.table.All) }, false, func(place uint32) bool {
-		e := c.table.All[place]
+	next = c.walk(from, func() int { return len(c.table.All) }, false, func(row uint32) bool {
+		e := c.table.All[row]
 		if a = c.current(e); !a.IsSet() || !keep(&a) {
 			return true
 		}
@@ -59,7 +59,7 @@ func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) boo
 
 // walk calls visit for each table index in the range [from, end()). It holds the lock, exclusively if the parameter writes is true, and releases it
 // briefly after every 256 indexes. It returns the index for which visit returned false, or 0.
-func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(place uint32) bool) uint32 {
+func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(row uint32) bool) uint32 {
 	const atOnce = 256
 	lock := c.table.RLocker()
 	if writes {
@@ -67,11 +67,11 @@ func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(pl
 	}
 	lock.Lock()
 	defer lock.Unlock()
-	for place := max(1, from); int(place) < end(); place++ {
-		if !visit(place) {
-			return place
+	for row := max(1, from); int(row) < end(); row++ {
+		if !visit(row) {
+			return row
 		}
-		if place%atOnce == 0 {
+		if row%atOnce == 0 {
 			lock.Unlock()
 			lock.Lock() //nolint:staticcheck // the lock was released so that waiting takes can run
 		}

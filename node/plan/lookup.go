@@ -73,8 +73,8 @@ func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf 
 
 // at returns a customer's entry, or nil if there is none. Caller holds the lock.
 func (c *Customers) at(who ledger.Who) *customer {
-	if place := c.placeOf(who); place != 0 {
-		return c.table.All[place]
+	if row := c.rowOf(who); row != 0 {
+		return c.table.All[row]
 	}
 	return nil
 }

@@ -118,11 +118,11 @@ func TestTombstonesAndGrantsExpire(t *testing.T) {
 			t.Errorf("after %v: %+v, want %+v", c.after, n.Len(), c.want)
 		}
 	}
-	places := len(n.table.All)
+	rows := len(n.table.All)
 	n.set(t, "next", "pro")
 	n.want(t, "removed", "")
-	if len(n.table.All) != places || n.HasErased() || n.lost(dropped.TombstoneNoMemory) != 0 {
-		t.Errorf("%d places, were %d", len(n.table.All), places)
+	if len(n.table.All) != rows || n.HasErased() || n.lost(dropped.TombstoneNoMemory) != 0 {
+		t.Errorf("%d rows, were %d", len(n.table.All), rows)
 	}
 }
 

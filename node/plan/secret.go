@@ -22,16 +22,16 @@ func (c *Customers) dropSecret(a *ledger.Account) bool {
 
 // dropStoredSecret applies dropSecret to the entry at a table index. If the secret looks like a hash, the table may have a second entry under the
 // real hash, and the two are merged. Caller holds the lock.
-func (c *Customers) dropStoredSecret(place uint32) bool {
-	a := c.table.All[place].account()
+func (c *Customers) dropStoredSecret(row uint32) bool {
+	a := c.table.All[row].account()
 	if !c.dropSecret(&a) {
 		return false
 	}
-	if other := c.places[identities(a.Name)[1]]; other != 0 && c.table.All[other].Name == a.Name {
+	if other := c.rows[identities(a.Name)[1]]; other != 0 && c.table.All[other].Name == a.Name {
 		a.Merge(new(c.table.All[other].account()))
 		c.remove(other)
 	}
-	c.put(place, &a)
+	c.put(row, &a)
 	return true
 }
 
@@ -48,9 +48,9 @@ func (c *Customers) dropArrivingSecret(in *ledger.Account) bool {
 }
 
 // identitiesAt returns the index keys (see identities) of all names that the entry at a table index has had. Caller holds the lock.
-func (c *Customers) identitiesAt(place uint32) []ledger.Who {
-	all := c.former[place]
-	for _, who := range identities(c.table.All[place].Name) {
+func (c *Customers) identitiesAt(row uint32) []ledger.Who {
+	all := c.former[row]
+	for _, who := range identities(c.table.All[row].Name) {
 		if !slices.Contains(all, who) {
 			all = append(all, who)
 		}
@@ -63,31 +63,31 @@ func (c *Customers) isHash(name, value string) bool {
 	return key.IsHash(value) && c.OnlyHashed != nil && c.OnlyHashed(name)
 }
 
-// placeOf returns the table index of a customer's account, or 0. An account whose value looks like a hash may be a plain value, so it is also indexed
-// under the hash of that value. If the value is known to be a real hash, that second index key belongs to a different customer, so placeOf ignores
+// rowOf returns the row of a customer's account, or 0. An account whose value looks like a hash may be a plain value, so it is also indexed
+// under the hash of that value. If the value is known to be a real hash, that second index key belongs to a different customer, so rowOf ignores
 // it. Caller holds the lock.
-func (c *Customers) placeOf(who ledger.Who) uint32 {
-	place := c.places[who]
-	if place != 0 && c.table.All[place].isHash && c.isAlias(place, who) {
+func (c *Customers) rowOf(who ledger.Who) uint32 {
+	row := c.rows[who]
+	if row != 0 && c.table.All[row].isHash && c.isAlias(row, who) {
 		return 0
 	}
-	return place
+	return row
 }
 
-// placeToMerge is like placeOf, but stricter, because merging an incoming copy into the wrong account could not be undone. An entry from the legacy
+// rowToMerge is like rowOf, but stricter, because merging an incoming copy into the wrong account could not be undone. An entry from the legacy
 // format does not say whether its value is a real hash or only looks like one. A copy with a different name therefore matches through the hash of
 // that value (see isAlias) only if the value is known not to be a hash. Caller holds the lock.
-func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
-	place := c.places[who]
-	if place != 0 && c.table.All[place].Name != name && !c.table.All[place].literal && c.isAlias(place, who) {
+func (c *Customers) rowToMerge(who ledger.Who, name string) uint32 {
+	row := c.rows[who]
+	if row != 0 && c.table.All[row].Name != name && !c.table.All[row].literal && c.isAlias(row, who) {
 		return 0
 	}
-	return place
+	return row
 }
 
 // isAlias reports whether the parameter who matches the entry at a table index only through the entry's second index key, which is the hash of a
 // value that itself looks like a hash. Caller holds the lock.
-func (c *Customers) isAlias(place uint32, who ledger.Who) bool {
-	name, value, _ := strings.Cut(c.table.All[place].Name, "=")
-	return ledger.WhoIs(name, value) != who && !slices.Contains(c.former[place], who)
+func (c *Customers) isAlias(row uint32, who ledger.Who) bool {
+	name, value, _ := strings.Cut(c.table.All[row].Name, "=")
+	return ledger.WhoIs(name, value) != who && !slices.Contains(c.former[row], who)
 }

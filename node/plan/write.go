@@ -63,16 +63,16 @@ const writeBatch = 32
 // a larger index alone, because copying that would block takes for too long.
 func (c *Customers) reserve(more int) {
 	c.table.RLock()
-	held := len(c.places)
+	held := len(c.rows)
 	c.table.RUnlock()
 	if more <= 100*(1+held) {
 		return
 	}
-	places := make(map[ledger.Who]uint32, held+more)
+	rows := make(map[ledger.Who]uint32, held+more)
 	c.table.Lock()
 	defer c.table.Unlock()
-	maps.Copy(places, c.places)
-	c.places = places
+	maps.Copy(rows, c.rows)
+	c.rows = rows
 }
 
 // checkRoom returns an error if updates would add more customers than the table has room for. Customers that the same updates remove do not
@@ -107,7 +107,7 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 	defer c.table.Unlock()
 	// Prefetch. Each lookup in a large index is a cache miss, and the misses overlap only in a short loop.
 	for _, who := range whos[:len(updates)] {
-		_ = c.places[who]
+		_ = c.rows[who]
 	}
 	for i := range updates {
 		u := &updates[i]
@@ -119,7 +119,7 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 		}
 		w := a.Write(u, max(now, c.erasedAt(whos[i])))
 		a.Merge(&w)
-		c.touchAccount(c.put(c.placeOf(whos[i]), &a))
+		c.touchAccount(c.put(c.rowOf(whos[i]), &a))
 		written = append(written, w)
 	}
 	return written

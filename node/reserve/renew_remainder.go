@@ -34,7 +34,7 @@ func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 		return []remainder{{limit: head.Limit, tokens: max(0, head.Cost-used), used: used, old: head, aside: r.staysAside(head)}}
 	}
 	var all []remainder
-	var unplaced int64
+	var unassigned int64
 	portions, complete := r.portionsOf(head)
 	for _, p := range portions {
 		rest := remainder{limit: p.Limit, tokens: max(0, p.Reserved-used), used: min(used, p.Reserved), old: r.shareRecord(head, p.Limit)}
@@ -43,13 +43,13 @@ func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 		if p.limit != nil {
 			isReleased := p.held == 0 && (complete || p.past > 0)
 			if isReleased && !rest.aside {
-				unplaced += rest.tokens
+				unassigned += rest.tokens
 				rest.tokens = 0
 			}
-			if unplaced > 0 {
-				fits := r.fitting(p.limit, head.Key, unplaced)
+			if unassigned > 0 {
+				fits := r.fitting(p.limit, head.Key, unassigned)
 				rest.tokens += fits
-				unplaced -= fits
+				unassigned -= fits
 			}
 		}
 		if p.Limit == head.Limit || rest.tokens > 0 && r.Takes.Find(p.Limit) != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so that its usage comes back if the config edit is reverted.
-// Every such bucket goes through Store.place, whether it comes from an edit, a sweep, a snapshot or a peer. Callers of the unexported functions in this
+// Every such bucket goes through Store.applyFate, whether it comes from an edit, a sweep, a snapshot or a peer. Callers of the unexported functions in this
 // file hold the lock of the key's shard.
 
 const (
@@ -25,7 +25,7 @@ func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
 	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
 	if b.aside {
-		r.note = b.shard.notes[b.place]
+		r.note = b.shard.notes[b.pos]
 	}
 	if r.since == ended && s.isRecent(&in.note) {
 		r.note = in.note
@@ -108,9 +108,9 @@ func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
 // isOutdated reports whether a stored key is not in the form that the limit builds, because its key setting was edited.
 func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) != key }
 
-// place drops an inactive bucket, keeps it aside, or merges it into a limit of h, as fateOf decides. b is the bucket's row in the table. If r is a copy
+// applyFate drops an inactive bucket, keeps it aside, or merges it into a limit of h, as fateOf decides. b is the bucket's row in the table. If r is a copy
 // from a snapshot or a peer, only b.shard is set. The result is the row that r has changed, or the zero row.
-func (s *Store) place(h *holders, b row, r record) (changed row) {
+func (s *Store) applyFate(h *holders, b row, r record) (changed row) {
 	to := s.claimant(h, &r)
 	c := s.circumstancesOf(h, b, &r, to)
 	f := fateOf(c)

@@ -126,9 +126,9 @@ func (s *Store) annotate(b row, r *record) {
 			b.shard.notes = map[uint32]note{}
 		}
 	}
-	if !b.aside || b.shard.notes[b.place] != r.note {
+	if !b.aside || b.shard.notes[b.pos] != r.note {
 		b.aside = true
-		b.shard.notes[b.place] = r.note
+		b.shard.notes[b.pos] = r.note
 		s.resave(b)
 		if r.isQuota() {
 			s.noteSeries(r.seriesKey, r.note)

@@ -9,7 +9,7 @@ type allowance struct {
 }
 
 func (s *Store) backupLevel(b row, l *Limit) crdt.Milli {
-	a, used := b.shard.backup[b.place]
+	a, used := b.shard.backup[b.pos]
 	if !used {
 		return l.Backup.Capacity
 	}
@@ -21,7 +21,7 @@ func (s *Store) addToBackup(b row, l *Limit, amount crdt.Milli) (level crdt.Mill
 	if b.shard.backup == nil {
 		b.shard.backup = map[uint32]allowance{}
 	}
-	b.shard.backup[b.place] = allowance{level, crdt.Instant(s.cfg.Refill.Local.Load())}
+	b.shard.backup[b.pos] = allowance{level, crdt.Instant(s.cfg.Refill.Local.Load())}
 	return level
 }
 
@@ -33,4 +33,4 @@ func (s *Store) BackupLevel(l *Limit, key string) crdt.Milli {
 }
 
 // ResetBackup makes the key's backup bucket full.
-func (h *Handle) ResetBackup() { delete(h.row.shard.backup, h.row.place) }
+func (h *Handle) ResetBackup() { delete(h.row.shard.backup, h.row.pos) }

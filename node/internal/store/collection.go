@@ -66,7 +66,7 @@ const setItem = 0
 const (
 	slotItem   = 1 << (localBits - 1)
 	openedItem = slotItem >> 1
-	placeMask  = openedItem - 1 // the bits of an ID that hold the bucket's position within its shard
+	posMask    = openedItem - 1 // the bits of an ID that hold the bucket's position within its shard
 )
 
 // dirty is how much of a bucket the next gossip round has to send.
@@ -97,14 +97,14 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		s := &c.store.shards[i]
 		s.mu.Lock()
 		if echo {
-			for _, place := range slices.Sorted(maps.Keys(s.echoes)) {
-				s.row(place).touch(dirtyBucket)
+			for _, pos := range slices.Sorted(maps.Keys(s.echoes)) {
+				s.row(pos).touch(dirtyBucket)
 			}
 			s.echoes = nil
 		}
 		var segments segmentSets
-		for _, place := range s.dirty {
-			here := s.row(place)
+		for _, pos := range s.dirty {
+			here := s.row(pos)
 			id := here.id()
 			if len(here.Slots()) > fewSlots {
 				id |= [...]uint32{dirtySlot: slotItem, dirtyNewSlot: slotItem | openedItem, dirtyBucket: 0}[here.dirty]
@@ -153,18 +153,18 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 	defer s.mu.Unlock()
 	group := make([]*entry, 0, aheadEntries)
 	for _, id := range ids[:min(len(ids), aheadEntries)] {
-		place := id & placeMask
-		if id>>localBits != s.number || place == 0 || place >= s.next {
+		pos := id & posMask
+		if id>>localBits != s.number || pos == 0 || pos >= s.next {
 			break
 		}
-		group = append(group, s.at(place))
+		group = append(group, s.at(pos))
 	}
 	if len(group) == 0 {
 		return 1, true // no bucket has ever had this ID, so skip it
 	}
 	c.prefetchEntries(group)
 	for i, e := range group {
-		if !c.add(row{e, s, ids[i] & placeMask}, ids[i], max, version) {
+		if !c.add(row{e, s, ids[i] & posMask}, ids[i], max, version) {
 			return i, false
 		}
 	}

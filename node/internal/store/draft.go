@@ -83,7 +83,7 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 		own.isOpened = true
 		d.opened = append(d.opened, own)
 	}
-	return row{&own.entry, b.shard, b.place}
+	return row{&own.entry, b.shard, b.pos}
 }
 
 func (b *draftBucket) merge(l *Limit, committed crdt.Bucket) {

@@ -126,7 +126,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	case was != nil && !b.aside:
 		s.prepare(b, s.resolve(b, was)) // record any erasure in terms of the old limit's clock, because a limit that becomes strict changes clocks
 		if l := e.next.bySeries[b.series]; changesOwners(namingOf(was), l, b.key()) {
-			handOver(e.next, &b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.place])
+			handOver(e.next, &b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.pos])
 		}
 		r := e.recordOf(was, b.key(), &b.Bucket)
 		if to := s.claimant(e.next, &r); to != nil && to.Series != b.series && !was.Stale(&b.Bucket) {
@@ -135,7 +135,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 		}
 	case b.aside:
 		if r := s.recordOf(b); e.next.bySeries[b.series] != nil || s.claimant(e.next, &r) != nil {
-			s.place(e.next, b, r)
+			s.applyFate(e.next, b, r)
 		}
 	}
 }
@@ -170,8 +170,8 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r := e.recordOf(was, b.key(), &b.Bucket)
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
-		s.place(e.next, b, r)
-		// b is still valid even if Store.place has moved the bucket to another inactive series, because that reuses the row. Send the bucket again,
+		s.applyFate(e.next, b, r)
+		// b is still valid even if Store.applyFate has moved the bucket to another inactive series, because that reuses the row. Send the bucket again,
 		// because a peer that started with the new limits has ignored it so far.
 		if b.aside && b.IsQuota() {
 			b.touch(dirtyBucket)

@@ -108,7 +108,7 @@ func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	}
 	s.retireSlot(b.entry, first)
 	b.shard.mu.Forget()
-	b.shard.remove(s.hash(b.key()), b.place)
+	b.shard.remove(s.hash(b.key()), b.pos)
 }
 
 // erase removes a bucket, if there is one, from memory and from the next snapshot. It returns a row without an entry.

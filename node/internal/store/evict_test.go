@@ -99,7 +99,7 @@ func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 }
 
 // If a bucket reuses the table position of an evicted one, the difference between their takes must not make it a hot key.
-func TestTopKnowsAPlaceTakenOver(t *testing.T) {
+func TestTopKnowsAReusedPosition(t *testing.T) {
 	n := quietNode(t, 100, "10", 1000)
 	n.Take("bench", "alice", 1)
 	top := n.Top(func() {

@@ -11,7 +11,7 @@ import (
 
 const (
 	AheadEntries = aheadEntries
-	PlaceMask    = placeMask
+	PosMask      = posMask
 	SetItem      = setItem
 	SlotItem     = slotItem
 	OpenedItem   = openedItem

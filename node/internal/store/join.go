@@ -111,11 +111,11 @@ func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	return 0, false
 }
 
-// receive passes a copy of an inactive bucket to Store.place, and returns the ID of the row that has changed, or 0.
+// receive passes a copy of an inactive bucket to Store.applyFate, and returns the ID of the row that has changed, or 0.
 func (s *Store) receive(r record, from source) (id uint32) {
 	sh := s.lockShard(r.key)
 	defer sh.mu.Unlock()
-	b := s.place(s.active.Load(), row{shard: sh}, r)
+	b := s.applyFate(s.active.Load(), row{shard: sh}, r)
 	if b.entry != nil && from == fromStore {
 		b.touch(dirtyBucket)
 	}

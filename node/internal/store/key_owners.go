@@ -122,7 +122,7 @@ func (s *Store) noteNewer(id uint32) {
 	if sh.newer == nil {
 		sh.newer = map[uint32]bool{}
 	}
-	sh.newer[id&placeMask] = true
+	sh.newer[id&posMask] = true
 }
 
 func (s *Store) forgetNewer() {

@@ -194,5 +194,5 @@ func (s *Store) echo(here row) {
 	if here.shard.echoes == nil {
 		here.shard.echoes = map[uint32]bool{}
 	}
-	here.shard.echoes[here.place] = true
+	here.shard.echoes[here.pos] = true
 }

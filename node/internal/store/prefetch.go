@@ -47,8 +47,8 @@ func (c *Collection) prefetch(entries []crdt.Entry) {
 	}
 	found := make([]*entry, 0, aheadEntries)
 	for i, s := range in[:len(entries)] {
-		if place := s.firstWithTag(tags[i]); place != 0 {
-			found = append(found, s.at(place))
+		if pos := s.firstWithTag(tags[i]); pos != 0 {
+			found = append(found, s.at(pos))
 		}
 	}
 	c.prefetchEntries(found)
@@ -56,7 +56,7 @@ func (c *Collection) prefetch(entries []crdt.Entry) {
 
 // firstWithTag returns the position of the first entry with this tag, which is most likely the one that shard.find will return, or 0. It reads only the
 // index.
-func (s *shard) firstWithTag(tag uint32) (place uint32) {
+func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 	for i := int(tag); ; i++ {
 		if word := s.index[i&(len(s.index)-1)]; word == 0 || uint32(word>>32) == tag {
 			return uint32(word)

@@ -21,7 +21,7 @@ func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 		for i, key := range keys {
 			sender.n.Take("bench", key, int64(1+i))
 		}
-		ids := slices.Insert(sender.Drain(nil, false), 5, store.PlaceMask, store.SetItem) // add an ID without a bucket, and the set of limits
+		ids := slices.Insert(sender.Drain(nil, false), 5, store.PosMask, store.SetItem) // add an ID without a bucket, and the set of limits
 		for size := 0; len(ids) > 0; size = (size + 97) % 2000 {
 			batch, covered := sender.Pack(nil, ids, size)
 			ids = ids[covered:]

@@ -58,7 +58,7 @@ func (e *edit) follows(batch crdt.Edition) bool {
 }
 
 // sortStored finds where a bucket belongs that was not set aside when it was saved. It returns the active limit that holds the bucket, or nil and a record
-// for Store.place. The last two parameters say when the bucket's batch was saved, and under which version of the limits.
+// for Store.applyFate. The last two parameters say when the bucket's batch was saved, and under which version of the limits.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
 	if e != nil && !e.follows(of) {
@@ -147,9 +147,9 @@ func (s *Store) FinishStart() {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
-		for _, place := range slices.Collect(maps.Keys(sh.notes)) {
-			if sh.at(place).aside {
-				s.review(sh.row(place))
+		for _, pos := range slices.Collect(maps.Keys(sh.notes)) {
+			if sh.at(pos).aside {
+				s.review(sh.row(pos))
 			}
 		}
 		sh.mu.Unlock()
@@ -166,5 +166,5 @@ func (s *Store) review(b row) {
 		}
 		s.describe(&r, was, r.stoppedAt)
 	}
-	s.place(s.active.Load(), b, r)
+	s.applyFate(s.active.Load(), b, r)
 }

@@ -67,7 +67,7 @@ func (r *restoring) convert(l *Limit, in *crdt.Entry) bool {
 	}
 	noted := in.Bucket.ErasedBefore()
 	in.Bucket.Rebase(then, now)
-	return r.store.placeAfterErasure(l, in, noted)
+	return r.store.reconcileErasure(l, in, noted)
 }
 
 // merge combines a converted bucket with the live one, which may be set aside.
@@ -111,10 +111,10 @@ func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
 // A restored erasure that is older than this cluster's refill clock gets a clock value below beforeOurClock. See plan.Records.Restore.
 const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
-// placeAfterErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may have
+// reconcileErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may have
 // missed the erasure, and then the bucket holds usage that should be gone. The bucket's converted times are only estimates, so if it is known to be from
 // after the erasure, they are raised to the time of the erasure. The parameter noted is the bucket's ErasedBefore in the backup. l may be nil.
-func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
+func (s *Store) reconcileErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
 	e := s.ownersErasure(s.Erasure(in.Limit, string(in.Key)), b)
@@ -131,7 +131,7 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 	}
 	switch {
 	case b.Touched < erased:
-		return l == nil // if the limit is gone, Store.place decides whether the bucket is erased
+		return l == nil // if the limit is gone, Store.applyFate decides whether the bucket is erased
 	case l != nil && l.Strict:
 		b.Mark, b.Touched = max(b.Mark, e.Steady), max(b.Touched, e.Steady)
 	case l == nil && noted > 0:

@@ -74,8 +74,8 @@ func (c *Collection) Changed() uint64 {
 	for i := range c.store.shards {
 		s := &c.store.shards[i]
 		s.mu.Lock()
-		for _, place := range s.dirty {
-			sets.add(s.at(place))
+		for _, pos := range s.dirty {
+			sets.add(s.at(pos))
 		}
 		s.mu.Unlock()
 	}

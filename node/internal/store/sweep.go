@@ -105,7 +105,7 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 		b.touch(dirtyBucket)
 	}
 	if l.Backup == nil || w.backupLevel(b, l) >= l.Backup.Capacity {
-		delete(b.shard.backup, b.place)
+		delete(b.shard.backup, b.pos)
 	}
 }
 

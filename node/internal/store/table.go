@@ -21,8 +21,8 @@ const (
 	evictWalk = 512            // how many entries makeRoom may read to find them, because a shard also holds other limits' buckets
 )
 
-// The table is a hash table in 64 shards. A place is the position of an entry in its shard, counted from 1. An ID has the shard's number in its
-// upper bits and the place in the lower ones. Places are reused after an eviction. That is harmless, because an old ID then only makes gossip send
+// The table is a hash table in 64 shards. An entry's position in its shard (pos) is counted from 1. An ID has the shard's number in its
+// upper bits and the position in the lower ones. Positions are reused after an eviction. That is harmless, because an old ID then only makes gossip send
 // another bucket.
 //
 // A shard's index uses open addressing, and its entries lie in chunks that never move. A bucket with a 16-byte key and one writer takes about
@@ -33,7 +33,7 @@ const (
 type shard struct {
 	mu     refusal.Lock // guards all fields except refused; never held across I/O or a channel
 	recent recent
-	index  []uint64 // tag<<32 | place; 0: free
+	index  []uint64 // tag<<32 | pos; 0: free
 	chunks []*[chunkSize]entry
 
 	dirty  []uint32   // the positions of the buckets that have changed since the last Drain, without duplicates
@@ -80,14 +80,14 @@ func (e *entry) live() bool { return e.segment != 0 }
 type row struct {
 	*entry
 	shard *shard
-	place uint32
+	pos   uint32
 }
 
 func (b row) id() uint32 {
 	if b.entry == nil {
 		return 0
 	}
-	return b.shard.number<<localBits | b.place
+	return b.shard.number<<localBits | b.pos
 }
 
 func (b row) unlock() { b.shard.mu.Unlock() }
@@ -95,7 +95,7 @@ func (b row) unlock() { b.shard.mu.Unlock() }
 // touch records that this node has changed the bucket, so that the next gossip round sends it.
 func (b row) touch(what dirty) {
 	if b.dirty == clean {
-		b.shard.dirty = append(b.shard.dirty, b.place)
+		b.shard.dirty = append(b.shard.dirty, b.pos)
 	}
 	b.dirty = max(b.dirty, what)
 }
@@ -112,10 +112,10 @@ func (s *Store) shard(hash uint64) *shard { return &s.shards[shardNumber(hash)] 
 func shardNumber(hash uint64) int { return int(hash >> (64 - shardBits)) }
 
 // at returns the entry at a position in the shard, which must be below s.next.
-func (s *shard) at(place uint32) *entry { return &s.chunks[place/chunkSize][place%chunkSize] }
+func (s *shard) at(pos uint32) *entry { return &s.chunks[pos/chunkSize][pos%chunkSize] }
 
 // row returns the row at a position in the shard, which must be below s.next. Its entry may be free.
-func (s *shard) row(place uint32) row { return row{s.at(place), s, place} }
+func (s *shard) row(pos uint32) row { return row{s.at(pos), s, pos} }
 
 // find returns the row of a key in a series. Caller holds the lock.
 func (s *shard) find(hash uint64, series uint32, key string) row {
@@ -136,40 +136,40 @@ func (s *shard) find(hash uint64, series uint32, key string) row {
 
 // insert adds an entry whose key is not there. The row has no entry if the shard is full, at 4 million buckets.
 func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
-	var place uint32
+	var pos uint32
 	if n := len(s.free); n > 0 {
-		place = s.free[n-1]
+		pos = s.free[n-1]
 		s.free = s.free[:n-1]
 	} else {
-		if s.next > placeMask {
+		if s.next > posMask {
 			return row{shard: s}
 		}
-		place = s.next
+		pos = s.next
 		s.next++
-		if int(place/chunkSize) == len(s.chunks) {
+		if int(pos/chunkSize) == len(s.chunks) {
 			s.chunks = append(s.chunks, new([chunkSize]entry))
 		}
 	}
 	if (s.live+1)*4 > len(s.index)*3 {
 		s.grow()
 	}
-	e := s.at(place)
+	e := s.at(pos)
 	from.dirty = e.dirty // the position may still be in s.dirty, and must not be added twice
 	*e = from
 	e.MoveInto(e.room[:])
-	s.link(tag(hash, e.series), place)
+	s.link(tag(hash, e.series), pos)
 	counts.Held.Add(1)
 	s.live++
-	return row{e, s, place}
+	return row{e, s, pos}
 }
 
-func (s *shard) link(tag, place uint32) {
+func (s *shard) link(tag, pos uint32) {
 	mask := uint32(len(s.index) - 1)
 	i := tag & mask
 	for s.index[i] != 0 {
 		i = (i + 1) & mask
 	}
-	s.index[i] = uint64(tag)<<32 | uint64(place)
+	s.index[i] = uint64(tag)<<32 | uint64(pos)
 }
 
 func (s *shard) grow() {
@@ -183,11 +183,11 @@ func (s *shard) grow() {
 }
 
 // remove frees the entry at a position. The entry keeps its field dirty, because the position may still be in s.dirty, and must not be added twice.
-func (s *shard) remove(hash uint64, place uint32) {
-	e := s.at(place)
+func (s *shard) remove(hash uint64, pos uint32) {
+	e := s.at(pos)
 	mask := uint32(len(s.index) - 1)
 	i := tag(hash, e.series) & mask
-	for uint32(s.index[i]) != place {
+	for uint32(s.index[i]) != pos {
 		i = (i + 1) & mask
 	}
 	// Close the gap in the index: move each later word of the probe sequence back, unless that would put it before its home position.
@@ -200,12 +200,12 @@ func (s *shard) remove(hash uint64, place uint32) {
 	}
 	s.index[i] = 0
 	*e = entry{dirty: e.dirty}
-	delete(s.backup, place)
-	delete(s.notes, place)
+	delete(s.backup, pos)
+	delete(s.notes, pos)
 	if len(s.notes) == 0 {
 		s.notes = nil
 	}
-	s.free = append(s.free, place)
+	s.free = append(s.free, pos)
 	s.live--
 }
 
@@ -245,8 +245,8 @@ func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for place := max(1, from); place < min(s.next, from+stride); place++ {
-		if b := s.row(place); b.live() {
+	for pos := max(1, from); pos < min(s.next, from+stride); pos++ {
+		if b := s.row(pos); b.live() {
 			f(b)
 		}
 	}
@@ -256,9 +256,9 @@ func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 // scan visits the buckets in the order of their IDs. It starts at the ID in the parameter from, and stops before the shard endShard. If visit returns
 // false, scan stops and returns that bucket's ID. Otherwise it returns 0.
 func (s *Store) scan(from, endShard uint32, visit func(b row) bool) (next uint32) {
-	for i, place := from>>localBits, from&placeMask; i < endShard && next == 0; i, place = i+1, 0 {
-		for more := true; more && next == 0; place += stride {
-			more = s.shards[i].walk(place, func(b row) {
+	for i, pos := from>>localBits, from&posMask; i < endShard && next == 0; i, pos = i+1, 0 {
+		for more := true; more && next == 0; pos += stride {
+			more = s.shards[i].walk(pos, func(b row) {
 				if next == 0 && !visit(b) {
 					next = b.id()
 				}

@@ -27,7 +27,7 @@ func TestTableIsAMap(t *testing.T) {
 				t.Fatalf("key %s: found %v, want %v", key, e, ok)
 			}
 			if ok && rapid.Bool().Draw(t, "remove") {
-				s.remove(h, e.place)
+				s.remove(h, e.pos)
 				delete(model, key)
 			} else if !ok {
 				v := crdt.Milli(rapid.Int32().Draw(t, "value"))

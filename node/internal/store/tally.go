@@ -123,13 +123,13 @@ func (s *Store) Census() (since func(*Handle) int64) {
 	}
 	var before [Shards][]count
 	s.walk(false, func(b row) {
-		places := &before[b.shard.number]
-		*places = append(*places, make([]count, int(b.shard.next)-len(*places))...)
-		(*places)[b.place] = countOf(b)
+		counts := &before[b.shard.number]
+		*counts = append(*counts, make([]count, int(b.shard.next)-len(*counts))...)
+		(*counts)[b.pos] = countOf(b)
 	})
 	return func(h *Handle) int64 {
-		if places, now := before[h.row.shard.number], countOf(h.row); int(h.row.place) < len(places) && places[h.row.place].tag == now.tag {
-			return max(0, now.taken-places[h.row.place].taken)
+		if counts, now := before[h.row.shard.number], countOf(h.row); int(h.row.pos) < len(counts) && counts[h.row.pos].tag == now.tag {
+			return max(0, now.taken-counts[h.row.pos].taken)
 		}
 		return 0
 	}

@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	maxPlaces  = 4096    // the number of places for waiting callers on one node
-	placeBytes = 4 << 10 // a request takes one more place for each placeBytes of its size, so maxPlaces bounds memory
+	maxUnits  = 4096    // one node's capacity for waiting callers
+	unitBytes = 4 << 10 // a request takes one more unit for each unitBytes of its size, so maxUnits bounds memory
 )
 
-// room limits how many callers may wait on this node. It has maxPlaces units of capacity, called places, and each caller uses one or more, depending on
+// room limits how many callers may wait on this node. It has maxUnits units of capacity, and each caller uses one or more, depending on
 // the size of its request. Callers with the same queue, tenant, source address and priority form a batch. When the room is full, a newcomer can evict
 // the newest caller of the largest batch of the lowest priority, if its own batch ranks better: see standing and victimFor.
 type room struct {
-	places  int
+	units   int
 	batches map[batchID]*batch
-	queues  map[bucket]int // the number of places that each queue uses
+	queues  map[bucket]int // the number of units that each queue uses
 }
 
 type batchID struct {
@@ -29,13 +29,13 @@ type batchID struct {
 type batch struct {
 	batchID
 	callers []*caller // by arrival; never empty
-	places  int
+	units   int
 }
 
 // seat holds the resources that one caller uses in the room.
 type seat struct {
 	batchID
-	places  int
+	units   int
 	hold    func() (release func(), ok bool) // see Options.Hold; nil if the caller has no connection
 	release func()                           // nil unless the caller's connection is counted as waiting
 	isTaken bool
@@ -59,15 +59,15 @@ func (s *seat) releaseConnection() {
 	}
 }
 
-// standing ranks a batch by its priority, then by the places that it uses, then by the places that its queue uses. A lower standing has the
-// better claim to another place.
+// standing ranks a batch by its priority, then by the units that it uses, then by the units that its queue uses. A lower standing has the
+// better claim to another unit.
 type standing struct{ priority, batch, queue int }
 
 func (s standing) compare(o standing) int {
 	return cmp.Or(cmp.Compare(s.priority, o.priority), cmp.Compare(s.batch, o.batch), cmp.Compare(s.queue, o.queue))
 }
 
-// enter tries to give c its places, and reports whether it succeeded. It also returns the callers that it displaced.
+// enter tries to give c its units, and reports whether it succeeded. It also returns the callers that it displaced.
 func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 	if !c.seat.holdConnection() {
 		victim := r.takeConnection(c)
@@ -77,7 +77,7 @@ func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 		r.leave(victim)
 		displaced = append(displaced, victim)
 	}
-	for r.places+c.seat.places > maxPlaces {
+	for r.units+c.seat.units > maxUnits {
 		victim := r.victimFor(c, false)
 		if victim == nil {
 			c.seat.releaseConnection()
@@ -91,7 +91,7 @@ func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 		r.batches[id] = &batch{batchID: id}
 	}
 	r.batches[id].callers = append(r.batches[id].callers, c)
-	r.count(id, c.seat.places)
+	r.count(id, c.seat.units)
 	c.seat.isTaken = true
 	return displaced, true
 }
@@ -122,16 +122,16 @@ func (r *room) victimFor(c *caller, sameSource bool) *caller {
 		if sameSource && b.source != c.seat.source {
 			continue
 		}
-		if s := (standing{b.priority, b.places, r.queues[b.queue]}); worst == nil || s.compare(theirs) > 0 {
+		if s := (standing{b.priority, b.units, r.queues[b.queue]}); worst == nil || s.compare(theirs) > 0 {
 			worst, theirs = b, s
 		}
 	}
 	if worst == nil {
 		return nil
 	}
-	ours := standing{c.seat.priority, c.seat.places, c.seat.places + r.queues[c.seat.queue]}
+	ours := standing{c.seat.priority, c.seat.units, c.seat.units + r.queues[c.seat.queue]}
 	if b := r.batches[c.seat.batchID]; b != nil {
-		ours.batch += b.places
+		ours.batch += b.units
 	}
 	opensQueue := r.queues[c.seat.queue] == 0 && theirs.queue > ours.queue
 	if ours.compare(theirs) >= 0 && !opensQueue {
@@ -140,7 +140,7 @@ func (r *room) victimFor(c *caller, sameSource bool) *caller {
 	return worst.callers[len(worst.callers)-1]
 }
 
-// leave frees a caller's places, unless it was displaced.
+// leave frees a caller's units, unless it was displaced.
 func (r *room) leave(c *caller) {
 	if !c.seat.isTaken {
 		return
@@ -150,14 +150,14 @@ func (r *room) leave(c *caller) {
 	b := r.batches[c.seat.batchID]
 	at := slices.Index(b.callers, c)
 	b.callers = slices.Delete(b.callers, at, at+1)
-	r.count(b.batchID, -c.seat.places)
+	r.count(b.batchID, -c.seat.units)
 }
 
-func (r *room) count(id batchID, places int) {
-	r.places += places
-	r.batches[id].places += places
-	r.queues[id.queue] += places
-	if r.batches[id].places == 0 {
+func (r *room) count(id batchID, units int) {
+	r.units += units
+	r.batches[id].units += units
+	r.queues[id.queue] += units
+	if r.batches[id].units == 0 {
 		delete(r.batches, id)
 	}
 	if r.queues[id.queue] == 0 {

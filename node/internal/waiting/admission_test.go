@@ -6,10 +6,10 @@ import (
 )
 
 // callerOf parses "SOURCE QUEUE TENANT PRIORITY".
-func callerOf(text string, places int) *caller {
+func callerOf(text string, units int) *caller {
 	words := strings.Fields(text)
 	id := batchID{source: words[0], queue: bucket{"api", words[1]}, tenant: words[2], priority: strings.Index("hnl", words[3])}
-	return &caller{seat: seat{batchID: id, places: places}}
+	return &caller{seat: seat{batchID: id, units: units}}
 }
 
 func newRoom() *room { return &room{batches: map[batchID]*batch{}, queues: map[bucket]int{}} }
@@ -17,7 +17,7 @@ func newRoom() *room { return &room{batches: map[batchID]*batch{}, queues: map[b
 func TestABetterClaimDisplacesTheLastOfTheLargestBatch(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
-		full     []string // the callers already waiting; each takes an eighth of the places
+		full     []string // the callers already waiting; each takes an eighth of the units
 		newcomer string
 		victim   int // -1: the newcomer is refused
 	}{
@@ -33,11 +33,11 @@ func TestABetterClaimDisplacesTheLastOfTheLargestBatch(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			r, callers := newRoom(), []*caller{}
 			for _, text := range tc.full {
-				callers = append(callers, callerOf(text, maxPlaces/8))
+				callers = append(callers, callerOf(text, maxUnits/8))
 				r.enter(callers[len(callers)-1])
 			}
-			r.places = maxPlaces
-			displaced, ok := r.enter(callerOf(tc.newcomer, maxPlaces/8))
+			r.units = maxUnits
+			displaced, ok := r.enter(callerOf(tc.newcomer, maxUnits/8))
 			if tc.victim < 0 && (ok || len(displaced) > 0) {
 				t.Errorf("the newcomer has displaced %d callers", len(displaced))
 			}
@@ -73,7 +73,7 @@ func TestAnAddressWithoutConnectionsDisplacesOnlyItsOwnCallers(t *testing.T) {
 		t.Errorf("entered: %v; %d were displaced, want the last caller of the same address", ok, len(displaced))
 	}
 	r.leave(last)
-	if held["x"] != 2 || held["y"] != 2 || r.places != 4 {
-		t.Errorf("%v connections and %d places are in use, want two of each address", held, r.places)
+	if held["x"] != 2 || held["y"] != 2 || r.units != 4 {
+		t.Errorf("%v connections and %d units are in use, want two of each address", held, r.units)
 	}
 }

@@ -98,7 +98,7 @@ func newCaller(req *decision.Request, p *prepared, o Options) *caller {
 	now := time.Now()
 	return &caller{
 		request: r, arrived: now, deadline: now.Add(o.Wait), policies: p.policies(),
-		seat:     seat{batchID: batchID{r.Queue, r.Tenant, o.Source, r.Priority}, places: min(1+o.Bytes/placeBytes, maxPlaces), hold: o.Hold},
+		seat:     seat{batchID: batchID{r.Queue, r.Tenant, o.Source, r.Priority}, units: min(1+o.Bytes/unitBytes, maxUnits), hold: o.Hold},
 		answered: make(chan struct{}), cut: make(chan struct{}),
 	}
 }

@@ -30,7 +30,7 @@ func (j *job) isWasted() bool {
 // refund could count it twice.
 func (s *Service) undo(j *job) {
 	o, end := j.answer.Outcome, time.Now().Add(undoWithin)
-	mayRetry := s.undoing.Add(1) <= maxPlaces && o.Key != decision.KeyIgnored
+	mayRetry := s.undoing.Add(1) <= maxUnits && o.Key != decision.KeyIgnored
 	defer s.undoing.Add(-1)
 	for o.Undo(s.cfg.Decisions, j.request.Call.Request()) != nil && mayRetry && time.Now().Before(end) {
 		select {

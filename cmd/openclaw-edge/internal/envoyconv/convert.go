@@ -16,10 +16,10 @@ import (
 
 // Bounds on the input. config.ReadFile limits each file to 1 MiB.
 const (
-	maxValues = 500_000 // YAML values read from all files, with aliases expanded
-	maxDepth  = 64      // nesting depth of YAML values, including aliases
-	maxErrors = 20
-	maxPlaces = 3 // input positions listed in one comment of the generated config
+	maxValues    = 500_000 // YAML values read from all files, with aliases expanded
+	maxDepth     = 64      // nesting depth of YAML values, including aliases
+	maxErrors    = 20
+	maxPositions = 3 // input positions listed in one comment of the generated config
 )
 
 // Options are the settings of envoyproxy/ratelimit that affect how it reads its files.
@@ -85,14 +85,14 @@ type note struct {
 }
 
 func (n *note) where() string {
-	var places []string
-	for _, p := range n.at[:min(len(n.at), maxPlaces)] {
-		places = append(places, p.String())
+	var positions []string
+	for _, p := range n.at[:min(len(n.at), maxPositions)] {
+		positions = append(positions, p.String())
 	}
-	if more := len(n.at) - maxPlaces; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(places, ", "), more)
+	if more := len(n.at) - maxPositions; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(positions, ", "), more)
 	}
-	return strings.Join(places, ", ")
+	return strings.Join(positions, ", ")
 }
 
 func (c *converter) fail(at position, format string, args ...any) {

@@ -7,7 +7,7 @@ const earlyDenial = 1_000;
 const longestHold = 5_000;
 const settlementLag = 1_000;
 const quickestRetry = 20;
-const grantsPerPlace = 8;
+const grantsPerPermit = 8;
 const recheckEvery = 20;
 const lineID = ({ priority, tenant, bucket }) => `${priority}\n${tenant}\n${bucket}`;
 class Entry {
@@ -107,12 +107,12 @@ class Tier {
     first = new heap_js_1.Heap();
     further = new heap_js_1.Heap();
     clock = 0;
-    constructor(places, rank) {
-        const further = Math.floor(places / 3);
-        const headroom = rank * Math.ceil(places / 12);
-        const forProbes = Math.ceil(places / 24);
+    constructor(permits, rank) {
+        const further = Math.floor(permits / 3);
+        const headroom = rank * Math.ceil(permits / 12);
+        const forProbes = Math.ceil(permits / 24);
         this.rank = rank;
-        this.maxFirst = Math.max(1, places - Math.max(further, forProbes) - headroom);
+        this.maxFirst = Math.max(1, permits - Math.max(further, forProbes) - headroom);
         this.maxFurther = further - Math.max(headroom, forProbes);
     }
     assignTag(line, job) {
@@ -130,7 +130,7 @@ class Tier {
     }
 }
 class Scheduler {
-    #places;
+    #permits;
     #spares;
     #tiers;
     #buckets = new Map();
@@ -142,9 +142,9 @@ class Scheduler {
     #open = { first: 0, further: 0, probes: 0 };
     #arrivals = 0;
     constructor(maxWaits) {
-        this.#places = Math.max(2, maxWaits);
-        this.#spares = Math.ceil(this.#places / 24);
-        this.#tiers = priorities.map((_, rank) => new Tier(this.#places, rank));
+        this.#permits = Math.max(2, maxWaits);
+        this.#spares = Math.ceil(this.#permits / 24);
+        this.#tiers = priorities.map((_, rank) => new Tier(this.#permits, rank));
     }
     add(claim) {
         const job = new Job(claim, this.#getOrCreate(claim));
@@ -230,7 +230,7 @@ class Scheduler {
             const { clocks } = line.bucket;
             line.served += job.cost;
             clocks[line.tier.rank] = Math.max(clocks[line.tier.rank], line.served);
-            line.window += 1 / grantsPerPlace;
+            line.window += 1 / grantsPerPermit;
             line.freed = Math.max(0, line.freed - 1);
         }
         this.#end(job);
@@ -320,18 +320,18 @@ class Scheduler {
         this.#dispatch();
     }
     #dispatch() {
-        while (this.#open.first + this.#open.further + this.#open.probes < this.#places) {
-            const mayWait = this.#open.first + this.#open.further < this.#places - 1;
+        while (this.#open.first + this.#open.further + this.#open.probes < this.#permits) {
+            const mayWait = this.#open.first + this.#open.further < this.#permits - 1;
             const line = this.#nextLine();
             const doubtful = this.#doubts.first?.bucket.next;
             const job = this.#probes.first?.next;
             if (mayWait && line) {
-                this.#place(line);
+                this.#issuePermit(line);
             }
             else if (mayWait && doubtful && this.#spares > 0) {
                 this.#spares--;
                 doubtful.spare = true;
-                this.#place(doubtful.line);
+                this.#issuePermit(doubtful.line);
             }
             else if (job) {
                 this.#startProbe(job);
@@ -422,7 +422,7 @@ class Scheduler {
                 return further.first;
         }
     }
-    #place(line) {
+    #issuePermit(line) {
         const job = (line.held.first);
         line.held.delete(job);
         job.rank = line.turn.rank;
@@ -431,7 +431,7 @@ class Scheduler {
         line.pending += job.cost;
         job.sent = true;
         job.doubtful = false;
-        this.#setState(job, "placed");
+        this.#setState(job, "permitted");
         line.tier.takeTurn(line);
         this.#open[line.open === 0 ? "first" : "further"]++;
         line.open++;
@@ -449,7 +449,7 @@ class Scheduler {
             line.bucket.probe = undefined;
             this.#open.probes--;
         }
-        else if (job.state === "placed") {
+        else if (job.state === "permitted") {
             line.bucket.open.delete(job);
             job.rank = job.order = 0;
             line.held.add(job);

@@ -9,7 +9,7 @@ const earlyDenial = 1_000; // ms; a job ends at once if its line holds back this
 const longestHold = 5_000; // ms; then a line asks again, because a config edit or a reset may have made room
 const settlementLag = 1_000; // ms that a settlement may need to reach the queue's owner
 const quickestRetry = 20; // ms, during that time
-const grantsPerPlace = 8; // after a denial, so many grants let a line open one more wait
+const grantsPerPermit = 8; // after a denial, so many grants let a line open one more wait
 const recheckEvery = 20; // ms, on average, between two probes that are repeated in the hope that tokens have been freed
 
 /** @typedef {import("./result.js").Result} Result */
@@ -40,15 +40,15 @@ class Entry {
 
 /** A take or a reservation, from its arrival until its result. */
 class Job extends Entry {
-  /** @type {"held" | "placed" | "probing" | "ended"} A placed job may have a wait open, and a probing one a wait of 1 ms. */
+  /** @type {"held" | "permitted" | "probing" | "ended"} A permitted job may have a wait open, and a probing one a wait of 1 ms. */
   state = "held";
-  sent = false; // it has been placed
+  sent = false; // it has been permitted
   /** @type {Result | undefined} The latest one. */
   denial;
   probeAt = 0; // when it may be probed again; 0 if it may be now
   forecast = Infinity; // the Retry-After of its latest probe
   doubtful = false; // that Retry-After is beyond its deadline
-  spare = false; // its wait has a spare place
+  spare = false; // its wait has a spare permit
   wake = () => {};
 
   /** @param {Claim} claim @param {Line} line */
@@ -109,7 +109,7 @@ class Bucket extends Entry {
   }
 }
 
-/** The jobs with the same bucket, tenant and priority. It is in a heap of its tier if it is ready for a place, or of its tenant if it holds back. */
+/** The jobs with the same bucket, tenant and priority. It is in a heap of its tier if it is ready for a permit, or of its tenant if it holds back. */
 class Line extends Entry {
   /** @type {Heap<Job>} In order of arrival. */
   held = new Heap();
@@ -166,16 +166,16 @@ class Tier {
   first = new Heap();
   /** @type {Heap<Line>} The ready lines with one. */
   further = new Heap();
-  clock = 0; // the latest tag that got a place
+  clock = 0; // the latest tag that got a permit
 
-  /** @param {number} places @param {number} rank  0 is the highest. */
-  constructor(places, rank) {
-    const further = Math.floor(places / 3);
-    const headroom = rank * Math.ceil(places / 12);
-    const forProbes = Math.ceil(places / 24);
+  /** @param {number} permits @param {number} rank  0 is the highest. */
+  constructor(permits, rank) {
+    const further = Math.floor(permits / 3);
+    const headroom = rank * Math.ceil(permits / 12);
+    const forProbes = Math.ceil(permits / 24);
     this.rank = rank;
     // The open waits of each kind, in all tiers, at which this one gets no more.
-    this.maxFirst = Math.max(1, places - Math.max(further, forProbes) - headroom);
+    this.maxFirst = Math.max(1, permits - Math.max(further, forProbes) - headroom);
     this.maxFurther = further - Math.max(headroom, forProbes);
   }
 
@@ -198,8 +198,8 @@ class Tier {
 }
 
 export class Scheduler {
-  #places;
-  #spares; // the spare places that are free
+  #permits;
+  #spares; // the spare permits that are free
   #tiers;
   /** @type {Map<string, Bucket>} */
   #buckets = new Map();
@@ -218,9 +218,9 @@ export class Scheduler {
 
   /** @param {number} maxWaits */
   constructor(maxWaits) {
-    this.#places = Math.max(2, maxWaits); // one for a wait, and one for probes
-    this.#spares = Math.ceil(this.#places / 24);
-    this.#tiers = priorities.map((_, rank) => new Tier(this.#places, rank));
+    this.#permits = Math.max(2, maxWaits); // one for a wait, and one for probes
+    this.#spares = Math.ceil(this.#permits / 24);
+    this.#tiers = priorities.map((_, rank) => new Tier(this.#permits, rank));
   }
 
   /** Puts a job at the end of its line. The caller must call `remove`. @param {Claim} claim */
@@ -313,7 +313,7 @@ export class Scheduler {
       const { clocks } = line.bucket;
       line.served += job.cost;
       clocks[line.tier.rank] = Math.max(clocks[line.tier.rank], line.served);
-      line.window += 1 / grantsPerPlace;
+      line.window += 1 / grantsPerPermit;
       line.freed = Math.max(0, line.freed - 1);
     }
     this.#end(job);
@@ -343,7 +343,7 @@ export class Scheduler {
     this.#dispatch();
   }
 
-  /** Ends all jobs that have no place. */
+  /** Ends all jobs that have no permit. */
   endHeld() {
     for (const line of this.#lines.values()) {
       for (const job of line.held.values()) {
@@ -417,19 +417,19 @@ export class Scheduler {
     this.#dispatch();
   }
 
-  /** Hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes. */
+  /** Hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes. */
   #dispatch() {
-    while (this.#open.first + this.#open.further + this.#open.probes < this.#places) {
-      const mayWait = this.#open.first + this.#open.further < this.#places - 1; // the last place is for probes
+    while (this.#open.first + this.#open.further + this.#open.probes < this.#permits) {
+      const mayWait = this.#open.first + this.#open.further < this.#permits - 1; // the last permit is for probes
       const line = this.#nextLine();
       const doubtful = this.#doubts.first?.bucket.next;
       const job = this.#probes.first?.next;
       if (mayWait && line) {
-        this.#place(line);
+        this.#issuePermit(line);
       } else if (mayWait && doubtful && this.#spares > 0) {
         this.#spares--;
         doubtful.spare = true;
-        this.#place(doubtful.line);
+        this.#issuePermit(doubtful.line);
       } else if (job) {
         this.#startProbe(job);
       } else {
@@ -518,7 +518,7 @@ export class Scheduler {
     return retryAfter < job.forecast / 2 ? Math.min(delay, retryAfter) : delay;
   }
 
-  /** No line gets a further wait while another of its priority lacks its first, or it could keep its place forever. */
+  /** No line gets a further wait while another of its priority lacks its first, or it could keep its permit forever. */
   #nextLine() {
     for (const { first, further, maxFirst, maxFurther } of this.#tiers) {
       if (first.first && this.#open.first < maxFirst) return first.first;
@@ -527,7 +527,7 @@ export class Scheduler {
   }
 
   /** @param {Line} line */
-  #place(line) {
+  #issuePermit(line) {
     const job = /** @type {Job} */ (line.held.first);
     line.held.delete(job);
     job.rank = line.turn.rank;
@@ -536,7 +536,7 @@ export class Scheduler {
     line.pending += job.cost;
     job.sent = true;
     job.doubtful = false;
-    this.#setState(job, "placed");
+    this.#setState(job, "permitted");
     line.tier.takeTurn(line);
     this.#open[line.open === 0 ? "first" : "further"]++;
     line.open++;
@@ -551,13 +551,13 @@ export class Scheduler {
     this.#file(job.line);
   }
 
-  /** Frees a job's place, if it has one, and holds the job at its original position. @param {Job} job */
+  /** Frees a job's permit, if it has one, and holds the job at its original position. @param {Job} job */
   #vacate(job) {
     const { line } = job;
     if (job.state === "probing") {
       line.bucket.probe = undefined;
       this.#open.probes--;
-    } else if (job.state === "placed") {
+    } else if (job.state === "permitted") {
       line.bucket.open.delete(job);
       job.rank = job.order = 0;
       line.held.add(job);

@@ -53,7 +53,7 @@ function sharesOf(limit, key) {
 }
 
 /**
- * Like `repeat`, for a queued job. Each attempt needs a place from the scheduler, and outages are retried.
+ * Like `repeat`, for a queued job. Each attempt needs a permit from the scheduler, and outages are retried.
  * @param {(probe: boolean) => Promise<Result>} attempt
  * @param {{scheduler: Scheduler, limit: string, claim: Claim, signal?: AbortSignal}} options
  * @param {(late: Result) => void} discard
@@ -90,7 +90,7 @@ export async function repeatInLine(attempt, { scheduler, limit, claim, signal },
     }
   } finally {
     const remove = () => scheduler.remove(job, Boolean(result?.allowed));
-    if (pending) pending.then(remove, remove); // a canceled wait keeps its place until its connection is closed
+    if (pending) pending.then(remove, remove); // a canceled wait keeps its permit until its connection is closed
     else remove();
   }
 }

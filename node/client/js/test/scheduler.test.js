@@ -9,7 +9,7 @@ import { claimOf } from "../src/waiting.js";
 
 const claim = (tenant, priority = "normal", cost = 1) => ({ bucket: "", tenant, priority, cost, deadline: Infinity });
 const arrive = (scheduler, count, job) => Array.from({ length: count }, () => Object.assign(scheduler.add(job), { tenant: job.tenant }));
-const placed = (jobs) => jobs.flatMap(({ state }, at) => (state === "placed" ? [at] : []));
+const permitted = (jobs) => jobs.flatMap(({ state }, at) => (state === "permitted" ? [at] : []));
 const granted = { status: 200, headers: {}, text: '{"allowed": true, "id": "r"}' };
 
 const states = (jobs) => jobs.map(({ state }) => state);
@@ -21,7 +21,7 @@ function arriveAt(scheduler, bucket, fields) {
   return job;
 }
 
-/** Returns a scheduler whose only place for a wait is taken. */
+/** Returns a scheduler whose only permit for a wait is taken. */
 function fullScheduler() {
   const scheduler = new Scheduler(1);
   arriveAt(scheduler, "other");
@@ -40,11 +40,11 @@ function clientOf(send, config) {
   return new Client({ nodes: ["http://node.invalid"], onFailure: "open", ...config, [Symbol.for("openclaw-edge.connectWith")]: () => ({ send, close() {} }) });
 }
 
-test("each priority leaves places for the next", () => {
-  for (const [places, want] of [[96, [64, 80, 92]], [3, [1, 1, 2]], [1, [1, 1, 1]]]) {
+test("each priority leaves permits for the next", () => {
+  for (const [permits, want] of [[96, [64, 80, 92]], [3, [1, 1, 2]], [1, [1, 1, 1]]]) {
     const got = ["low", "normal", "high"].map((priority) => {
-      const scheduler = new Scheduler(places);
-      return placed(Array.from({ length: 100 }, (_, tenant) => arrive(scheduler, 100, claim(`${tenant}`, priority))).flat()).length;
+      const scheduler = new Scheduler(permits);
+      return permitted(Array.from({ length: 100 }, (_, tenant) => arrive(scheduler, 100, claim(`${tenant}`, priority))).flat()).length;
     });
     assert.deepEqual(got, want);
   }
@@ -55,7 +55,7 @@ test("a line asks again before a long Retry-After", () => {
   const job = scheduler.add(claim("acme"));
   scheduler.retry(job, 0, 1_800_000);
   assert.equal(scheduler.check(job, 0).wait, 5_000);
-  assert.equal(scheduler.check(job, 5_000).state, "placed");
+  assert.equal(scheduler.check(job, 5_000).state, "permitted");
 });
 
 test("a queued reservation is settled on the node that has granted it", async () => {
@@ -74,14 +74,14 @@ test("a queued reservation is settled on the node that has granted it", async ()
   assert.deepEqual(settledOn, ["b.invalid", "a.invalid"]);
 });
 
-test("tenants share a place by cost", () => {
+test("tenants share a permit by cost", () => {
   const scheduler = new Scheduler(1);
   const jobs = [...arrive(scheduler, 100, claim("small")), ...arrive(scheduler, 100, claim("large", "normal", 10))];
   const served = { small: 0, large: 0, late: 0 };
   for (let i = 0; i < 80; i++) {
     if (i === 55) jobs.push(...arrive(scheduler, 100, claim("late")));
     denyProbes(scheduler, jobs, 1_000);
-    const job = jobs[placed(jobs)[0]];
+    const job = jobs[permitted(jobs)[0]];
     served[job.tenant] += job.cost;
     scheduler.remove(job, true);
   }
@@ -93,12 +93,12 @@ test("a denied line sends only its first job", () => {
   const jobs = arrive(scheduler, 3, claim("acme"));
   for (const job of jobs.toReversed()) scheduler.retry(job, 0, 1_000);
   jobs.push(...arrive(scheduler, 1, claim("globex")));
-  assert.deepEqual(placed(jobs), [3]);
+  assert.deepEqual(permitted(jobs), [3]);
   scheduler.check(jobs[0], 1_000);
-  assert.deepEqual(placed(jobs), [0, 3]);
+  assert.deepEqual(permitted(jobs), [0, 3]);
   scheduler.retry(jobs[0], 1_000, 1_000);
   scheduler.settled(claim("acme", "low"), 1_000);
-  assert.deepEqual(placed(jobs), [0, 3]);
+  assert.deepEqual(permitted(jobs), [0, 3]);
   scheduler.retry(jobs[0], 1_000, 1_000);
   assert.equal(scheduler.check(jobs[0], 1_000).wait, 20);
 });
@@ -107,7 +107,7 @@ test("each of 10,000 keys is probed once, within maxWaits", () => {
   const scheduler = new Scheduler(96);
   const jobs = Array.from({ length: 10_000 }, (_, key) => arriveAt(scheduler, `${key}`));
   const urgent = arriveAt(scheduler, "urgent", { deadline: 60_000 });
-  assert.deepEqual(["placed", "probing"].map((want) => jobs.filter(({ state }) => state === want).length), [56, 40]);
+  assert.deepEqual(["permitted", "probing"].map((want) => jobs.filter(({ state }) => state === want).length), [56, 40]);
   scheduler.remove(jobs[56], true);
   assert.equal(urgent.state, "probing");
   assert.equal(denyProbes(scheduler, [urgent, ...jobs], 1_800_000), 10_000 - 56);
@@ -130,9 +130,9 @@ test("probes follow Retry-After only while it shrinks", () => {
 test("only a job that could be next is probed", () => {
   const scheduler = new Scheduler(1);
   const jobs = [claim("open", "normal", 5), claim("low", "low"), claim("equal", "normal", 5)].map((job) => scheduler.add(job));
-  assert.deepEqual(states(jobs), ["placed", "held", "held"]);
+  assert.deepEqual(states(jobs), ["permitted", "held", "held"]);
   jobs.push(scheduler.add(claim("cheaper")));
-  assert.deepEqual(states(jobs), ["placed", "held", "held", "probing"]);
+  assert.deepEqual(states(jobs), ["permitted", "held", "held", "probing"]);
 });
 
 test("an overdue job gets the denial of the job ahead", () => {
@@ -167,13 +167,13 @@ test("a line that holds back blocks no probe", () => {
   assert.equal(arriveAt(scheduler, "k").state, "probing");
 });
 
-test("doubtful jobs take turns on the spare places", () => {
+test("doubtful jobs take turns on the spare permits", () => {
   const scheduler = new Scheduler(4);
   const jobs = ["a", "b", "c", "d"].map((key) => arriveAt(scheduler, key, { deadline: 60_000 }));
   denyProbes(scheduler, jobs, 3_600_000);
-  assert.deepEqual(placed(jobs), [0, 1, 2]);
+  assert.deepEqual(permitted(jobs), [0, 1, 2]);
   scheduler.remove(jobs[2], false);
-  assert.deepEqual(placed(jobs), [0, 1, 3]);
+  assert.deepEqual(permitted(jobs), [0, 1, 3]);
 });
 
 test("a settlement resumes jobs that share a key", () => {

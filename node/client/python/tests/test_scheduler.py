@@ -24,8 +24,8 @@ def arrive(scheduler, count, tenant, priority="normal", cost=1):
     return jobs
 
 
-def placed(jobs):
-    return [at for at, job in enumerate(jobs) if job.state == "placed"]
+def permitted(jobs):
+    return [at for at, job in enumerate(jobs) if job.state == "permitted"]
 
 
 def states(jobs: list[Job]) -> list[str]:
@@ -41,7 +41,7 @@ def arrive_at(scheduler: Scheduler, key: str, priority: str = "normal", cost: in
 
 
 def full_scheduler() -> Scheduler:
-    """Returns a scheduler whose only place for a wait is taken."""
+    """Returns a scheduler whose only permit for a wait is taken."""
     scheduler = Scheduler(1)
     arrive_at(scheduler, "other")
     return scheduler
@@ -57,21 +57,21 @@ def deny_probes(scheduler: Scheduler, jobs: list[Job], retry_after: float) -> in
     return count
 
 
-@pytest.mark.parametrize(("places", "want"), [(96, [64, 80, 92]), (3, [1, 1, 2]), (1, [1, 1, 1])])
-def test_each_priority_leaves_places_for_the_next(places, want):
+@pytest.mark.parametrize(("permits", "want"), [(96, [64, 80, 92]), (3, [1, 1, 2]), (1, [1, 1, 1])])
+def test_each_priority_leaves_permits_for_the_next(permits, want):
     for priority, count in zip(("low", "normal", "high"), want, strict=True):
-        scheduler = Scheduler(places)
-        assert sum(len(placed(arrive(scheduler, 40, str(tenant), priority))) for tenant in range(70)) == count
+        scheduler = Scheduler(permits)
+        assert sum(len(permitted(arrive(scheduler, 40, str(tenant), priority))) for tenant in range(70)) == count
 
 
-def test_tenants_share_a_place_by_cost():
+def test_tenants_share_a_permit_by_cost():
     scheduler, served = Scheduler(1), Counter()
     jobs = arrive(scheduler, 100, "small") + arrive(scheduler, 100, "large", cost=10)
     for turn in range(80):
         if turn == 55:
             jobs += arrive(scheduler, 100, "late")
         deny_probes(scheduler, jobs, 1)
-        job = jobs[placed(jobs)[0]]
+        job = jobs[permitted(jobs)[0]]
         served[job.line_id.tenant] += job.cost
         scheduler.remove(job, granted=True)
     assert served == {"small": 62, "large": 70, "late": 11}
@@ -83,12 +83,12 @@ def test_denied_line_sends_only_its_first_job():
     for job in reversed(jobs):
         scheduler.retry(job, 0, 1, DENIAL)
     jobs += arrive(scheduler, 1, "globex")
-    assert placed(jobs) == [3]
+    assert permitted(jobs) == [3]
     scheduler.check(jobs[0], 1)
-    assert placed(jobs) == [0, 3]
+    assert permitted(jobs) == [0, 3]
     scheduler.retry(jobs[0], 1, 1, DENIAL)
     scheduler.settled(LineID("low", "acme", ""), 1)
-    assert placed(jobs) == [0, 3]
+    assert permitted(jobs) == [0, 3]
     scheduler.retry(jobs[0], 1, 1, DENIAL)
     assert scheduler.check(jobs[0], 1) == ("held", pytest.approx(0.02))
 
@@ -97,7 +97,7 @@ def test_each_of_10000_keys_is_probed_once_within_max_waits() -> None:
     scheduler = Scheduler(96)
     jobs = [arrive_at(scheduler, str(key)) for key in range(10_000)]
     urgent = arrive_at(scheduler, "urgent", deadline=60)
-    assert Counter(states(jobs)) == {"placed": 56, "probing": 40, "held": 10_000 - 96}
+    assert Counter(states(jobs)) == {"permitted": 56, "probing": 40, "held": 10_000 - 96}
     scheduler.remove(jobs[56], granted=True)
     assert urgent.state == "probing"
     assert deny_probes(scheduler, [urgent, *jobs], 1800) == 10_000 - 56
@@ -119,9 +119,9 @@ def test_probes_follow_retry_after_only_while_it_shrinks() -> None:
 def test_only_a_job_that_could_be_next_is_probed() -> None:
     scheduler = Scheduler(1)
     jobs = arrive(scheduler, 1, "open", cost=5) + arrive(scheduler, 1, "low", "low") + arrive(scheduler, 1, "equal", cost=5)
-    assert states(jobs) == ["placed", "held", "held"]
+    assert states(jobs) == ["permitted", "held", "held"]
     jobs += arrive(scheduler, 1, "cheaper")
-    assert states(jobs) == ["placed", "held", "held", "probing"]
+    assert states(jobs) == ["permitted", "held", "held", "probing"]
 
 
 # After a Retry-After of an hour, the first job will hardly be granted, so the cheaper one may try.
@@ -154,13 +154,13 @@ def test_line_that_holds_back_blocks_no_probe() -> None:
     assert arrive_at(scheduler, "k").state == "probing"
 
 
-def test_doubtful_jobs_take_turns_on_the_spare_places() -> None:
+def test_doubtful_jobs_take_turns_on_the_spare_permits() -> None:
     scheduler = Scheduler(4)
     jobs = [arrive_at(scheduler, key, deadline=60) for key in "abcd"]
     deny_probes(scheduler, jobs, 3600)
-    assert placed(jobs) == [0, 1, 2]
+    assert permitted(jobs) == [0, 1, 2]
     scheduler.remove(jobs[2], granted=False)
-    assert placed(jobs) == [0, 1, 3]
+    assert permitted(jobs) == [0, 1, 3]
 
 
 def test_settlement_resumes_jobs_that_share_a_key() -> None:
@@ -258,4 +258,4 @@ def test_a_line_asks_again_before_a_long_retry_after():
     [job] = arrive(scheduler, 1, "acme")
     scheduler.retry(job, 0, 1800, DENIAL)
     assert scheduler.check(job, 0) == ("held", 5)
-    assert scheduler.check(job, 5)[0] == "placed"
+    assert scheduler.check(job, 5)[0] == "permitted"

@@ -217,17 +217,17 @@ func (m *Model) previousBalance(p Part, expired bool) int64 {
 func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 	rest := make([]int64, len(res.Parts))
 	for i := 0; i < len(res.Parts); i += 1 + res.Parts[i].followers {
-		n, unplaced := res.Parts[i].usage(used), int64(0)
+		n, unassigned := res.Parts[i].usage(used), int64(0)
 		for k, p := range res.Parts[i:][:1+res.Parts[i].followers] {
 			rest[i+k], n = max(0, p.Estimate-n), max(0, n-p.Estimate)
 			if (res.Expired || p.cleared || m.WindowEnded(p)) && !m.staysAside(p) {
-				rest[i+k], unplaced = 0, unplaced+rest[i+k]
+				rest[i+k], unassigned = 0, unassigned+rest[i+k]
 			}
-			fits := unplaced
+			fits := unassigned
 			if k < res.Parts[i].followers && fits > 0 && !p.Erased {
 				fits = min(fits, m.balance(m.bucketOf(p.own())))
 			}
-			rest[i+k], unplaced = rest[i+k]+fits, unplaced-fits
+			rest[i+k], unassigned = rest[i+k]+fits, unassigned-fits
 		}
 	}
 	return rest

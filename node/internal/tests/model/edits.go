@@ -9,30 +9,30 @@ import (
 // keptAsideFor is how long nodes keep the data that an edit has made unreachable. A revert within that time brings the data back.
 const keptAsideFor = 30 * 24 * time.Hour
 
-// A place says where a limit keeps a key's usage: in a concurrency count, in a token bucket with a certain on_partition, or in one window of a quota.
-// Two definitions of a limit share their usage if they have the same place.
-type place struct {
+// A location says where a limit keeps a key's usage: in a concurrency count, in a token bucket with a certain on_partition, or in one window of a quota.
+// Two definitions of a limit share their usage if they have the same location.
+type location struct {
 	window      int64 // the start of a quota's window: see Limit.windowAt
 	onPartition string
 	refills     bool
 	inFlight    bool
 }
 
-// placeAt returns the kind of counter, and for a quota the window, in which the limit counts usage at time t.
-func (l Limit) placeAt(t time.Time) place {
+// locationAt returns the kind of counter, and for a quota the window, in which the limit counts usage at time t.
+func (l Limit) locationAt(t time.Time) location {
 	switch {
 	case l.InFlight:
-		return place{inFlight: true}
+		return location{inFlight: true}
 	case l.UsesRefillClock():
-		return place{refills: true, onPartition: l.OnPartition}
+		return location{refills: true, onPartition: l.OnPartition}
 	}
-	return place{window: l.windowAt(t)}
+	return location{window: l.windowAt(t)}
 }
 
 // shows reports whether usage that was counted in p is visible under the limit: p is where the limit counts now, or is its previous window if it
 // keeps that. l may be nil.
-func (l *Limit) shows(p place, now time.Time) bool {
-	return l != nil && (p == l.placeAt(now) || l.KeepsPrevious() && p == l.placeAt(l.lastOfPrevious(now)))
+func (l *Limit) shows(p location, now time.Time) bool {
+	return l != nil && (p == l.locationAt(now) || l.KeepsPrevious() && p == l.locationAt(l.lastOfPrevious(now)))
 }
 
 // counting holds the settings that determine how a limit counts. An edit of any of them sets the limit's usage aside: requests no longer see it, but
@@ -41,18 +41,18 @@ type counting struct {
 	window, zone string
 	starts       int
 	sized        bool
-	place        place // with its window field set to 0
+	location     location // with its window field set to 0
 }
 
 func (l Limit) counting() counting {
-	c := counting{l.Window, l.Zone.String(), l.Starts, l.Sized, l.placeAt(time.Time{})}
-	c.place.window = 0
+	c := counting{l.Window, l.Zone.String(), l.Starts, l.Sized, l.locationAt(time.Time{})}
+	c.location.window = 0
 	return c
 }
 
 type asideID struct {
 	BucketID
-	place place
+	location location
 }
 
 // aside is usage that no request can reach under the present config.
@@ -172,10 +172,10 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		keep := func(used int64, at time.Time) {
 			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt}
 			a.Used, a.Previous = used, 0
-			if longer := m.aside[asideID{id, was.placeAt(at)}]; longer.ends.After(a.ends) {
+			if longer := m.aside[asideID{id, was.locationAt(at)}]; longer.ends.After(a.ends) {
 				a.ends, a.expires = longer.ends, longer.expires
 			}
-			m.aside[asideID{id, was.placeAt(at)}] = a
+			m.aside[asideID{id, was.locationAt(at)}] = a
 		}
 		keep(b.Used, m.Now)
 		if was.KeepsPrevious() {
@@ -184,12 +184,12 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		delete(m.buckets, id)
 	}
 	for id, a := range m.aside {
-		if id.Limit == was.Name && was.shows(id.place, m.Now) && (!next.shows(id.place, m.Now) || next.endsBefore(id.place, a, m.Now)) {
+		if id.Limit == was.Name && was.shows(id.location, m.Now) && (!next.shows(id.location, m.Now) || next.endsBefore(id.location, a, m.Now)) {
 			a.expires = m.Now.Add(keptAsideFor)
 			m.aside[id] = a
 		}
 	}
-	if next != nil && next.placeAt(m.Now).byMinute() == was.placeAt(m.Now).byMinute() && next.Sized == was.Sized {
+	if next != nil && next.locationAt(m.Now).byMinute() == was.locationAt(m.Now).byMinute() && next.Sized == was.Sized {
 		return // the new definition takes over the usage, so it keeps the lockouts too
 	}
 	for id, lock := range m.locks {
@@ -201,8 +201,8 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 }
 
 // endsBefore reports whether the limit takes over the set-aside usage a in a window that ends earlier than the one in which it was counted.
-func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
-	if p != l.placeAt(now) {
+func (l *Limit) endsBefore(p location, a aside, now time.Time) bool {
+	if p != l.locationAt(now) {
 		now = l.lastOfPrevious(now)
 	}
 	return l.windowEnd(now).Before(a.ends)
@@ -212,10 +212,10 @@ func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
 // window is shorter than the original one, a copy stays aside, in case another edit returns to the longer window.
 func (m *Model) bringBack(l Limit) {
 	for id, a := range m.aside {
-		if id.Limit != l.Name || !l.shows(id.place, m.Now) {
+		if id.Limit != l.Name || !l.shows(id.location, m.Now) {
 			continue
 		}
-		if !l.endsBefore(id.place, a, m.Now) {
+		if !l.endsBefore(id.location, a, m.Now) {
 			a.expires = time.Time{}
 			m.aside[id] = a
 		}
@@ -230,7 +230,7 @@ func (m *Model) bringBack(l Limit) {
 			m.Forget(&a.Bucket, Lapsed)
 		}
 		b := m.receive(l, a, keys)
-		if id.place != l.placeAt(m.Now) {
+		if id.location != l.locationAt(m.Now) {
 			b.Previous = a.Used
 			continue
 		}
@@ -268,7 +268,7 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 // under another key setting, or if its own window has ended and l has a longer window with the same start.
 func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 	ended := !a.ends.IsZero() && !m.Now.Before(a.ends) && l.counting() != a.limit.counting()
-	return (ended || m.Now.Sub(a.since) > keptAsideFor) && m.granted(id.BucketID, id.place) == 0
+	return (ended || m.Now.Sub(a.since) > keptAsideFor) && m.granted(id.BucketID, id.location) == 0
 }
 
 // refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If its size or its clock has changed meanwhile, the
@@ -309,7 +309,7 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 // definition, the model accepts both that a lockout of that definition returns and that it does not.
 func (m *Model) bringLocksBack(l Limit) {
 	for id, a := range m.asideLocks {
-		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now).byMinute() != l.placeAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
+		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.locationAt(m.Now).byMinute() != l.locationAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
 			continue
 		}
 		lock := m.locks[id.BucketID]
@@ -332,13 +332,13 @@ func (m *Model) bringLocksBack(l Limit) {
 // start would bring back both. The parameter at is a time within the window. Nothing is kept while the limit still reports that window.
 func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
-	id := asideID{b.BucketID, l.placeAt(at)}
+	id := asideID{b.BucketID, l.locationAt(at)}
 	if a, known := m.aside[id]; known { // an edit shortened this window, and the longer one's usage is already set aside
 		a.Used, a.Unknown = used, b.Unknown
 		m.aside[id] = a
 		return
 	}
-	if l.shows(id.place, now) || m.granted(b.BucketID, id.place) == 0 {
+	if l.shows(id.location, now) || m.granted(b.BucketID, id.location) == 0 {
 		return
 	}
 	a := aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: l.windowEnd(at), expires: m.Now}
@@ -350,9 +350,9 @@ func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 func (m *Model) expireAside() {
 	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool {
 		if a.expires.IsZero() {
-			return !m.Config.Limit(id.Limit).shows(id.place, m.Now)
+			return !m.Config.Limit(id.Limit).shows(id.location, m.Now)
 		}
-		return m.Now.After(a.expires) && m.granted(id.BucketID, id.place) == 0
+		return m.Now.After(a.expires) && m.granted(id.BucketID, id.location) == 0
 	})
 }
 
@@ -426,18 +426,18 @@ func (m *Model) bucketOf(p Part) *Bucket {
 	return m.buckets[p.Bucket]
 }
 
-// Unplaced reports whether the present config has no bucket for a part of a reservation: its limit is missing, or has another kind or key.
-func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
+// LacksBucket reports whether the present config has no bucket for a part of a reservation: its limit is missing, or has another kind or key.
+func (m *Model) LacksBucket(p Part) bool { return m.bucketOf(p) == nil }
 
-// adjustUnplaced is adjustPart for a part that is Unplaced. It changes the set-aside usage of the window that contains the given time. If the limit
+// adjustWithoutBucket is adjustPart for a part that lacks a bucket. It changes the set-aside usage of the window that contains the given time. If the limit
 // is missing, the change is deferred until the limit returns.
-func (m *Model) adjustUnplaced(p Part, tokens int64, at time.Time) {
+func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil {
 		m.deferred = append(slices.Clip(m.deferred), deferred{Part: p, tokens: tokens})
 		return
 	}
-	id := asideID{p.Bucket, l.placeAt(at)}
+	id := asideID{p.Bucket, l.locationAt(at)}
 	if a, ok := m.aside[id]; ok && tokens != 0 {
 		a.Used = max(0, a.Used+tokens*Token)
 		m.aside[id] = a

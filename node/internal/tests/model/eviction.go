@@ -11,7 +11,7 @@ func (m *Model) Crowded(l Limit) bool {
 	}
 	n := 0
 	for id, a := range m.aside {
-		if id.Limit == l.Name && a.requested && l.shows(id.place, m.Now) {
+		if id.Limit == l.Name && a.requested && l.shows(id.location, m.Now) {
 			n++
 		}
 	}

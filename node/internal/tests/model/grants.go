@@ -64,18 +64,18 @@ func (m *Model) Revoke(id GrantID) {
 
 // ToppedUp returns the sum of a bucket's grants in the current window, in tokens.
 func (m *Model) ToppedUp(b *Bucket) int64 {
-	return m.granted(b.BucketID, m.Config.Limit(b.Limit).placeAt(m.Now))
+	return m.granted(b.BucketID, m.Config.Limit(b.Limit).locationAt(m.Now))
 }
 
 // ToppedUpBefore is ToppedUp for the previous window.
 func (m *Model) ToppedUpBefore(b *Bucket) int64 {
 	l := m.Config.Limit(b.Limit)
-	return m.granted(b.BucketID, l.placeAt(l.lastOfPrevious(m.Now)))
+	return m.granted(b.BucketID, l.locationAt(l.lastOfPrevious(m.Now)))
 }
 
-func (m *Model) granted(b BucketID, p place) (tokens int64) {
+func (m *Model) granted(b BucketID, p location) (tokens int64) {
 	for id, g := range m.grants {
-		if id.Bucket == b && !g.Revoked && g.limit.placeAt(g.Made).byMinute() == p.byMinute() {
+		if id.Bucket == b && !g.Revoked && g.limit.locationAt(g.Made).byMinute() == p.byMinute() {
 			tokens += g.Tokens
 		}
 	}

@@ -35,7 +35,7 @@ func (m *Model) Reset(r Request) {
 				b.Used = 0
 				b.Margin = 0
 				b.log = nil
-				if !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
+				if !b.chargedAt.IsZero() && l.locationAt(b.chargedAt) == l.locationAt(m.Now) {
 					b.resetAt = m.Now
 				}
 			}

@@ -39,7 +39,7 @@ type Part struct {
 
 	unsure  Limitation // the limitation because of which the field taken is only a guess, or ""
 	keys    Keys
-	counted place // the kind of counter and the window from which the estimate was taken
+	counted location // the kind of counter and the window from which the estimate was taken
 
 	followers int // how many of the following parts are later quotas of the same chain
 }
@@ -81,7 +81,7 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 
 func (m *Model) partOf(v Verdict) Part {
 	l := v.Limit
-	p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.placeAt(m.Now)}
+	p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.locationAt(m.Now)}
 	p.taken = v.counts() && (!v.Bucket.Overflow || v.Cost == 0 || v.takes())
 	p.Bucket.Overflow = v.Bucket.Overflow && v.Cost > 0 && p.taken
 	switch {
@@ -158,7 +158,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		}
 		if l != nil && !aside {
 			p.Made = m.Now
-			p.counted = l.placeAt(m.Now)
+			p.counted = l.locationAt(m.Now)
 			p.cleared = false
 		}
 		next.Parts = append(next.Parts, p)
@@ -182,7 +182,7 @@ func (m *Model) staysAside(p Part) bool {
 	if l == nil || !p.taken {
 		return false
 	}
-	return p.counted != l.placeAt(m.Now) && p.counted.byMinute() != l.placeAt(p.Made).byMinute()
+	return p.counted != l.locationAt(m.Now) && p.counted.byMinute() != l.locationAt(p.Made).byMinute()
 }
 
 // Reserved returns the sum of a bucket's open estimates in the current window, in tokens.
@@ -206,7 +206,7 @@ func (m *Model) heldBy(res Reservation, b *Bucket) (tokens int64) {
 // WindowEnded reports whether a part was taken from an earlier window, or from usage that an edit has set aside.
 func (m *Model) WindowEnded(p Part) bool {
 	l := m.Config.Limit(p.Bucket.Limit)
-	return l != nil && (p.counted != l.placeAt(m.Now) || l.Carries() && l.ResetsBetween(p.Made, m.Now))
+	return l != nil && (p.counted != l.locationAt(m.Now) || l.Carries() && l.ResetsBetween(p.Made, m.Now))
 }
 
 // clearParts records that a reset has removed a key's estimates in the current window.
@@ -223,7 +223,7 @@ func (m *Model) clearParts(id BucketID) {
 }
 
 func (m *Model) adjustPart(p Part, tokens int64) {
-	if p.unsure != "" && tokens != 0 && !p.Erased && !m.Unplaced(p) {
+	if p.unsure != "" && tokens != 0 && !p.Erased && !m.LacksBucket(p) {
 		m.Forget(m.bucketOf(p), p.unsure) // this includes a bucket that an edit has created since the reservation
 	}
 	if !p.taken {
@@ -231,7 +231,7 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 	}
 	b := m.bucketOf(p)
 	if b == nil {
-		m.adjustUnplaced(p, tokens, m.Now)
+		m.adjustWithoutBucket(p, tokens, m.Now)
 		return
 	}
 	if tokens < 0 && m.Config.Limit(b.Limit).Sliding > 0 {
@@ -262,7 +262,7 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		}
 		b.Previous = max(0, b.Previous+tokens*Token)
 	} else {
-		m.adjustUnplaced(p, tokens, l.lastOfPrevious(m.Now))
+		m.adjustWithoutBucket(p, tokens, l.lastOfPrevious(m.Now))
 	}
 }
 

@@ -34,7 +34,7 @@ func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 	for i, res := range m.Reservations {
 		parts := slices.Clone(res.Parts)
 		for j, p := range parts {
-			parts[j].cleared = p.cleared || p.Bucket == id && p.Made.Before(resetAt) && p.counted == m.Config.Limit(id.Limit).placeAt(resetAt)
+			parts[j].cleared = p.cleared || p.Bucket == id && p.Made.Before(resetAt) && p.counted == m.Config.Limit(id.Limit).locationAt(resetAt)
 		}
 		m.Reservations[i].Parts = parts
 	}

@@ -10,7 +10,7 @@ import (
 // minute.
 
 // byMinute returns p with the start of its window rounded down to the minute.
-func (p place) byMinute() place {
+func (p location) byMinute() location {
 	p.window -= p.window % 60
 	return p
 }
@@ -28,7 +28,7 @@ func (m *Model) takeOver() {
 		}
 		m.reach(WindowTakenOver, a.Used > 0)
 		m.receive(*l, a, keys).Used += a.Used
-		to := l.placeAt(m.Now)
+		to := l.locationAt(m.Now)
 		delete(m.aside, id)
 		if l.endsBefore(to, a, m.Now) {
 			m.aside[asideID{id.BucketID, to}] = a
@@ -38,15 +38,15 @@ func (m *Model) takeOver() {
 }
 
 func (m *Model) takesOver(l Limit, id asideID, a aside) bool {
-	to := l.placeAt(m.Now)
-	if to == id.place || to.byMinute() != id.place.byMinute() || m.Now.Before(a.editedAt) {
+	to := l.locationAt(m.Now)
+	if to == id.location || to.byMinute() != id.location.byMinute() || m.Now.Before(a.editedAt) {
 		return false
 	}
 	return m.granted(id.BucketID, to) > 0 || m.Now.Before(a.ends) && !a.editedAt.Before(time.Unix(to.window, 0))
 }
 
 // moveParts updates the open reservations whose estimates were in some set-aside usage, after another window has taken over that usage.
-func (m *Model) moveParts(from asideID, to place) {
+func (m *Model) moveParts(from asideID, to location) {
 	move := func(p *Part) {
 		if (asideID{p.Bucket, p.counted}) == from {
 			p.counted = to

@@ -19,7 +19,7 @@ class Local:
 
 
 class Locals:
-    """A forked child, or another loop, starts afresh. Otherwise it could wait for places whose holders no longer run."""
+    """A forked child, or another loop, starts afresh. Otherwise it could wait for permits whose holders no longer run."""
 
     def __init__(self, max_waits: int) -> None:
         if type(max_waits) is not int or max_waits < 1:

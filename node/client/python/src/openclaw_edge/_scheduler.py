@@ -21,10 +21,10 @@ EARLY_DENIAL = 1.0  # seconds; a job ends at once if its line holds back this mu
 LONGEST_HOLD = 5.0  # then a line asks again, because a config edit or a reset may have made room
 SETTLEMENT_LAG = 1.0  # that a settlement may need to reach the queue's owner
 QUICKEST_RETRY = 0.02  # during that time
-GRANTS_PER_PLACE = 8  # after a denial, so many grants let a line open one more wait
+GRANTS_PER_PERMIT = 8  # after a denial, so many grants let a line open one more wait
 RECHECK_EVERY = 0.02  # on average, between two probes that are repeated in the hope that tokens have been freed
 
-State = Literal["held", "placed", "probing", "ended"]  # a placed job may have a wait open, and a probing one a wait of 1 ms
+State = Literal["held", "permitted", "probing", "ended"]  # a permitted job may have a wait open, and a probing one a wait of 1 ms
 
 
 class LineID(NamedTuple):
@@ -47,12 +47,12 @@ class Job:
     line: "Line" = field(init=False)
     arrival: int = 0
     state: State = "held"
-    sent: bool = False  # it has been placed
+    sent: bool = False  # it has been permitted
     denial: Result | None = None  # the latest one
     probe_at: float = 0  # when it may be probed again; 0 if it may be now
     forecast: float = math.inf  # the Retry-After of its latest probe
     doubtful: bool = False  # that Retry-After is beyond its deadline
-    spare: bool = False  # its wait has a spare place
+    spare: bool = False  # its wait has a spare permit
 
 
 @dataclass(eq=False)
@@ -97,7 +97,7 @@ class Line:
     bucket: Bucket
     served: float  # the cost that has been granted, by the bucket's clock
     pending: float = 0  # the cost of the open waits
-    heap: "Heap[Line] | None" = None  # one of its tier if it is ready for a place, or that of its tenant if it holds back
+    heap: "Heap[Line] | None" = None  # one of its tier if it is ready for a permit, or that of its tenant if it holds back
     held: Heap[Job] = field(default_factory=Heap)  # in order of arrival
     open: int = 0  # waits
     window: float = math.inf  # the most that may be open
@@ -124,16 +124,16 @@ class Line:
 class Tier:
     """One priority. Rank 0 is the highest."""
 
-    def __init__(self, places: int, rank: int) -> None:
-        further, headroom, for_probes = places // 3, rank * math.ceil(places / 12), math.ceil(places / 24)
+    def __init__(self, permits: int, rank: int) -> None:
+        further, headroom, for_probes = permits // 3, rank * math.ceil(permits / 12), math.ceil(permits / 24)
         self.rank = rank
         # The open waits of each kind, in all tiers, at which this one gets no more.
-        self.max_first = max(1, places - max(further, for_probes) - headroom)
+        self.max_first = max(1, permits - max(further, for_probes) - headroom)
         self.max_further = further - max(headroom, for_probes)
         self.first: Heap[Line] = Heap()  # the ready lines without an open wait
         self.further: Heap[Line] = Heap()  # and those with one
         self.tenants: dict[str, Tenant] = {}
-        self.clock = 0.0  # the latest tag that got a place
+        self.clock = 0.0  # the latest tag that got a permit
 
     def assign_tag(self, line: Line, job: Job) -> float:
         """Returns the turn of a line's next job, by start-time fair queueing. A retry is not charged again."""
@@ -152,9 +152,9 @@ class Tier:
 class Scheduler:
     def __init__(self, max_waits: int) -> None:
         self._lock = threading.Lock()  # owns the rest, and all buckets, lines, tenants and jobs
-        self._places = max(2, max_waits)  # one for a wait, and one for probes
-        self._spares = math.ceil(self._places / 24)  # the spare places that are free
-        self._tiers = {priority: Tier(self._places, rank) for rank, priority in enumerate(PRIORITIES)}
+        self._permits = max(2, max_waits)  # one for a wait, and one for probes
+        self._spares = math.ceil(self._permits / 24)  # the spare permits that are free
+        self._tiers = {priority: Tier(self._permits, rank) for rank, priority in enumerate(PRIORITIES)}
         self._buckets: dict[str, Bucket] = {}
         self._lines: dict[LineID, Line] = {}
         self._probes: Heap[Bucket] = Heap()  # the buckets for which a probe is due
@@ -249,7 +249,7 @@ class Scheduler:
             if granted:
                 line.served += job.cost
                 line.bucket.clocks[line.tier.rank] = max(line.bucket.clocks[line.tier.rank], line.served)
-                line.window += 1 / GRANTS_PER_PLACE
+                line.window += 1 / GRANTS_PER_PERMIT
                 line.freed = max(0, line.freed - 1)
             self._end(job)
             if was_probed:  # there may be tokens left for other keys
@@ -269,7 +269,7 @@ class Scheduler:
             self._dispatch()
 
     def end_held(self) -> None:
-        """Ends all jobs that have no place."""
+        """Ends all jobs that have no permit."""
         with self._lock:
             for job in [job for line in self._lines.values() for job in line.held.values() if job.state == "held"]:
                 self._end(job)
@@ -341,16 +341,16 @@ class Scheduler:
         self._dispatch()
 
     def _dispatch(self) -> None:
-        """Hands out the free places: to waits in order of priority, then to doubtful jobs, and then to probes."""
-        while sum(self._open.values()) < self._places:
-            may_wait = self._open["first"] + self._open["further"] < self._places - 1  # the last place is for probes
+        """Hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes."""
+        while sum(self._open.values()) < self._permits:
+            may_wait = self._open["first"] + self._open["further"] < self._permits - 1  # the last permit is for probes
             line, doubt = self._next_line(), self._doubts.first()
             if may_wait and line:
-                self._place(line)
+                self._issue_permit(line)
             elif may_wait and self._spares and doubt and (job := doubt.next()):
                 self._spares -= 1
                 job.spare = True
-                self._place(job.line)
+                self._issue_permit(job.line)
             elif bucket := self._probes.first():
                 self._start_probe(bucket)
             else:
@@ -421,7 +421,7 @@ class Scheduler:
         return min(delay, retry_after) if retry_after < job.forecast / 2 else delay
 
     def _next_line(self) -> Line | None:
-        """No line gets a further wait while another of its priority lacks its first, or it could keep its place forever."""
+        """No line gets a further wait while another of its priority lacks its first, or it could keep its permit forever."""
         for tier in self._tiers.values():
             first, further = tier.first.first(), tier.further.first()
             if first and self._open["first"] < tier.max_first:
@@ -430,14 +430,14 @@ class Scheduler:
                 return further
         return None
 
-    def _place(self, line: Line) -> None:
+    def _issue_permit(self, line: Line) -> None:
         job = line.held.first()
         assert job  # as the line is ready
         line.held.remove(job)
         line.bucket.open.add(job, *line.turn(job))
         line.pending += job.cost
         job.sent, job.doubtful = True, False
-        self._set_state(job, "placed")
+        self._set_state(job, "permitted")
         line.tier.take_turn(line)
         self._open["further" if line.open else "first"] += 1
         line.open += 1
@@ -452,12 +452,12 @@ class Scheduler:
         self._file(job.line)
 
     def _vacate(self, job: Job) -> None:
-        """Frees a job's place, if it has one, and holds the job at its original position."""
+        """Frees a job's permit, if it has one, and holds the job at its original position."""
         line = job.line
         if job.state == "probing":
             line.bucket.probe = None
             self._open["probes"] -= 1
-        elif job.state == "placed":
+        elif job.state == "permitted":
             line.bucket.open.remove(job)
             line.held.add(job, job.arrival)
             line.pending -= job.cost
