@@ -6,41 +6,41 @@ import (
 )
 
 // A quota's bucket is compacted by folding: old slots are added to a total and removed, without losing concurrent changes on other nodes.
-// Its slots belong to numbered rounds, and compactions alternate between two steps:
+// Its slots belong to numbered periods, and compactions alternate between two steps:
 //
-//  1. Start a round. Each writer that learns of the round stops using its slot, and opens a new one whose serial is tagged with the round.
-//  2. Fold the earlier rounds, which no longer change: add their slots to foldedTakes and foldedTopUps, and remove them.
+//  1. Start a period. Each writer that learns of the period stops using its slot, and opens a new one whose serial is tagged with the period.
+//  2. Fold the earlier periods, which no longer change: add their slots to foldedTakes and foldedTopUps, and remove them.
 //
-// Join folds both copies up to the same round first. Their totals then cover the same rounds and merge by their maximum, so nothing counts twice.
-// Nothing is lost either, as long as one copy has all of the rounds that are folded.
+// Join folds both copies up to the same period first. Their totals then cover the same periods and merge by their maximum, so nothing counts twice.
+// Nothing is lost either, as long as one copy has all of the periods that are folded.
 //
 // Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it with a copy from before the fold. Join repairs
 // what they send. The slots that they open after the first fold have no tag, and are never folded.
 var (
 	foldSteps    = SlotID{Serial: 16} // a note (see reserved_slots.go) with the number of compaction steps so far
-	foldWitness  = SlotID{Serial: 17} // a note with the hash of round 0's oldest slot, to detect that folded slots have returned; see hasWitness
+	foldWitness  = SlotID{Serial: 17} // a note with the hash of period 0's oldest slot, to detect that folded slots have returned; see hasWitness
 	foldedTakes  = SlotID{Serial: 18}
 	foldedTopUps = SlotID{Serial: topUps}
 )
 
-// Once a bucket has started a compaction round (step 1 above), each new slot records its round in SlotID.Serial, so that a merge can tell whether the
+// Once a bucket has started a compaction period (step 1 above), each new slot records its period in SlotID.Serial, so that a merge can tell whether the
 // slot has already been folded. The 32 bits of such a "tagged" serial are, from the highest:
 //
 //	1 bit     set if the slot holds top-ups
 //	2 bits    always binary 10, which marks the serial as tagged
-//	13 bits   the low bits of the round's number
+//	13 bits   the low bits of the period's number
 //	16 bits   the low bits of the serial that the writer would use without a tag
 const (
 	tagMask, tagged = 3 << 29, 2 << 29
-	roundShift      = 16
-	roundMask       = 1<<13 - 1
+	periodShift     = 16
+	periodMask      = 1<<13 - 1
 
-	// openRounds is the number of rounds whose slots a bucket can hold at once: the round that is about to be folded, the current round, and the next
-	// round, whose slots can arrive on their own (see Taken) before the bucket has started it.
-	openRounds = 3
+	// openPeriods is the number of periods whose slots a bucket can hold at once: the period that is about to be folded, the current period, and the next
+	// period, whose slots can arrive on their own (see Taken) before the bucket has started it.
+	openPeriods = 3
 )
 
-// roundOf returns these values for slots that belong to no open round.
+// periodOf returns these values for slots that belong to no open period.
 const alreadyFolded, neverFolded = -1, math.MaxInt64
 
 // Folds reports whether Regenerate compacts the bucket by folding its slots instead of starting a new generation. That is the case for quotas.
@@ -54,10 +54,10 @@ func (b *Bucket) IsCompacted() bool { return b.Gen%Generations > 0 || b.foldStep
 // writer among them, because such a writer opens a new slot.
 func (b *Bucket) DeadSlots(live []Writer) (dead int) {
 	seen := make([]bool, len(live))
-	folded := b.foldedRounds()
+	folded := b.foldedPeriods()
 	relapsed := b.hasWitness()
 	for _, s := range b.slots {
-		if s.roundOf(folded, relapsed) == neverFolded {
+		if s.periodOf(folded, relapsed) == neverFolded {
 			continue
 		}
 		if i := slices.Index(live, s.Writer); i >= 0 && !seen[i] {
@@ -77,25 +77,25 @@ func (b *Bucket) foldStep() int64 {
 	return s.P
 }
 
-func (b *Bucket) foldedRounds() int64 { return b.foldStep() / 2 }
+func (b *Bucket) foldedPeriods() int64 { return b.foldStep() / 2 }
 
-// inRound returns the ID under which a writer opens a slot in the current round.
-func (b *Bucket) inRound(id SlotID) SlotID {
-	if round := (b.foldStep() + 1) / 2; round > 0 {
-		id.Serial = tagged | uint32(round&roundMask)<<roundShift | id.Serial&(1<<roundShift-1)
+// inPeriod returns the ID under which a writer opens a slot in the current period.
+func (b *Bucket) inPeriod(id SlotID) SlotID {
+	if period := (b.foldStep() + 1) / 2; period > 0 {
+		id.Serial = tagged | uint32(period&periodMask)<<periodShift | id.Serial&(1<<periodShift-1)
 	}
 	return id
 }
 
-// roundOf returns the round that a slot belongs to, or alreadyFolded or neverFolded. folded is the number of rounds that the bucket has folded, and
+// periodOf returns the period that a slot belongs to, or alreadyFolded or neverFolded. folded is the number of periods that the bucket has folded, and
 // relapsed is the result of hasWitness.
-func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
+func (id SlotID) periodOf(folded int64, relapsed bool) int64 {
 	hasTag := id.Serial&tagMask == tagged
-	ahead := (int64(id.Serial>>roundShift) - folded) & roundMask
+	ahead := (int64(id.Serial>>periodShift) - folded) & periodMask
 	switch {
-	case id.Writer == 0 || id.Serial&^topUps >= toppedUpSerial: // a reserved slot, whose ID stays in use across rounds
+	case id.Writer == 0 || id.Serial&^topUps >= toppedUpSerial: // a reserved slot, whose ID stays in use across periods
 		return neverFolded
-	case hasTag && ahead < openRounds:
+	case hasTag && ahead < openPeriods:
 		return folded + ahead
 	case folded == 0:
 		return 0
@@ -106,29 +106,29 @@ func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
 }
 
 // mayOpen reports whether a slot that a peer has sent without the rest of its bucket may be added to b. That requires that b can determine the slot's
-// round, and that the round has certainly not been folded, because a folded slot would count twice.
+// period, and that the period has certainly not been folded, because a folded slot would count twice.
 func (b *Bucket) mayOpen(id SlotID) bool {
-	round := id.roundOf(b.foldedRounds(), true)
-	return !b.Folds() || round > 0 || round == 0 && id.Serial&tagMask != tagged
+	period := id.periodOf(b.foldedPeriods(), true)
+	return !b.Folds() || period > 0 || period == 0 && id.Serial&tagMask != tagged
 }
 
 func (id SlotID) hash() int64 { return int64(Mix(uint64(id.Writer), uint64(id.Serial))) & maxMilli }
 
 // hasWitness reports whether the slot recorded in foldWitness is in the bucket again. If so, a node of an older release has merged the already folded
-// slots of round 0 back in.
+// slots of period 0 back in.
 func (b *Bucket) hasWitness() bool {
 	witness, ok := b.Slot(foldWitness)
 	return ok && slices.ContainsFunc(b.slots, func(s Slot) bool { return s.hash() == witness.P })
 }
 
-// fold performs the next compaction step. An odd step starts a round, and an even step folds the earlier rounds.
+// fold performs the next compaction step. An odd step starts a period, and an even step folds the earlier periods.
 func (b *Bucket) fold() {
 	if !b.IsCompacted() {
 		b.noteAncestors(b)
 	}
 	step := b.foldStep() + 1
-	oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.roundOf(0, false) == 0 })
-	if step == 2 && oldest >= 0 { // this step folds round 0
+	oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.periodOf(0, false) == 0 })
+	if step == 2 && oldest >= 0 { // this step folds period 0
 		b.addToTotal(foldWitness, b.slots[oldest].hash(), b.slots[oldest].hash())
 	}
 	*b, _ = b.atStep(step)
@@ -138,9 +138,9 @@ func (b *Bucket) fold() {
 // older release has merged back in. If nothing changes, the result shares its slots with b.
 func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
 	more := step - b.foldStep()
-	folded := b.foldedRounds()
+	folded := b.foldedPeriods()
 	relapsed := b.hasWitness()
-	goes := func(s Slot) bool { return s.roundOf(folded, relapsed) < step/2 }
+	goes := func(s Slot) bool { return s.periodOf(folded, relapsed) < step/2 }
 	if more == 0 && !slices.ContainsFunc(b.slots, goes) {
 		return *b, false
 	}
@@ -148,7 +148,7 @@ func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
 	next.addToTotal(foldSteps, more, more)
 	for _, s := range b.slots {
 		switch {
-		case !goes(s) || s.roundOf(folded, relapsed) == alreadyFolded:
+		case !goes(s) || s.periodOf(folded, relapsed) == alreadyFolded:
 		case s.rules().compaction == summedAsTopUp:
 			next.addToTotal(foldedTopUps, s.P, s.N)
 		default:

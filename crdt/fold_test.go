@@ -35,7 +35,7 @@ func (h *quotaCopy) compactFully() {
 
 func TestQuotaStaysSmallForAnyNumberOfRuns(t *testing.T) {
 	seeds.SkipSlow(t)
-	const runs = 100_000 // enough for the tags of rounds to wrap around
+	const runs = 100_000 // enough for the tags of periods to wrap around
 	h := newQuotaCopy(1)
 	var old []Bucket
 	for run := range runs {
@@ -148,7 +148,7 @@ func TestFoldKeepsChangesOfNodeThatMissedIt(t *testing.T) {
 	h.want(t, "after the partition", 8*Token, 0)
 }
 
-// A node of an older release joins all slots, including folded ones, and opens its own slot without a round tag.
+// A node of an older release joins all slots, including folded ones, and opens its own slot without a period tag.
 func TestFoldedBucketPassesThroughReleasedNode(t *testing.T) {
 	h := lastGeneration(40)
 	for range 3 {

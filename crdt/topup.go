@@ -11,7 +11,7 @@ const topUps = 1 << 31
 // TopUp adds a top-up of n to the current window, at reading r. id is the slot ID that would be passed to Take.
 func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Advance(d, r)
-	id = b.inRound(id)
+	id = b.inPeriod(id)
 	id.Serial |= topUps
 	b.Raise(id, int64(n), 0)
 	b.Touched = b.Mark

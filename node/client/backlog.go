@@ -47,15 +47,15 @@ func (b *backlog) addFor(lifetime time.Duration, attempt func() error) {
 	if b.drained == nil {
 		b.drained = make(chan struct{})
 		go func() {
-			for b.round() {
+			for b.attemptAll() {
 				time.Sleep(time.Second)
 			}
 		}()
 	}
 }
 
-// round attempts each job once, and reports whether any are left.
-func (b *backlog) round() bool {
+// attemptAll attempts each job once, and reports whether any are left.
+func (b *backlog) attemptAll() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for range len(b.jobs) {

@@ -52,8 +52,8 @@ func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 // freedInChain is like Config.FreedBy for all quotas of a chain together: it returns when expiring reservations will have refunded the missing
 // tokens.
 //
-// If k quotas have reservations, at least one of them must refund a k-th of the missing tokens by that time. So each round finds the quota that does
-// so first, and counts those tokens as refunded. The number of rounds is logarithmic in missing.
+// If k quotas have reservations, at least one of them must refund a k-th of the missing tokens by that time. So each iteration finds the quota that does
+// so first, and counts those tokens as refunded. The number of iterations is logarithmic in missing.
 func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.Time, ok bool) {
 	if n.freedBy == nil {
 		return at, false

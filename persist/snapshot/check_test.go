@@ -29,8 +29,8 @@ func (l looking) Look(ctx context.Context, keys []string) (found []persist.Entry
 	return found, nil
 }
 
-// KV fails, so only the fallback store has the snapshot. Each round must check that the fallback store still has it before reporting it as saved.
-func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
+// KV fails, so only the fallback store has the snapshot. Each save must check that the fallback store still has it before reporting it as saved.
+func TestASaveChecksWhatOnlyFallbackHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
 		y.pieces = 2
@@ -46,7 +46,7 @@ func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
 			t.Fatal(err)
 		}
 		if redis.count("put") != 1 || redis.count("look") != 1 {
-			t.Errorf("%d puts and %d looks, want one of each: the first round has nothing to check, and the second nothing to write", redis.count("put"), redis.count("look"))
+			t.Errorf("%d puts and %d looks, want one of each: the first save has nothing to check, and the second nothing to write", redis.count("put"), redis.count("look"))
 		}
 		last := h.Stats().LastSnapshot
 		redis.setFault(func(op string, _ int) fault {
@@ -69,9 +69,9 @@ func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
 		}
 		redis.failing(persist.Failed)
 		y.raise(0, "x", 100)
-		h.round(t.Context(), false)
+		h.save(t.Context(), false)
 		looks := redis.count("look")
-		h.round(t.Context(), false)
+		h.save(t.Context(), false)
 		if redis.count("look") != looks {
 			t.Error("a store that has just failed is not left alone")
 		}

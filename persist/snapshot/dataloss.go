@@ -18,7 +18,7 @@ type keyChecker interface {
 	Look(ctx context.Context, keys []string) ([]persist.Entry, error)
 }
 
-// checkStores verifies that the stores still have what they acknowledged in earlier rounds. Redis may have restarted empty, or files may have been deleted.
+// checkStores verifies that the stores still have what they acknowledged in earlier saves. Redis may have restarted empty, or files may have been deleted.
 // Stores that are not keyCheckers are left to the next reconcile. It returns true if something must be written again. It returns an error if the check was
 // not possible, in which case the snapshot must not count as saved.
 func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time, asked bool) (lost bool, unsure error) {
@@ -77,7 +77,7 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	return keys
 }
 
-// findLost reports whether a store's listing lacks values that this process has stored, and marks them to be rewritten in the next round. The parameter
+// findLost reports whether a store's listing lacks values that this process has stored, and marks them to be rewritten in the next save. The parameter
 // begin is when the listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
 func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (lost bool) {
 	there := map[[2]int]uint64{} // versions by segment and part

@@ -67,7 +67,7 @@ func checkLossIsRepaired(t *testing.T, name string) {
 	}
 }
 
-// The reconcile that notices a loss does not leave it to the next round, which may be far away.
+// The reconcile that notices a loss does not leave it to the next save, which may be far away.
 func TestALossIsMendedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 0), fullToy()
@@ -122,7 +122,7 @@ func TestWhatWentHomeIsNotMissed(t *testing.T) {
 		h := mustNew(t, cfg)
 		kv.failing(persist.Failed)
 		stop := run(t, h)
-		for i := 0; len(kv.puts()) == 0; i++ { // in the round in which primary recovers, both stores are written
+		for i := 0; len(kv.puts()) == 0; i++ { // in the save in which primary recovers, both stores are written
 			y.raise(i%toySegments, "x", i+1)
 			time.Sleep(time.Second)
 			if i == 50 {
@@ -155,7 +155,7 @@ func TestAskingDoesNotPutOffRecovery(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		kv.setFault(nil)
-		time.Sleep(28 * time.Second) // the first back-off, and a round
+		time.Sleep(28 * time.Second) // the first back-off, and a save
 		if err := contentOf(kv).lacks(y.content()); err != nil {
 			t.Error(err)
 		}

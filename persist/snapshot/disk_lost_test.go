@@ -29,7 +29,7 @@ func openDisk(t testing.TB, dir string) *diskstore.Store {
 // sealed adds the checksum with which a stored segment ends.
 func sealed(b []byte) []byte { return binary.BigEndian.AppendUint64(b, xxhash.Sum64(b)) }
 
-// Files of the disk are deleted between two rounds, and nothing changes meanwhile. The next round writes them again, whether the disk
+// Files of the disk are deleted between two saves, and nothing changes meanwhile. The next save writes them again, whether the disk
 // is the only store or one more copy.
 func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 	for name, lose := range map[string]func(dir string) error{
@@ -54,7 +54,7 @@ func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 				if err := lose(dir); err != nil {
 					t.Fatal(err)
 				}
-				if err := h.round(t.Context(), false); err != nil {
+				if err := h.save(t.Context(), false); err != nil {
 					t.Fatal(err)
 				}
 				again := newToy(toySegments)

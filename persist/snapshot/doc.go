@@ -23,7 +23,7 @@
 //   - A key is deleted only after a copy that contains its value is stored, and visible to all nodes. See isObsolete.
 //   - A write or a delete that got no answer may still be applied. So its part number is not used for two minutes.
 //
-// A store may lose data that it has acknowledged, for example if Redis restarts empty or files are deleted. Each round checks for that in the stores
+// A store may lose data that it has acknowledged, for example if Redis restarts empty or files are deleted. Each save checks for that in the stores
 // where it is cheap, and reconciles check the others.
 //
 // After the start, stores are reread until their lag guarantees that they have returned their newest values. Values of a writer that this node can

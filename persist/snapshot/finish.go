@@ -32,7 +32,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 	m.readChanges()
 	for i := range m.segments {
 		s := &m.segments[i]
-		// Treat a segment whose stored copy may hold erased data as owned, so that a failure to rewrite it is retried and reported. No later round will
+		// Treat a segment whose stored copy may hold erased data as owned, so that a failure to rewrite it is retried and reported. No later save will
 		// replace that copy.
 		s.owned = s.owned || s.mayHoldErased
 	}

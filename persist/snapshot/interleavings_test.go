@@ -129,8 +129,8 @@ func (s *stage) add(name string, writer uint64, script func(*actor)) *actor {
 	return a
 }
 
-// round takes a snapshot on a, and records what the stores acknowledged.
-func (s *stage) round(a *actor) {
+// save takes a snapshot on a, and records what the stores acknowledged.
+func (s *stage) save(a *actor) {
 	a.h.Snapshot(context.Background())
 	if !a.dead.Load() {
 		s.mu.Lock()
@@ -269,12 +269,12 @@ var scenes = []struct {
 		b := s.add("b", 7, func(b *actor) {
 			b.y.raise(0, "b", 1)
 			b.kvFails.Store(true)
-			s.round(b)
+			s.save(b)
 			b.kvFails.Store(false)
-			s.round(b)
+			s.save(b)
 			b.y.raise(0, "b", 2)
 			b.kvFails.Store(true)
-			s.round(b)
+			s.save(b)
 		})
 		b.free = func(store, op string) bool { return b.kvFails.Load() && store == "kv" && op == "put" } // a failing put changes nothing
 		a := s.adopter("a", 3)
@@ -292,18 +292,18 @@ var scenes = []struct {
 		s.add("a", 7, func(a *actor) {
 			a.y.raise(0, "a", 1)
 			a.kvFails.Store(true)
-			s.round(a)
+			s.save(a)
 			a.kvFails.Store(false)
-			s.round(a)
+			s.save(a)
 			s.reconcile(a)
 			a.y.raise(0, "a", 2)
 			a.kvFails.Store(true)
-			s.round(a)
+			s.save(a)
 			s.reconcile(a)
 			time.Sleep(70 * time.Second)
 			s.reconcile(a)
 			a.kvFails.Store(false)
-			s.round(a)
+			s.save(a)
 			time.Sleep(70 * time.Second)
 			s.reconcile(a)
 		})
@@ -323,7 +323,7 @@ var scenes = []struct {
 			c.free = func(string, string) bool { return true }
 			time.Sleep(rereadFor)
 			c.h.acquire(context.Background())
-			c.h.nextRound = time.Now().Add(never) // reread as Run would, but without any rounds
+			c.h.nextSave = time.Now().Add(never) // reread as Run would, but without any saves
 			c.h.reread(context.Background())
 			c.h.release()
 			s.judge("restored beside: ", c.y.content(), want)
@@ -373,7 +373,7 @@ func (s *stage) adopter(name string, times int) *actor {
 	return s.add(name, 1, func(a *actor) {
 		for range times {
 			s.reconcile(a)
-			s.round(a)
+			s.save(a)
 			time.Sleep(s.nap)
 		}
 	})

@@ -22,7 +22,7 @@ const (
 
 var errTooLarge = errors.New("persist: the total size of the segments is too large")
 
-// job is the task of saving one segment in a round.
+// job is the task of storing one segment during a save.
 type job struct {
 	segment int
 	change  uint64

@@ -124,7 +124,7 @@ func TestWhatIsTakenOver(t *testing.T) {
 	}
 }
 
-// The next round writes a segment again if another writer's value was merged into the State after the segment was last stored.
+// The next save writes a segment again if another writer's value was merged into the State after the segment was last stored.
 func TestTakeOver(t *testing.T) {
 	now := time.Now()
 	joined := foreignKey{version: 5, joinedAt: 10, gone: now}

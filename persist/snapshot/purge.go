@@ -9,8 +9,8 @@ import (
 // calls are rate limited.
 const purgeAfter = 20 * time.Second
 
-// noteErasures checks whether data was erased since the last round (see Config.Erasures). Call it before readChanges, so that the changes which the round
-// saves include the erasure. Erased data can remain in two kinds of values that normal rounds do not replace. The first is this node's copies of segments
+// noteErasures checks whether data was erased since the last save (see Config.Erasures). Call it before readChanges, so that the changes which the save
+// writes include the erasure. Erased data can remain in two kinds of values that normal saves do not replace. The first is this node's copies of segments
 // that it no longer owns, which noteErasures flags for rewriting. The second is obsolete keys, which the purge method deletes.
 func (m *Manager) noteErasures() {
 	if m.cfg.Erasures == nil {
@@ -30,7 +30,7 @@ func (m *Manager) noteErasures() {
 	}
 }
 
-// purge deletes obsolete keys after the round that follows an erasure. If that must wait for a store's lag, it schedules an early reconcile instead.
+// purge deletes obsolete keys after the save that follows an erasure. If that must wait for a store's lag, it schedules an early reconcile instead.
 func (m *Manager) purge(ctx context.Context, asked bool) {
 	for r := range roles {
 		if !m.unpurged[r] {

@@ -10,8 +10,8 @@ import (
 )
 
 // reconcile takes over the values left in the stores by nodes that are gone and by earlier processes of this node, and this node's own values in the
-// fallback store. It copies nothing from store to store. It merges the values into the State, the next round writes the result under this node's keys, and
-// a later reconcile deletes the old keys. It reports whether the next round has something to write.
+// fallback store. It copies nothing from store to store. It merges the values into the State, the next save writes the result under this node's keys, and
+// a later reconcile deletes the old keys. It reports whether the next save has something to write.
 func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 	m.readChanges()
 	result := persist.ReconcileOK

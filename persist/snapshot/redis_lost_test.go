@@ -21,17 +21,17 @@ func openRedis(t *testing.T, url string, cluster bool) *redisstore.Store {
 	return r
 }
 
-// Only Redis has the data that KV did not accept. It loses that data between two rounds, while no put fails and nothing changes. The next round must
+// Only Redis has the data that KV did not accept. It loses that data between two saves, while no put fails and nothing changes. The next save must
 // notice the loss, and rewrite the data before it acknowledges anything. A restore by a new writer then finds everything.
 func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts redis-server")
 	}
 	for name, c := range map[string]redisLoss{
-		"away for a round":             {lose: killRedisForARound},
+		"away for a save":              {lose: killRedisForASave},
 		"one key evicted":              {lose: evictOneKey, asked: true},
 		"one master of three flushed":  {lose: flushRedis, cluster: true},
-		"killed, without any KV":       {lose: killRedisForARound, asked: true, alone: true},
+		"killed, without any KV":       {lose: killRedisForASave, asked: true, alone: true},
 		"one key gone, without any KV": {lose: evictOneKey, alone: true},
 	} {
 		t.Run(name, c.run)
@@ -41,7 +41,7 @@ func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 // redisLoss is a scenario in which Redis loses data that it has acknowledged.
 type redisLoss struct {
 	lose    func(t *testing.T, s *redis.Server, h *Manager)
-	asked   bool // run the next round as Snapshot does, instead of as a periodic round
+	asked   bool // run the next save as Snapshot does, instead of as a periodic save
 	cluster bool
 	alone   bool // Redis is the primary store, and there is no KV
 }
@@ -80,7 +80,7 @@ func (c redisLoss) run(t *testing.T) {
 		t.Errorf("%d values written, want %d", written, 2*toySegments)
 	}
 	c.lose(t, holder(t, servers), h)
-	err := h.round(t.Context(), c.asked)
+	err := h.save(t.Context(), c.asked)
 	// A dead connection may keep the store from being checked for a moment, so retry in that case. A loss that was noticed must be repaired at once.
 	for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "cannot be verified there") && time.Now().Before(until); {
 		time.Sleep(50 * time.Millisecond)
@@ -102,11 +102,11 @@ func (c redisLoss) run(t *testing.T) {
 	}
 }
 
-// killRedisForARound kills the server, checks that no snapshot is acknowledged while it is down, and restarts it.
-func killRedisForARound(t *testing.T, s *redis.Server, h *Manager) {
+// killRedisForASave kills the server, checks that no snapshot is acknowledged while it is down, and restarts it.
+func killRedisForASave(t *testing.T, s *redis.Server, h *Manager) {
 	s.Kill()
 	before := h.Stats().LastSnapshot
-	for _, err := range []error{h.Snapshot(t.Context()), h.round(t.Context(), false)} {
+	for _, err := range []error{h.Snapshot(t.Context()), h.save(t.Context(), false)} {
 		if err == nil || h.Stats().LastSnapshot != before {
 			t.Errorf("acknowledged while the only store that has it is gone: %v", err)
 		}

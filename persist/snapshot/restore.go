@@ -82,16 +82,16 @@ func (m *Manager) rereadAfter(t *target) time.Duration {
 }
 
 // makeWay is called repeatedly while a store is being reread, which can take minutes with KV's call budget. It lets a waiting Snapshot run, and then
-// runs a round if one is due. It does nothing for the disk, which is read quickly.
+// runs a save if one is due. It does nothing for the disk, which is read quickly.
 func (m *Manager) makeWay(ctx context.Context, r role) {
 	if r == disk || ctx.Err() != nil {
 		return
 	}
 	m.release()
 	<-m.token // reacquire the lock; this wait need not watch ctx, because a Snapshot that holds the lock ends with its own context
-	if now := time.Now(); !now.Before(m.nextRound) {
-		m.nextRound = now.Add(about(m.cfg.Every))
-		_ = m.round(ctx, false)
+	if now := time.Now(); !now.Before(m.nextSave) {
+		m.nextSave = now.Add(about(m.cfg.Every))
+		_ = m.save(ctx, false)
 	}
 }
 

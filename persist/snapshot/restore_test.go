@@ -170,7 +170,7 @@ func TestEarlierRunsLeaveTheStore(t *testing.T) {
 	}{
 		{false, 0, 12 * time.Second}, // a disk
 		{true, time.Minute, 4 * time.Minute},
-		{false, 0, 0}, // stopped before its first round
+		{false, 0, 0}, // stopped before its first save
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := newMemory("kv", c.lag)
@@ -198,8 +198,8 @@ func TestEarlierRunsLeaveTheStore(t *testing.T) {
 	}
 }
 
-// The node is stopped in its first round, while the disk writes.
-func TestAStopInTheFirstRoundLeavesNothingOld(t *testing.T) {
+// The node is stopped in its first save, while the disk writes.
+func TestAStopInTheFirstSaveLeavesNothingOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, y := newMemory("disk", 0), newToy(toySegments)
 		stored(t, disk, segment.Segment{Name: "00", Node: "a", Writer: 7, Sequence: 2}, `{"x":1}`)
@@ -210,7 +210,7 @@ func TestAStopInTheFirstRoundLeavesNothingOld(t *testing.T) {
 		y.raise(0, "x", 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		h.round(ctx, false)
+		h.save(ctx, false)
 		if err := h.Finish(t.Context()); err != nil || len(disk.values()) != 1 {
 			t.Errorf("%d values are on the disk: %v", len(disk.values()), err)
 		}
@@ -295,7 +295,7 @@ func (s slowly) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	return nil
 }
 
-// Rereading a store can take long because of its call budget. Rounds and snapshots do not wait for the reread to finish, and do not starve it.
+// Rereading a store can take long because of its call budget. Saves and snapshots do not wait for the reread to finish, and do not starve it.
 func TestReadingOnStarvesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -312,15 +312,15 @@ func TestReadingOnStarvesNobody(t *testing.T) {
 		h.Restore(ctx)
 		defer run(t, h)()
 		time.Sleep(rereadEvery)
-		rounds, asked := kv.count("put"), time.Duration(0)
+		saves, asked := kv.count("put"), time.Duration(0)
 		for i := range 70 {
 			y.raise(0, "x", i+1)
 			time.Sleep(time.Second)
 			if i < 10 {
 				continue
 			}
-			if n := kv.count("put") - rounds; i == 10 && n < 4 {
-				t.Errorf("%d rounds wrote in ten seconds", n)
+			if n := kv.count("put") - saves; i == 10 && n < 4 {
+				t.Errorf("%d saves wrote in ten seconds", n)
 			}
 			began := time.Now()
 			if err := h.Snapshot(t.Context()); err != nil {
@@ -328,8 +328,8 @@ func TestReadingOnStarvesNobody(t *testing.T) {
 			}
 			asked = max(asked, time.Since(began))
 		}
-		if n := kv.count("put") - rounds; n < 60 {
-			t.Errorf("%d rounds wrote in a minute", n)
+		if n := kv.count("put") - saves; n < 60 {
+			t.Errorf("%d saves wrote in a minute", n)
 		}
 		if asked > 2*time.Second {
 			t.Errorf("a snapshot waited %v", asked)

@@ -16,13 +16,13 @@ func (m *Manager) Run(ctx context.Context) {
 		return
 	}
 	now := time.Now()
-	m.nextRound = now.Add(jitter(m.cfg.Every))
+	m.nextSave = now.Add(jitter(m.cfg.Every))
 	m.nextReconcile = now.Add(about(min(m.cfg.ReconcileEvery, rereadFor)))
 	if m.started.IsZero() { // Restore was not called
 		m.started, m.nextReread = now, now.Add(rereadEvery)
 	}
 	for {
-		next := m.nextRound
+		next := m.nextSave
 		for _, t := range []time.Time{m.nextReconcile, m.nextReread} {
 			if t.Before(next) {
 				next = t
@@ -41,20 +41,20 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// work runs the most overdue of three tasks: a round, a reread or a reconcile. It runs only one, because a store may hang in each, and a Snapshot
+// work runs the most overdue of three tasks: a save, a reread or a reconcile. It runs only one, because a store may hang in each, and a Snapshot
 // should not have to wait for all three.
 func (m *Manager) work(ctx context.Context) {
 	switch {
-	case !m.nextRound.After(m.nextReread) && !m.nextRound.After(m.nextReconcile):
-		m.nextRound = time.Now().Add(about(m.cfg.Every))
-		_ = m.round(ctx, false) // the next round retries after a failure
+	case !m.nextSave.After(m.nextReread) && !m.nextSave.After(m.nextReconcile):
+		m.nextSave = time.Now().Add(about(m.cfg.Every))
+		_ = m.save(ctx, false) // the next save retries after a failure
 	case !m.nextReread.After(m.nextReconcile):
 		m.reread(ctx)
 	default:
 		m.nextReconcile = time.Now().Add(about(m.cfg.ReconcileEvery))
 		if m.reconcile(ctx) {
-			m.nextRound = time.Now()                                                     // to write what was taken over
-			m.reconcileBy(m.nextRound.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete the old keys
+			m.nextSave = time.Now()                                                     // to write what was taken over
+			m.reconcileBy(m.nextSave.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete the old keys
 		}
 	}
 }
@@ -67,11 +67,11 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 		return fmt.Errorf("persist: snapshot: %w", err)
 	}
 	defer m.release()
-	return m.round(ctx, true)
+	return m.save(ctx, true)
 }
 
-// round writes to each store the segments that it lacks or has lost. The parameter asked is true if a caller is waiting for the snapshot.
-func (m *Manager) round(ctx context.Context, asked bool) error {
+// save writes to each store the segments that it lacks or has lost. The parameter asked is true if a caller is waiting for the snapshot.
+func (m *Manager) save(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	saved := m.checkpoint()
 	m.noteErasures()
@@ -145,7 +145,7 @@ func (m *Manager) readChanges() {
 	}
 }
 
-// result updates the statistics after a round, whose start time is the parameter begin. It returns an error if a segment that this node owns is not stored.
+// result updates the statistics after a save, whose start time is the parameter begin. It returns an error if a segment that this node owns is not stored.
 // Otherwise it returns the parameter unsure, which is the error from checkStores.
 func (m *Manager) result(begin time.Time, unsure error) error {
 	pending := 0

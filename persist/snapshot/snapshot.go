@@ -47,7 +47,7 @@ type Config struct {
 	Disk     persist.Store // optional; this node's own store, to which it writes all segments
 
 	WallAhead      time.Duration // added to the time of segments, for tests
-	Every          time.Duration // interval between rounds; a crash of all nodes loses the changes since the last round
+	Every          time.Duration // interval between saves; a crash of all nodes loses the changes since the last save
 	ReconcileEvery time.Duration // interval between reconciles; one runs sooner after a failure
 
 	State State
@@ -59,7 +59,7 @@ type Config struct {
 	// are not read from the stores.
 	Heard func(node string, writer uint64) bool
 
-	// Checkpoint, if not nil, is called before each round reads the State. The function that it returns is called once a restart would recover
+	// Checkpoint, if not nil, is called before each save reads the State. The function that it returns is called once a restart would recover
 	// everything that the State held at that time. That means all segments in Disk or, without a Disk, the segments that this node owns in the other
 	// stores.
 	Checkpoint func() (saved func())
@@ -88,12 +88,12 @@ type Manager struct {
 	targets      [roles]*target
 	started      time.Time
 	olderDeleted bool         // deleteOlder has already run
-	erasures     uint64       // result of Config.Erasures in the last round
+	erasures     uint64       // result of Config.Erasures in the last save
 	unpurged     [roles]bool  // stores that purge has to visit
-	packErr      error        // encoding error of the last round
+	packErr      error        // encoding error of the last save
 	finishing    *[roles]bool // the stores that have failed in this pass of Finish; nil: Finish is not running
 
-	nextRound, nextReconcile, nextReread time.Time
+	nextSave, nextReconcile, nextReread time.Time
 
 	stateMu  sync.Mutex // guards State, target.foreign and segmentState.found, as stores are read concurrently
 	loggedAt time.Time  // when the progress of a restore was last logged

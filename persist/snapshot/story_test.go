@@ -20,7 +20,7 @@ func TestNothingChangedWritesNothing(t *testing.T) {
 		defer run(t, h)()
 		time.Sleep(12 * time.Second)
 		if len(kv.puts()) != 1 || len(kv.puts()[0]) != toySegments || len(disk.puts()) != 1 {
-			t.Fatalf("first round: kv %v, disk %v", kv.puts(), disk.puts())
+			t.Fatalf("first save: kv %v, disk %v", kv.puts(), disk.puts())
 		}
 		time.Sleep(time.Hour)
 		if len(kv.puts()) != 1 || len(disk.puts()) != 1 || redis.count("put") != 0 {
@@ -346,9 +346,9 @@ func TestASnapshotWaitsForOneThingOnly(t *testing.T) {
 	})
 }
 
-// Manager.Run alternates between saving changes (a round) and scanning the stores for values that other processes left behind (a reconcile). Here a
+// Manager.Run alternates between saving changes and scanning the stores for values that other processes left behind (a reconcile). Here a
 // reconcile is due every second but takes 3 s, so one is always overdue. Changes must still be saved.
-func TestRoundsAreNotStarved(t *testing.T) {
+func TestSavesAreNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
 		cfg := toyConfig(y, kv, redis, nil)
@@ -365,7 +365,7 @@ func TestRoundsAreNotStarved(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if n := kv.count("put"); n < 10 {
-			t.Errorf("%d rounds wrote in a minute", n)
+			t.Errorf("%d saves wrote in a minute", n)
 		}
 	})
 }

@@ -38,7 +38,7 @@ func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 }
 
 // tryPrimary probes a failed primary with one segment, and sends the others if that succeeds. Primary counts as recovered only if the second Put
-// succeeds too. It may have failed because of the load, and would otherwise get the full load again in every round.
+// succeeds too. It may have failed because of the load, and would otherwise get the full load again in every save.
 func (m *Manager) tryPrimary(ctx context.Context, jobs []*job) {
 	for i, j := range jobs {
 		if !j.wanted[primary] || len(j.parts) == 0 {

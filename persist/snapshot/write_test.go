@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// The primary store fails under load: it accepts one segment, but not all of them. It must keep counting as failed, so each round probes it with a single
+// The primary store fails under load: it accepts one segment, but not all of them. It must keep counting as failed, so each save probes it with a single
 // segment.
 func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -33,26 +33,26 @@ func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 			}
 			return fault{}
 		})
-		round := func(works bool, want ...int) {
+		save := func(works bool, want ...int) {
 			t.Helper()
 			sizes = nil
 			if !works {
 				y.raise(0, "x", y.get(0, "x")+1)
 			}
 			time.Sleep(2 * time.Minute) // longer than any backoff
-			if err := h.round(t.Context(), false); err != nil {
+			if err := h.save(t.Context(), false); err != nil {
 				t.Fatal(err)
 			}
 			if len(sizes) != len(want) || sizes[0] != want[0] || sizes[len(sizes)-1] != want[len(want)-1] || (h.targets[primary].lastErr == nil) != works {
 				t.Errorf("puts of %v segments, want %v; it works: %v", sizes, want, !works)
 			}
 		}
-		round(false, toySegments)
-		round(false, 1)
+		save(false, toySegments)
+		save(false, 1)
 		most = 1
-		round(false, 1, toySegments-1)
+		save(false, 1, toySegments-1)
 		most = toySegments
-		round(true, 1, toySegments-2)
+		save(true, 1, toySegments-2)
 		if err := contentOf(kv).lacks(y.content()); err != nil {
 			t.Error(err)
 		}
@@ -114,7 +114,7 @@ func TestACallThatWasBrokenOffSaysNothingOfTheStore(t *testing.T) {
 			kv.setFault(hangs)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			h.round(ctx, false)
+			h.save(ctx, false)
 			if after := h.targets[primary].lastErr; !errors.Is(after, before) || kv.count("put") != 1 {
 				t.Errorf("%d puts; before it was %v, and then %v", kv.count("put"), before, after)
 			}

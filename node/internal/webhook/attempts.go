@@ -17,7 +17,7 @@ var (
 	backoff    = [...]time.Duration{15 * time.Second, 2 * time.Minute, 10 * time.Minute}
 )
 
-// priority orders the events of a round. The lowest value is sent first.
+// priority orders the events of a pass. The lowest value is sent first.
 type priority int
 
 const (

@@ -3,7 +3,7 @@
 // Events are derived from state. A node compares the usage in each bucket with the bucket's replicated markers (crdt.Marker), and raises a marker
 // after a 2xx response. So allowed takes do no work for webhooks, and there is no outbox that a crash could lose. Delivery is at least once.
 //
-//	sender.go     the loop of rounds
+//	sender.go     the main loop
 //	pass.go       sending a batch, and raising markers
 //	attempts.go   when an event is retried
 //	throttle.go   how fast requests start
@@ -33,7 +33,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// pause is the interval between rounds. The time that a round spends sending is subtracted from it.
+// pause is the interval between passes. The time that a pass spends sending is subtracted from it.
 const pause = 5 * time.Second
 
 // Config is what a Sender needs from its node.
@@ -102,7 +102,7 @@ func (s *Sender) isActive() bool {
 	return s.receiver.Load() != nil && s.cfg.Limiter.CaughtUp() && s.cfg.Limiter.KnowsTime()
 }
 
-// Run sends events in rounds until ctx ends. Each request has a goroutine, which may outlive its round.
+// Run sends events in passes until ctx ends. Each request has a goroutine, which may outlive its pass.
 func (s *Sender) Run(ctx context.Context) {
 	defer s.client.CloseIdleConnections()
 	defer s.inFlight.Wait()
@@ -119,10 +119,10 @@ func (s *Sender) Run(ctx context.Context) {
 			to, pace = receiver, newThrottle(float64(cmp.Or(receiver.MaxRate, config.DefaultWebhookRate)))
 			s.attempts.retain(nil)
 		}
-		r := &round{Sender: s, to: to, pace: pace}
-		spent = r.run(ctx)
+		p := &pass{Sender: s, to: to, pace: pace}
+		spent = p.run(ctx)
 		if ctx.Err() == nil {
-			s.report(r.left.Load())
+			s.report(p.left.Load())
 		}
 	}
 }

@@ -13,21 +13,21 @@ const (
 	maxLine    = 1 << 20 // bytes, with the line ending
 	maxBacklog = 1 << 20 // bytes; the last line may exceed it
 
-	slowRound = time.Second // how long a round may take before the node counts as slow
+	slowPass = time.Second // how long a pass may take before the node counts as slow
 )
 
-// backlog holds the lines that the next round takes. When it is full, the reader waits for that round, so that a fast input loses nothing. But it
-// drops lines once a round is slow, until one is fast again, so that a slow node does not hold up the log's writer.
+// backlog holds the lines that the next pass takes. When it is full, the reader waits for that pass, so that a fast input loses nothing. But it
+// drops lines once a pass is slow, until one is fast again, so that a slow node does not hold up the log's writer.
 type backlog struct {
-	full  chan struct{} // asks for an early round
+	full  chan struct{} // asks for an early pass
 	taken chan struct{} // wakes the reader
-	spare []byte        // the lines of the current round, whose memory is reused
+	spare []byte        // the lines of the current pass, whose memory is reused
 
 	mu      sync.Mutex // guards the following fields
 	lines   []byte
 	lost    lost
-	began   time.Time // when the current round began; zero between rounds
-	wasSlow bool      // the previous round
+	began   time.Time // when the current pass began; zero between passes
+	wasSlow bool      // the previous pass
 }
 
 // lost counts the lines that the backlog did not accept.
@@ -93,7 +93,7 @@ func (b *backlog) offer(line []byte) (wait time.Duration) {
 		}
 		return 0
 	}
-	wait = slowRound
+	wait = slowPass
 	if !b.began.IsZero() {
 		wait -= time.Since(b.began)
 	}
@@ -104,7 +104,7 @@ func (b *backlog) offer(line []byte) (wait time.Duration) {
 	return wait
 }
 
-// take begins a round. The lines are valid until the next call.
+// take begins a pass. The lines are valid until the next call.
 func (b *backlog) take() ([]byte, lost) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -115,11 +115,11 @@ func (b *backlog) take() ([]byte, lost) {
 	return b.spare, l
 }
 
-// done ends a round.
+// done ends a pass.
 func (b *backlog) done() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.wasSlow, b.began = time.Since(b.began) >= slowRound, time.Time{}
+	b.wasSlow, b.began = time.Since(b.began) >= slowPass, time.Time{}
 }
 
 // signal never blocks.

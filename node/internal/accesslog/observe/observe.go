@@ -4,8 +4,8 @@
 //	                                   ▲                                          │
 //	                                   └────── the limits, and what they read ◀───┘
 //
-//	observe.go    the rounds, in which lines are parsed and sent
-//	backlog.go    the lines between two rounds, and when they are dropped
+//	observe.go    the passes, in which lines are parsed and sent
+//	backlog.go    the lines between two passes, and when they are dropped
 //	selection.go  which lines and attributes the limits need
 //	describe.go   the encoding of a request
 //	warnings.go   the rate limit of warnings
@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	roundEvery   = 100 * time.Millisecond
+	passEvery    = 100 * time.Millisecond
 	refreshEvery = 2 * time.Second // without reports, an empty batch asks for the limits
 	maxSkew      = time.Minute     // between the time of a line and now
 
@@ -78,17 +78,17 @@ func Run(ctx context.Context, o Options) error {
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- ob.backlog.fill(reading, o.Log) }()
-	tick := time.NewTicker(roundEvery)
+	tick := time.NewTicker(passEvery)
 	defer tick.Stop()
 	for {
-		if err := ob.round(); err != nil {
+		if err := ob.pass(); err != nil {
 			return err
 		}
 		select {
 		case <-tick.C:
 		case <-ob.backlog.full:
 		case <-ctx.Done():
-			return ob.round()
+			return ob.pass()
 		case err := <-ended:
 			return ob.finish(err)
 		}
@@ -97,7 +97,7 @@ func Run(ctx context.Context, o Options) error {
 
 // finish sends the last lines of a log that has ended, with or without an error.
 func (o *observer) finish(readErr error) error {
-	err := o.round()
+	err := o.pass()
 	switch {
 	case err != nil:
 		return err
@@ -109,8 +109,8 @@ func (o *observer) finish(readErr error) error {
 	return nil
 }
 
-// round reports the lines in the backlog. It returns only fatal errors.
-func (o *observer) round() (err error) {
+// pass reports the lines in the backlog. It returns only fatal errors.
+func (o *observer) pass() (err error) {
 	lines, lost := o.backlog.take()
 	defer o.backlog.done()
 	o.warnings.add("dropped lines because the node is slow", "", lost.dropped)

@@ -195,7 +195,7 @@ func TestSlowNodeDoesNotHoldUpThePipe(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			stop()
-			if blocked > slowRound+delay || !strings.Contains(strings.Join(f.warnings, "\n"), "node is slow") {
+			if blocked > slowPass+delay || !strings.Contains(strings.Join(f.warnings, "\n"), "node is slow") {
 				t.Errorf("delay %v: blocked for %v, with the warnings %q", delay, blocked, f.warnings)
 			}
 		})

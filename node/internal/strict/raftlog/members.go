@@ -21,7 +21,7 @@ const (
 type peer struct {
 	id                uint64
 	heard             int // the tick at which the message arrived
-	round             int // the value of membership.round at that time
+	rollCall          int // the value of membership.rollCall at that time
 	leaving, impaired bool
 }
 
@@ -34,9 +34,9 @@ type membership struct {
 	helloDue bool
 	keptIn   uint64 // the term whose leader has told this replica that it remains a voter when it stops
 
-	// A new round begins with each new leader and each request to leave. Only peers that have sent a message in the current round count as
+	// A new roll call begins with each new leader and each request to leave. Only peers that have sent a message in the current roll call count as
 	// live, so that a voter is not allowed to leave on the assumption that a peer that has just died is still there.
-	round, roundBegan int
+	rollCall, rollCallBegan int
 
 	due          bool      // the leader has to call nextChange again
 	unsettled    bool      // a replica is joining or leaving, so any message may allow the next change
@@ -44,28 +44,28 @@ type membership struct {
 	handoverEnds int       // the tick at which the leadership handover times out; 0 if there is none
 }
 
-func (s *session) beginRound() {
+func (s *session) beginRollCall() {
 	m := &s.membership
-	m.round++
-	m.roundBegan, m.due = s.ticks, true
+	m.rollCall++
+	m.rollCallBegan, m.due = s.ticks, true
 }
 
 // resetMembership is called when the role or the leader has changed.
 func (s *session) resetMembership() {
 	s.membership.handoverEnds = 0
 	s.membership.commits = [2]uint64{s.hard.commit, s.hard.commit}
-	s.beginRound()
+	s.beginRollCall()
 }
 
 func (s *session) notePeer(from message) {
 	m := &s.membership
 	old := m.peers[from.from.Node]
 	if from.leaving && !old.leaving {
-		s.beginRound()
+		s.beginRollCall()
 	}
-	m.peers[from.from.Node] = peer{id: from.from.ID, heard: s.ticks, round: m.round, leaving: from.leaving, impaired: from.impaired}
+	m.peers[from.from.Node] = peer{id: from.from.ID, heard: s.ticks, rollCall: m.rollCall, leaving: from.leaving, impaired: from.impaired}
 	acknowledges := from.raft.GetType() == pb.MsgAppResp
-	if from.isHello() || m.unsettled && (acknowledges || old.round != m.round) {
+	if from.isHello() || m.unsettled && (acknowledges || old.rollCall != m.rollCall) {
 		m.due = true
 	}
 }
@@ -119,11 +119,11 @@ func (s *session) manageMembers() {
 	}
 	if s.leaving.Load() && !m.leaving {
 		m.leaving, m.helloDue = true, true
-		s.beginRound()
+		s.beginRollCall()
 	}
 	if s.yielding.Load() && !m.yielding {
 		m.yielding = true
-		s.beginRound()
+		s.beginRollCall()
 	}
 	if m.yielding && !s.leads() {
 		s.finishLeave(false)
@@ -195,7 +195,7 @@ func (s *session) stateOf(member Member) replicaState {
 	case p.id != member.ID:
 		return replicaState{Member: member}
 	}
-	live := p.round == m.round && s.ticks-p.heard <= liveTicks
+	live := p.rollCall == m.rollCall && s.ticks-p.heard <= liveTicks
 	return replicaState{Member: member, wanted: wanted && !p.leaving, leaving: p.leaving, live: live, impaired: p.impaired}
 }
 
@@ -219,7 +219,7 @@ func (s *session) changeMembers() {
 		m.handoverEnds = s.ticks + electionTicks
 	}
 	allLeave := !slices.ContainsFunc(replicas, func(r replicaState) bool { return r.joined && r.wanted })
-	final := allLeave || s.ticks-m.roundBegan > liveTicks // if enough ticks have passed, every live member has been heard
+	final := allLeave || s.ticks-m.rollCallBegan > liveTicks // if enough ticks have passed, every live member has been heard
 	s.sendVerdicts(replicas, next == noAction && final)
 }
 
