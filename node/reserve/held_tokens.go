@@ -268,12 +268,13 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		open = k.open
 	}
 	for _, h := range open {
+		// Skip an estimate that a reset has removed, or whose bucket a config edit has set aside.
 		mayBeSetAside := h.counter != 0 || h.takenAt <= editedAt
 		if !h.apart && (h.takenAt <= resetAt || mayBeSetAside && r.isSetAside(l, h.source)) {
 			continue
 		}
-		// A reservation that took nothing from a bucket records only the second in which it was made, so compare the end of that second with the time
-		// of the config edit.
+		// An edit also sets aside holds that are not in the bucket, such as concurrency slots. Their takenAt is rounded down to the second,
+		// so one is certainly older than the edit only if takenAt plus 1000 ms is.
 		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) {
 			continue
 		}

@@ -71,8 +71,9 @@ func (r *Reservations) namesOrdinaryLimits(client string) bool {
 	isOrdinaryIn := func(set *limit.InForce) bool {
 		return !anyLeadsToStrict(set, set.Named(group), func(l *limiter.Limit) bool { return hasPart(group, l) })
 	}
+	// A reservation from before the last config edit has parts for the limits that its group had then. Those must be ordinary too.
 	made, known := id.Made()
-	mayPrecedeEdit := r.limitsBefore != nil && (!known || made <= r.limitsChanged) // then the reservation may have a strict part from the earlier limits
+	mayPrecedeEdit := r.limitsBefore != nil && (!known || made <= r.limitsChanged)
 	return isOrdinaryIn(set) && (!mayPrecedeEdit || isOrdinaryIn(r.limitsBefore))
 }
 

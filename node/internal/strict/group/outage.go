@@ -21,7 +21,7 @@ const needsEveryVoter = "the first strict limit needs every voter, and it does n
 // reason is why there is no leader.
 type reason struct {
 	text    string
-	forData bool
+	forData bool // the node waits for data that it may have missed
 }
 
 // Unavailable says why this node denies all requests to strict limits, or returns "". An ordinary election is too short to be reported.
@@ -42,32 +42,51 @@ func (g *Group) waitsForData() bool {
 // isBlocked reports whether this node has been waiting for data for longer than a request's Deadline.
 func (g *Group) isBlocked() bool { return g.waitsForData() && time.Since(g.outage.since) > Deadline }
 
-// noteOutage records why there is no leader, and logs the reason once the outage has lasted longer than an election. waitsFor describes the
-// data that this node lacks, if any.
+// noteOutage records whether this node lacks a leader, and why. waitsFor describes the data that this node lacks, if any.
 func (g *Group) noteOutage(waitsFor string) {
-	o, now := &g.outage, time.Now()
-	idle := !g.data.Limiter.HasStrict() || !g.data.Limiter.CaughtUp()
-	if idle || g.own.route.isAvailable() {
-		if o.warned != "" && !idle {
+	needsLeader := g.data.Limiter.HasStrict() && g.data.Limiter.CaughtUp()
+	switch {
+	case !needsLeader:
+		g.endOutage()
+	case g.own.route.isAvailable():
+		if g.outage.warned != "" {
 			g.cfg.Log.Info("strict limits have a leader again", "coordinator", g.Coordinator())
 		}
-		*o = outage{}
+		g.endOutage()
+	default:
+		g.continueOutage(g.explain(waitsFor))
+	}
+}
+
+func (g *Group) endOutage() {
+	g.outage = outage{}
+	g.why.Store(nil)
+}
+
+// continueOutage publishes and logs the reason for an outage once that has lasted longer than an election, unless this node is leaving.
+// A wait for data is published at once.
+func (g *Group) continueOutage(why reason) {
+	now := time.Now()
+	if g.outage.since.IsZero() {
+		g.outage.since = now
+	}
+	switch {
+	case now.Sub(g.outage.since) > Deadline && !g.leaving:
+		g.why.Store(&why)
+		g.warnOfOutage(now)
+	case why.forData:
+		g.why.Store(&why)
+	default:
 		g.why.Store(nil)
-		return
 	}
-	if o.since.IsZero() {
-		o.since = now
-	}
-	lasts := now.Sub(o.since) > Deadline && !g.leaving
-	why := g.explain(waitsFor)
-	if !lasts && !why.forData {
-		g.why.Store(nil)
-		return
-	}
-	g.why.Store(&why)
+}
+
+// warnOfOutage logs the published reason if it has changed, at most once per Deadline.
+func (g *Group) warnOfOutage(now time.Time) {
 	text := g.Unavailable()
-	if lasts && text != o.warned && now.Sub(o.warnedAt) > Deadline {
-		o.warned, o.warnedAt = text, now
+	if text != g.outage.warned && now.Sub(g.outage.warnedAt) > Deadline {
+		g.outage.warned = text
+		g.outage.warnedAt = now
 		g.cfg.Log.Warn(text)
 	}
 }

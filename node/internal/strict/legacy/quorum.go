@@ -13,11 +13,11 @@ type member struct {
 	id     uint64
 	status *status // nil: it is unreachable
 
-	older    bool // the member is known to run a release without the log; package founding waits for the other members
-	tooOld   bool
+	older    bool // it runs a release without the Raft log; false while its version is unknown
+	tooOld   bool // it is older, and cannot share strict limits with nodes that use the log
 	votes    bool
-	replaced bool
-	waived   bool
+	replaced bool // it has lost its vote while unreachable
+	waived   bool // it was replaced while no limit was strict; see Bridge.waiveReplaced
 }
 
 // isRunning reports whether gossip has recently received a message from the member.

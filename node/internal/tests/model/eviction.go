@@ -73,14 +73,20 @@ func (m *Model) chargeRest(p Part) Part {
 	return p
 }
 
-// FollowEvictions clears the buckets that the node was permitted to evict, and has evicted.
+// FollowEvictions updates the used buckets that a node was permitted to evict. With one node, the model clears those that the node no longer
+// holds. In a larger cluster, it cannot tell which are gone, so their usage becomes unknown.
 func (m *Model) FollowEvictions() {
+	isSingleNode := m.Holds != nil
 	for _, b := range m.buckets {
-		switch {
-		case b.Used+b.Margin == 0 || !m.mayBeAbsent(b):
-		case m.Holds == nil:
+		isUnused := b.Used+b.Margin == 0
+		if isUnused || !m.mayBeAbsent(b) {
+			continue
+		}
+		if !isSingleNode {
 			m.Forget(b, Eviction)
-		case !m.Holds(b) && m.Tolerates(Eviction):
+			continue
+		}
+		if !m.Holds(b) && m.Tolerates(Eviction) {
 			b.Used = 0
 			b.Margin = 0
 			b.evicted = true
