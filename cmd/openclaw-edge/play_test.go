@@ -15,6 +15,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 // Every command in a console block prints what is written below it. Each page runs by itself, in an empty directory.
@@ -32,21 +33,13 @@ func TestCommandsOfTheDocumentsWork(t *testing.T) {
 			continue
 		}
 		t.Run(strings.ReplaceAll(strings.TrimPrefix(name, manual), "/", "-"), func(t *testing.T) {
-			avoidMidnight()
+			wallclock.AvoidResets(t, text)
 			r := newReader(t, text)
 			r.play(text)
 			for _, p := range r.running {
 				p.stop(t)
 			}
 		})
-	}
-}
-
-// avoidMidnight waits for the next day if it is about to begin, so that no daily or monthly quota resets between two commands of a page.
-func avoidMidnight() {
-	const day = 24 * time.Hour
-	if left := time.Until(time.Now().Truncate(day).Add(day)); left < time.Minute {
-		time.Sleep(left + time.Second)
 	}
 }
 

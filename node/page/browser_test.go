@@ -14,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/testnet/chromium"
 	"github.com/openclaw/edge/testnet/local"
 )
@@ -23,6 +24,7 @@ const token = "a-token-of-the-operator"
 // testnet is real nodes that know the token, until the test ends.
 func testnet(t *testing.T, c local.Config) *local.Testnet {
 	t.Helper()
+	fixture.AvoidResets(t, c.Limits)
 	t.Setenv("OPENCLAW_PAGE_TOKEN", token)
 	tune := c.Tune
 	c.Endless, c.Tune = true, func(c *config.Config) {

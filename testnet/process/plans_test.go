@@ -11,7 +11,7 @@ import (
 
 const plansConfig = `version: 1
 keys: {org: {header: X-Org}}
-limits: [{name: tokens, key: org, capacity: 100, window: year}]
+limits: [{name: tokens, key: org, capacity: 100, window: lifetime}]
 plans: {pro: {tokens: 5000}, max: {tokens: 90000}}
 gossip: {lease: 1s, keys: [` + process.GossipKey + `]}
 `

@@ -34,6 +34,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 // GossipKey is for the config of nodes that listen beyond loopback: without a key they refuse to.
@@ -50,6 +51,7 @@ type Options struct {
 	Binary       string   // openclaw-edge; "": built from this module
 	Machine      Machine  // of a Network; the zero value is this one
 	Hasty        bool     // Start does not wait until it is ready
+	OwnClock     bool     // Binary sets its own date, so Start need not avoid the end of a window
 }
 
 // Addresses are HOST:PORT, the same after each start.
@@ -72,7 +74,7 @@ const (
 	stopWithin  = 30 * time.Second // a node's own deadlines, and a busy machine
 )
 
-// Start starts a node that ends with the test, and waits until it is ready.
+// Start starts a node that ends with the test, and waits until it is ready. If a quota of the config is about to reset, it waits for that first.
 func Start(t testing.TB, o Options) *Node {
 	t.Helper()
 	if testing.Short() {
@@ -84,6 +86,9 @@ func Start(t testing.TB, o Options) *Node {
 	}
 	if o.Binary == "" {
 		o.Binary = Binary(t)
+	}
+	if !o.OwnClock {
+		wallclock.AvoidResets(t, o.Config)
 	}
 	n := &Node{Options: o, t: t, client: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	if o.Machine.Addr == "" {

@@ -89,7 +89,7 @@ func TestUsageIsCountedThroughACrashAndAPartition(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
 	nodes := three(t, `version: 1
-limits: [{name: llm, capacity: 1000000000, window: year}]
+limits: [{name: llm, capacity: 1000000000, window: lifetime}]
 gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 `, network)
 	lasts := 16 * time.Second

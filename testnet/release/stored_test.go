@@ -33,6 +33,9 @@ limits:
 ratings: {limit: votes}
 `
 
+// daysStored is the age at which the first release's fixtures are opened. It is within the month of storedAt.
+const daysStored = 7
+
 var storedAt = time.Date(2026, 12, 24, 1, 26, 0, 0, time.UTC)
 
 // fixture is what the nodes of a release stored, and how to start today's nodes on it.
@@ -62,7 +65,7 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	first := fixture{release: firstRelease, limits: storedLimits}
+	first := fixture{release: firstRelease, limits: storedLimits, clock: storedAt.AddDate(0, 0, daysStored)}
 	for store := range stores {
 		if seeds.Long() || slices.Contains([]string{"killed", "cluster", "backup"}, store) { // the other stores hold the same segments
 			t.Run(fourthRelease+"/"+store, func(t *testing.T) {
@@ -141,6 +144,7 @@ func (f fixture) starter(t *testing.T, persist string) func(process.Options) *pr
 		o.Env = append(o.Env, f.env...)
 		if !f.clock.IsZero() {
 			o.Binary, o.Env = os.Args[0], append(o.Env, clockVariable+"="+ahead.String())
+			o.OwnClock = true
 		}
 		return process.Start(t, o)
 	}
@@ -278,14 +282,11 @@ func compare(t *testing.T, n *process.Node, members int) {
 // stillUsed reports whether a bucket's current usage (the last parameter) is consistent with its stored usage (the second), given the time that has passed.
 func stillUsed(bucket string, was, is float64) bool {
 	limit, key, _ := strings.Cut(bucket, "/")
-	now := time.Now().UTC()
 	switch {
-	case limit == "month" && now.Format("2006-01") != storedAt.Format("2006-01"):
-		return is == 0
 	case strings.HasPrefix(key, "open-") && is == 0:
 		return true // the estimate of a reservation that was never settled may have come back
 	case limit == "rate": // one token is refilled in 167 days
-		return is <= was+0.001 && is >= was-0.002-0.006*now.Sub(storedAt).Hours()/24
+		return is <= was+0.001 && is >= was-0.002-0.006*daysStored
 	}
 	return is == was
 }

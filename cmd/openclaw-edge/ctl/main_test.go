@@ -24,6 +24,7 @@ import (
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 func TestMain(m *testing.M) {
@@ -87,6 +88,9 @@ func startNode(t testing.TB, dir string) (n *node.Node, at config.Addresses, sto
 	c, _, err := config.Read(filepath.Join(dir, "edge.yaml"))
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, l := range c.Limits {
+		wallclock.AvoidReset(t, l.Interval().String(), l.Zone)
 	}
 	return nodetest.Start(t, nodetest.Local(c, filepath.Join(dir, "data")), node.New)
 }

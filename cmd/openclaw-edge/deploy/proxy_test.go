@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 // nginxMain stands in for a distribution's nginx.conf, which includes the shipped file.
@@ -149,6 +150,7 @@ func (w *proxiedAPI) with(oldnew ...string) {
 
 // startNode runs a node in this process, with or without legacy_headers.
 func (w *proxiedAPI) startNode(legacy bool) (address string, stop func()) {
+	wallclock.AvoidResets(w.T, w.limits)
 	w.write("edge.yaml", w.limits)
 	c, _, err := config.Read(filepath.Join(w.dir, "edge.yaml"))
 	if err != nil {

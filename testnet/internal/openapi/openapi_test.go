@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 const limits = `
@@ -179,6 +180,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 }
 
 func startNode(t *testing.T) (base string) {
+	wallclock.AvoidResets(t, limits)
 	t.Setenv("TEST_ADMIN_TOKEN", "0123456789abcdef0123456789abcdef")
 	file := filepath.Join(t.TempDir(), "edge.yaml")
 	if err := os.WriteFile(file, []byte(limits), 0o600); err != nil {

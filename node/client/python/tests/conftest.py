@@ -34,7 +34,7 @@ limits:
   - {name: sessions, key: session, capacity: 1, refill_rate: 1/h, when: {path: /cookie}}
   - {name: apikeys, key: apikey, capacity: 1, refill_rate: 1/h, when: {path: /query}}
   - {name: search, key: user, capacity: 1, refill_rate: 1/h, when: {path: {matches: "^/search$"}, query: q}}
-  - {name: monthly, key: user, capacity: 2, window: year, then: extra}
+  - {name: trial, key: user, capacity: 2, window: lifetime, then: extra}
   - {name: extra, key: user, capacity: 5, window: lifetime}
   - {name: locking, key: user, capacity: 1, refill_rate: 1/h, lockout: 1h}
 groups:

@@ -156,7 +156,7 @@ def test_count_sees_the_status_of_an_exception():
     assert [call.operation for call in limiter.calls] == ["take"]
 
 
-@pytest.mark.parametrize(("limit", "keyed"), [("many", False), ("monthly", True)])
+@pytest.mark.parametrize(("limit", "keyed"), [("many", False), ("trial", True)])
 def test_refund_counts_once_and_only_a_chain_needs_a_key(node, options, key, limit, keyed):
     client, environ = Client(node, **options), {"REQUEST_METHOD": "GET", "HTTP_X_USER_ID": key}
     first, second = (client.decide_request(limit, environ, key="config", cost=3) for _ in range(2))

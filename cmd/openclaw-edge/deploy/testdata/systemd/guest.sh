@@ -20,7 +20,7 @@ eventually() {
 
 # configure FILE FIELD writes a config that needs the environment file. It is valid if FIELD is capacity.
 configure() {
-	echo "{api: {token_env: SECRET}, limits: [{name: quota, key: {header: Org}, $2: 100, window: year}]}" >"$etc/$1"
+	echo "{api: {token_env: SECRET}, limits: [{name: quota, key: {header: Org}, $2: 100, window: lifetime}]}" >"$etc/$1"
 	chmod 640 "$etc/$1"
 }
 
