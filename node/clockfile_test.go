@@ -16,9 +16,10 @@ func TestTheClockOnDiskIsDatedByTheNodesTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	began := time.Now()
 	n.writeClock(datafile.Write)
 	k, ok := n.readClock()
-	if ahead := time.Until(time.UnixMilli(k.SavedMS)); !ok || ahead < 59*time.Minute || ahead > 61*time.Minute {
-		t.Errorf("dated %v ahead of the machine's clock, want an hour", ahead)
+	if saved := time.UnixMilli(k.SavedMS); !ok || saved.Sub(began) < 59*time.Minute || time.Until(saved) > 61*time.Minute {
+		t.Errorf("dated %v ahead of the machine's clock, want an hour", time.Until(saved))
 	}
 }

@@ -12,13 +12,14 @@ import (
 
 func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	n := take100(t)
+	began := time.Now()
 	a := n.Call(t, "POST", "/v1/reserve/per-user/alice%2F1?cost=80&ttl=90s", "")
 	shape := regexp.MustCompile(`^{"id":"([\w-]{32})","expires_at":"([\dT:-]+Z)","allowed":true,"limit":"per-user","key":"alice/1","cost":80,"remaining":20,"capacity":100,"refill_rate":[0-9.]+,"retry_after_ms":0,"backup":false}` + "\n$")
 	found := shape.FindStringSubmatch(a.Text)
 	if a.StatusCode != 200 || found == nil || !strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=20;w=`) || a.Header.Get("Content-Type") != "application/json" {
 		t.Fatalf("%s %v %s", a.Status, a.Header, a.Text)
 	}
-	if at, err := time.Parse(time.RFC3339, found[2]); err != nil || time.Until(at) < 60*time.Second || time.Until(at) > 91*time.Second {
+	if at, err := time.Parse(time.RFC3339, found[2]); err != nil || at.Sub(began) < 89*time.Second || time.Until(at) > 91*time.Second {
 		t.Errorf("expires at %s", found[2])
 	}
 	unknown, ended := idOfAnother(t, n.Config, 0), idOfAnother(t, n.Config, -10*time.Minute)

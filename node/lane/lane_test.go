@@ -124,8 +124,8 @@ var streams = append([]string{
 
 // net/http is the reference: the same bytes must get the same response with and without the fast path.
 func TestTheLaneAnswersAsNetHTTP(t *testing.T) {
-	judge, _, _ := served(t, false, time.Second)
-	lane, _, _ := served(t, true, time.Second)
+	judge, _, _ := served(t, false, time.Minute)
+	lane, _, _ := served(t, true, time.Minute)
 	for _, stream := range streams {
 		if got, want := said(t, lane, stream), said(t, judge, stream); got != want {
 			t.Errorf("%.200q\ngets\n%s\nwant\n%s", stream, got, want)
@@ -137,8 +137,8 @@ func FuzzLane(f *testing.F) {
 	for _, stream := range streams {
 		f.Add(stream)
 	}
-	judge, _, _ := served(f, false, time.Second)
-	lane, _, _ := served(f, true, time.Second)
+	judge, _, _ := served(f, false, time.Minute)
+	lane, _, _ := served(f, true, time.Minute)
 	f.Fuzz(func(t *testing.T, stream string) {
 		if got, want := said(t, lane, stream), said(t, judge, stream); got != want {
 			t.Errorf("%q\ngets\n%s\nwant\n%s", stream, got, want)
@@ -148,7 +148,7 @@ func FuzzLane(f *testing.F) {
 
 // Plain requests stay on the fast path. The first unsupported request moves its connection to net/http.
 func TestWhoLeavesTheLane(t *testing.T) {
-	address, in, _ := served(t, true, time.Second)
+	address, in, _ := served(t, true, time.Minute)
 	for _, stream := range append([]string{take + check + take}, staying...) {
 		said(t, address, stream)
 		if in.Swap(0) != 0 {

@@ -32,7 +32,7 @@ func TestAnOldOfferIsNotTakenUpAgain(t *testing.T) {
 	go n.Run(t.Context())
 	await := func(version uint64) {
 		t.Helper()
-		for range 200 {
+		for range 6000 { // 30 s
 			if _, now := n.Limits(); now == version {
 				return
 			}

@@ -66,6 +66,17 @@ func status(t *testing.T, method, url string) int {
 	return resp.StatusCode
 }
 
+// recordRefreshes notes the delay of each timer that the page sets for its next refresh, and what the page says at that moment. It leaves out a
+// refresh whose requests timed out.
+const recordRefreshes = `{
+	self.refreshes = [];
+	const original = setTimeout, textOf = (id) => document.getElementById(id).textContent;
+	self.setTimeout = (f, ms) => {
+		if (!textOf("status").includes("not responding")) refreshes.push({ ms, says: textOf("wrong") });
+		return original(f, ms);
+	};
+}`
+
 // Somebody who is woken at night opens the page of a region that is cut off.
 func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b := chromium.Open(t)
@@ -99,29 +110,15 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Do(chromedp.Focus("#pause"), chromedp.KeyEvent(kb.Enter), chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter)) // Cancel comes first
 	b.Until("it goes on", `!`+chromium.Says("#wrong", "Refill is paused on this node"))
 
-	apart := func(do func(from, to []string) error, ready int) {
-		if err := errors.Join(do([]string{"eu-1"}, []string{"us-1", "ap-1"}), do([]string{"us-1", "ap-1"}, []string{"eu-1"})); err != nil {
-			t.Fatal(err)
-		}
-		for status(t, "GET", node+"readyz") != ready {
-			time.Sleep(10 * time.Millisecond)
-		}
+	if err := errors.Join(w.Cut([]string{"eu-1"}, []string{"us-1", "ap-1"}), w.Cut([]string{"us-1", "ap-1"}, []string{"eu-1"})); err != nil {
+		t.Fatal(err)
 	}
-	for try := 1; ; try++ {
-		apart(w.Cut, http.StatusServiceUnavailable)
-		began := time.Now()
-		b.Until("it tells of the partition", chromium.Says("#wrong", "No majority: 2 of 3 votes are missing (ap-1, us-1)"))
-		took := time.Since(began)
-		t.Logf("the page tells of the partition %v after /readyz", took)
-		if took <= 2*time.Second {
-			break
-		}
-		if try == 3 { // the machine may be busy, but not each time
-			t.Fatal("want 2 s at most")
-		}
-		apart(w.Heal, http.StatusOK)
-		b.Until("it tells of its end", "!"+chromium.Says("#wrong", "No majority"))
+	for status(t, "GET", node+"readyz") != http.StatusServiceUnavailable {
+		time.Sleep(10 * time.Millisecond)
 	}
+	b.Do(chromedp.Evaluate[chromedp.Void](recordRefreshes))
+	b.Until("it refreshes every second, and tells of the partition after two refreshes",
+		`refreshes.every(({ ms }) => ms <= 1000) && refreshes[2].says.includes("No majority: 2 of 3 votes are missing (ap-1, us-1)")`)
 	time.Sleep(4 * time.Second)
 	b.Do(chromedp.Evaluate[chromedp.Void](`sessionStorage.clear()`), chromedp.Navigate(node))
 	b.Until("who opens it later does not see since when", chromium.Says("#wrong", "or earlier"))

@@ -480,13 +480,21 @@ func TestAClockThatIsSetForwardHoldsNobodyUp(t *testing.T) {
 	mustReserve(t, n, "alice", 1, time.Minute)
 	now = time.Unix(1_000_000_000, 0)
 	mustReserve(t, n, "bob", 1, time.Minute)
-	began := time.Now()
 	n.Reservations.Tick()
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("one tick took %v", took)
-	}
 	n.Reservations.Tick()
 	if held := n.held.Load(); held != 1 {
 		t.Errorf("%d reservations are held, 1 has not ended", held)
+	}
+
+	now = time.Unix(1<<50, 0) // a tick that visits every second on the way would take months
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		n.Reservations.Tick()
+	}()
+	select {
+	case <-done:
+	case <-time.After(time.Minute):
+		t.Fatal("the tick does not end")
 	}
 }

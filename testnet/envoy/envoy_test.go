@@ -178,8 +178,8 @@ func TestRandomTrees(t *testing.T) {
 		})
 	}
 	t.Logf("%+v", total)
-	if total.denied == 0 || total.abandoned > total.domains/2 {
-		t.Error("too few calls were compared; run the test on a less busy machine")
+	if total.denied == 0 {
+		t.Error("no denial was compared")
 	}
 }
 

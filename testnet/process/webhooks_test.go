@@ -112,8 +112,8 @@ func (r *webhookReceiver) count(prefix string) (keys, events int, last time.Time
 }
 
 // await waits until want keys with a prefix have an event.
-func (r *webhookReceiver) await(n *process.Node, within time.Duration, prefix string, want int) {
-	n.Eventually(within, fmt.Sprint("delivers ", want, " events for ", prefix), func() bool {
+func (r *webhookReceiver) await(n *process.Node, prefix string, want int) {
+	n.Eventually(soon, fmt.Sprint("delivers ", want, " events for ", prefix), func() bool {
 		keys, _, _ := r.count(prefix)
 		return keys == want
 	})
@@ -138,7 +138,7 @@ func TestAReloadEnablesTheWebhookThatWasTested(t *testing.T) {
 		t.Fatal(err)
 	}
 	test(true, "accepted the test event")
-	r.await(n, soon, "acme", 1)
+	r.await(n, "acme", 1)
 	r.status.Store(http.StatusUnauthorized)
 	test(false, "status 401")
 	if log := n.Logs(); strings.Contains(log, "restart to apply") || strings.Contains(log, webhookSecret[6:]) {
@@ -177,7 +177,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 
 	began := time.Now()
 	cross("calm", 0, customers, nodes[0], nodes[1])
-	r.await(nodes[0], 30*time.Second-time.Since(began), "calm", customers)
+	r.await(nodes[0], "calm", customers)
 	time.Sleep(15 * time.Second)
 	_, events, last := r.count("calm")
 	t.Logf("without faults: %d events, the last %v after the first charge", events, last.Sub(began))
@@ -206,7 +206,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 	recovery = time.Now()
 	time.Sleep(25 * time.Second) // let both sides of the partition deliver their events
 	network.Heal()
-	r.await(nodes[0], time.Minute-time.Since(recovery), "fault", customers)
+	r.await(nodes[0], "fault", customers)
 	time.Sleep(10 * time.Second)
 	_, events, last = r.count("fault")
 	_, calm, _ := r.count("calm")

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/testnet/process"
@@ -15,6 +16,7 @@ import (
 // balancer spreads requests over nodes.
 type balancer struct {
 	nodes []*process.Node
+	hot   atomic.Int64 // allowed takes from a key that all callers share, and whose limit they exceed
 
 	mu  sync.RWMutex // guards the field out; each request holds a read lock, so taking a node out of service waits for its requests
 	out int          // the node that gets no requests; -1: none
@@ -47,7 +49,6 @@ type caller struct {
 
 	used     map[string]float64 // by key of the limit "wide"
 	votes    map[string][2]int  // up and down, by subject
-	hot      int                // allowed takes from a key that all callers share, and whose limit they exceed
 	open     []reservation
 	failures []string
 }
@@ -68,7 +69,7 @@ func (c *caller) run(ctx context.Context) {
 			c.used[key]++
 		}
 		if status, body, err := c.ask(c.number, "POST /v1/take/hot/all"); status == http.StatusOK {
-			c.hot++
+			c.hot.Add(1)
 		} else if status != http.StatusTooManyRequests {
 			c.fail("a take of the hot key", status, body, err)
 		}

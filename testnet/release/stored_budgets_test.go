@@ -113,7 +113,7 @@ func (want *storedBudgets) check(t *testing.T, f fixture, store string) []*proce
 		used float64
 	}{"open": {stored.Open, 1000}, "renewed": {stored.Renewed, 1230}} {
 		expect(t, n, fmt.Sprintf("POST /v1/settle/%s?tokens=1000&usd_micros=1", r.id), http.StatusOK)
-		n.Eventually(10*time.Second, "applies the settlement of "+org, func() bool {
+		n.Eventually(patience, "applies the settlement of "+org, func() bool {
 			return n.Tokens("tokens", org) == 100000-r.used && n.Tokens("gpu", org) == 4
 		})
 	}

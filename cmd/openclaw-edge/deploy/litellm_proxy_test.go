@@ -182,11 +182,12 @@ func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stre
 	return reply{resp.StatusCode, resp.Header, text}
 }
 
-// expect waits until a bucket, given as LIMIT/KEY, has want tokens of settled usage and nothing reserved.
-func (l *liteLLM) expect(t *testing.T, bucket string, want int, within time.Duration) {
+// expect waits until a bucket, given as LIMIT/KEY, has want tokens of settled usage and nothing reserved. It gives up before a
+// reservation would expire by itself.
+func (l *liteLLM) expect(t *testing.T, bucket string, want int) {
 	t.Helper()
 	var b api.Bucket
-	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		b = api.Bucket{}
 		if l.node.Get("/v1/buckets/"+bucket, &b) && int(b.Used) == want && b.Reserved == 0 {
 			return
@@ -218,7 +219,7 @@ func (l *liteLLM) billsTheProvidersTokens(t *testing.T) {
 	l.call(t, chatRoute, "no-usage", "vllm", true, `"stream_options": {"include_usage": false}`)
 	time.Sleep(7 * time.Second) // wait for late usage reports, which must not change a correct count
 	for _, org := range append(orgs, "no-usage") {
-		l.expect(t, "tokens/"+org, l.provider.used(org), time.Second)
+		l.expect(t, "tokens/"+org, l.provider.used(org))
 	}
 }
 
@@ -248,7 +249,7 @@ func (l *liteLLM) billsPrices(t *testing.T) {
 	}
 	time.Sleep(2 * time.Second)
 	for org, price := range want {
-		l.expect(t, "money?user=ann&org="+org, price, time.Second)
+		l.expect(t, "money?user=ann&org="+org, price)
 	}
 }
 
@@ -313,8 +314,8 @@ func (l *liteLLM) freesSlotsAfterAPause(t *testing.T) {
 	l.fourCalls(t, "paused")
 	l.node.Resume()
 	time.Sleep(5 * time.Second)
-	l.expect(t, "gpu/vllm", 0, time.Second)
-	l.expect(t, "tokens/paused", 4*500, patience)
+	l.expect(t, "gpu/vllm", 0)
+	l.expect(t, "tokens/paused", 4*500)
 }
 
 // freesSlotsAfterACrash checks that finished calls hold no concurrency slots after a restart. The node saves a snapshot while the calls run, and
@@ -326,6 +327,6 @@ func (l *liteLLM) freesSlotsAfterACrash(t *testing.T) {
 	l.node.Kill()
 	l.node.Restart()
 	time.Sleep(5 * time.Second)
-	l.expect(t, "gpu/vllm", 0, time.Second)
-	l.expect(t, "tokens/killed", 4*500, patience)
+	l.expect(t, "gpu/vllm", 0)
+	l.expect(t, "tokens/killed", 4*500)
 }

@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/openclaw/edge/node/config"
 )
@@ -357,6 +356,9 @@ func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
 // fail open, and returns an error.
 func (w *proxiedAPI) failsOpen() {
 	w.Helper()
+	w.stop()
+	w.write(w.config, strings.NewReplacer("250ms", "1h", "500ms", "1h").Replace(w.read())) // a proxy that waits for its timeout now hangs
+	w.start()
 	w.stopNode()
 	if w.program == "traefik" {
 		if r := w.call(from("127.0.0.2"), "GET", "/", "", "Authorization", login("mallory", "secret")); r.status != 500 {
@@ -364,17 +366,11 @@ func (w *proxiedAPI) failsOpen() {
 		}
 		return
 	}
-	fastest := patience // use the fastest of five requests, because the machine may be busy
 	for range 5 {
-		began := time.Now()
 		r := w.call(from("127.0.0.2"), "POST", "/public/x?y", "body", "Authorization", login("mallory", "secret"), "X-User-ID", "alice")
 		if r.status != 200 || r.body != "POST /public/x?y body" || r.header.Get("X-Seen-User") != "mallory" {
 			w.Errorf("without a node: %+v", r)
 		}
-		fastest = min(fastest, time.Since(began))
-	}
-	if fastest > 2*time.Second {
-		w.Errorf("without a node: after %v", fastest)
 	}
 	if w.program == "caddy" { // Caddy keeps the first status if its error handler fails too
 		w.turnsAwayWhoIsNotLoggedIn(502)

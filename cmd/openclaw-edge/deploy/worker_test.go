@@ -10,10 +10,13 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -324,16 +327,25 @@ func (w *worker) html(t *testing.T) {
 	}
 	time.Sleep(2 * time.Second)
 	before := w.pages.Load()
+	began = time.Now()
 	w.post(t, map[string]any{"config": config, "takes": map[string]int{"count": 100}}) // 100 concurrent takes
-	if n := w.pages.Load() - before; n != 1 {
-		t.Errorf("the page was asked for %d times by 100 requests at once, want 1", n)
+	if n, most := w.pages.Load()-before, 1+int64(time.Since(began)/(2*time.Second)); n < 1 || n > most {
+		t.Errorf("the page was asked for %d times by 100 requests at once, want 1 to %d", n, most)
 	}
 }
 
 // hangs checks that only the first request waits for a node that hangs, and that the node is used again once it has recovered.
 func (w *worker) hangs(t *testing.T) {
 	const timeout, share = 8 * time.Second, 4 * time.Second // each of the two nodes gets half of the timeout
-	config := w.config("unlimited", "timeout", timeout.Milliseconds())
+	var attempts atomic.Int64
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		attempts.Add(1)
+		r.SetURL(&url.URL{Scheme: "http", Host: w.nodes[0].HTTP})
+	}}
+	first := httptest.NewServer(forward)
+	defer first.Close()
+	config := w.config("unlimited", "timeout", timeout.Milliseconds(), "nodes", []string{first.URL, "http://" + w.nodes[1].HTTP})
+	began := time.Now()
 	w.nodes[0].Pause()
 	defer w.nodes[0].Resume()
 	second := w.calls(1)
@@ -341,12 +353,12 @@ func (w *worker) hangs(t *testing.T) {
 	if w.calls(1) == second {
 		t.Error("the second node did not get the request")
 	}
-	began := time.Now()
 	for range 50 {
 		w.take(t, config, "carol", 1).is(t, 200, "node")
 	}
-	if d := time.Since(began); d > 50*share/4 {
-		t.Errorf("50 more requests took %v", d)
+	// Each attempt lasts its share, and the node is then skipped for more than a second.
+	if n, most := attempts.Load(), 1+int64(time.Since(began)/(share+time.Second)); n > most {
+		t.Errorf("%d of 51 requests waited for the node that hangs, want at most %d", n, most)
 	}
 	w.nodes[0].Resume()
 	before := w.calls(0)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -58,7 +59,8 @@ type proxy struct {
 	mu     sync.Mutex // guards the rest
 	server *http.Server
 	fault  fault
-	seen   map[string]int // requests by endpoint, such as "take"
+	seen   map[string]int  // requests by endpoint, such as "take"
+	waits  []time.Duration // how long each queued request was willing to wait
 
 	pass int             // see holdAfter
 	hold <-chan struct{} // nil: no request is held
@@ -102,6 +104,13 @@ func (p *proxy) count(endpoint string) int {
 	return p.seen[endpoint]
 }
 
+// sawWaitOfAtMost reports whether a queued request was willing to wait no longer than most.
+func (p *proxy) sawWaitOfAtMost(most time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.waits) > 0 && slices.Min(p.waits) <= most
+}
+
 func (p *proxy) resetCounts() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,6 +131,9 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	defer p.mu.Unlock()
 	p.seen[endpoint]++
 	p.seen[""]++
+	if wait, err := time.ParseDuration(r.Header.Get(api.HeaderWait)); err == nil {
+		p.waits = append(p.waits, wait)
+	}
 	if p.seen[""] > p.pass {
 		hold = p.hold
 	}

@@ -13,7 +13,7 @@ import (
 // Each client, set to fail open, has waiters on the node that owns the queue, which must fail over to another node. It also has waiters on another
 // node, which must join the queue of the new owner.
 func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
-	const waiters, deadline, grace = 6, 12 * time.Second, 5 * time.Second
+	const waiters, deadline, beforeCrash = 6, 12 * time.Second, time.Second
 	nodes, key := startCluster(t, config), newKey()
 	owner := findOwner(t, nodes, key)
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n *process.Node) bool { return n == owner })
@@ -38,6 +38,7 @@ func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 	for name, d := range running {
 		owner.Eventually(patience, name+" waits", func() bool { return d.proxies[0].count("wait") >= waiters })
 	}
+	time.Sleep(beforeCrash)
 	if !ownsQueue(owner) {
 		t.Fatal(owner.Node, "no longer owns the queue")
 	}
@@ -56,12 +57,12 @@ func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 		if slices.ContainsFunc(d.proxies, func(p *proxy) bool { return p.count("take") > 0 }) {
 			t.Error(name, "has bypassed the queue")
 		}
+		if next := d.proxies[1]; next.count("wait") > 0 && !next.sawWaitOfAtMost(deadline-beforeCrash) {
+			t.Error(name, "has restarted its deadline on the next node")
+		}
 	}
 	took, resumed := time.Since(began), grants(others[0])+grants(others[1])-before
 	t.Logf("%v of %d waiters were served within %v, %v of them after the crash", served, waiters*len(running), took, resumed)
-	if took > deadline+grace {
-		t.Error("a waiter has outlasted its deadline")
-	}
 	if served > took.Seconds()+2 { // each owner may start with a full bucket
 		t.Error("the waiters have exceeded the limit")
 	}

@@ -17,8 +17,14 @@ const broken = (req) => void req.socket.destroy();
 const queued = { queue: {}, maxWait: Infinity };
 const options = { timeout: 60_000 };
 
-/** Starts two nodes, which share a list of replies. The last one is repeated. */
-async function cluster(t, replies, connect = pool) {
+/** Lets probes wait for a busy machine. */
+const withPatientProbes = (transport) => ({
+  send: (call) => transport.send(call.path === "/healthz" ? { ...call, timeout: 60_000 } : call),
+  close: () => transport.close(),
+});
+
+/** Starts two nodes, which share a list of replies. The last one is repeated. Only the probes of a silent first node time out. */
+async function cluster(t, replies, connect = pool, { firstIsSilent = false } = {}) {
   const calls = [];
   const events = new EventEmitter();
   const start = (node) => listen(t, Object.assign(http.createServer(async (req, res) => {
@@ -29,7 +35,11 @@ async function cluster(t, replies, connect = pool) {
     if (reply) res.writeHead(reply[0], reply[2]).end(JSON.stringify(reply[1]));
   }), { httpAllowHalfOpen: true }));
   const nodes = [await start("a"), await start("b")];
-  const client = new Client({ nodes, onFailure: "open", onError() {}, timeout: 60_000, [Symbol.for("openclaw-edge.connectWith")]: (url, rest) => connect(url, { ...rest, adaptive: true }) });
+  function connectWith(url, rest) {
+    const transport = connect(url, { ...rest, adaptive: true });
+    return firstIsSilent && url.origin === nodes[0] ? transport : withPatientProbes(transport);
+  }
+  const client = new Client({ nodes, onFailure: "open", onError() {}, timeout: 60_000, [Symbol.for("openclaw-edge.connectWith")]: connectWith });
   return { client, calls, events, routes: () => calls.map(({ route }) => route) };
 }
 
@@ -138,11 +148,13 @@ test("the fake records queues and pauses, whose durations are clamped", async ()
 
 test("long waits", { ...options, concurrency: true }, (t) => Promise.all([
   ...Object.entries({ pool, fetching }).map(([name, connect]) => t.test(`${name}: waiters share probes, and leave a silent node with their keys`, async (t) => {
-    const { client, calls } = await cluster(t, [(req) => req.headers.host !== calls[0].headers.host && granted], connect);
+    const { client, calls } = await cluster(t, [(req) => req.headers.host !== calls[0].headers.host && granted], connect, { firstIsSilent: true });
+    const began = performance.now();
     await Promise.all([1, 2, 3].map(() => client.wait("l", "k", queued)));
     const keys = (node) => calls.filter(({ route }) => route === `${node} wait/take`).map(({ body }) => body).sort();
     assert.deepEqual(keys("b"), keys("a"));
-    assert.ok(calls.filter(({ url }) => url === "/healthz").length < 6);
+    const probes = calls.filter(({ url, route }) => url === "/healthz" && route[0] === "a");
+    assert.ok(probes.length <= 1 + (performance.now() - began) / 1_800, `${probes.length} probes`); // the least time between two
   })),
   t.test("any response to a probe keeps the wait", async (t) => {
     let grant;
@@ -154,6 +166,6 @@ test("long waits", { ...options, concurrency: true }, (t) => Promise.all([
     const replies = [() => sleep(1_100).then(() => [504, {}]), () => older, () => granted];
     const { client, routes } = await cluster(t, [(req) => (req.url === "/healthz" ? failed : replies.shift()())]);
     await client.wait("l", "k", queued);
-    assert.equal(routes().at(-1), "a wait/take");
+    assert.deepEqual(routes().filter((route) => route.endsWith("take")), ["a wait/take", "b wait/take", "a wait/take"]);
   }),
 ]));

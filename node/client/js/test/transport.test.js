@@ -2,14 +2,22 @@ import assert from "node:assert/strict";
 import net from "node:net";
 import test from "node:test";
 import { Client } from "openclaw-edge";
+import { connect as pool } from "../src/pool.js";
 import { parseResponse } from "../src/response.js";
 import { connect } from "../src/transport.js";
 import { allow, fakeNode, listen } from "./helpers.js";
 
 const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);
 
-// The timeout is the longest that allows pipelining. Tests have a second node where a busy machine might miss it.
-const pipelining = (nodes) => new Client({ nodes, onFailure: "closed", timeout: 2999, onError() {} });
+// The timeout is the longest that allows pipelining. Tests in which it must not expire stop the timers.
+const pipelining = (node) => new Client({ nodes: [node], onFailure: "closed", timeout: 2999 });
+const stopTimers = (t) => t.mock.timers.enable({ apis: ["setTimeout"] });
+
+/** Returns a client that pipelines to a faulty node and soon gives up on it. It waits for the healthy node as long as a busy machine needs. */
+function failingOver(faulty, healthy) {
+  const connectWith = (url, options) => pool(url, { ...options, timeout: url.origin === faulty ? 500 : 60_000 });
+  return new Client({ nodes: [faulty, healthy], onFailure: "closed", timeout: 60_000, onError() {}, [Symbol.for("openclaw-edge.connectWith")]: connectWith });
+}
 
 async function takeAll(client) {
   const results = await Promise.all(keys.map((key) => client.take("l", key)));
@@ -19,10 +27,11 @@ async function takeAll(client) {
 test("concurrent takes share a connection, and keep their own results", async (t) => {
   const sockets = new Set();
   const node = await fakeNode(t, (req, res) => (sockets.add(req.socket), allow(req, res)));
-  const client = pipelining([node, await fakeNode(t)]);
+  stopTimers(t);
+  const client = pipelining(node);
   await takeAll(client);
   await takeAll(client);
-  assert.ok(sockets.size <= 1);
+  assert.equal(sockets.size, 1);
 });
 
 test("a timeout for strict limits turns pipelining off", async (t) => {
@@ -36,22 +45,23 @@ test("a burst of calls has a bounded number of connections, and leaves a hung no
   const burst = (client) => Promise.all(Array.from({ length: 300 }, (_, i) => client.usage("l", `k${i}`)));
   let connections = 0;
   const hung = await listen(t, net.createServer(() => connections++));
-  await burst(new Client({ nodes: [hung, await fakeNode(t)], onFailure: "closed", timeout: 2_000 }));
+  await burst(failingOver(hung, await fakeNode(t)));
   assert.ok(connections <= 96, `${connections} connections`);
 });
 
 test("takes survive a server that closes each connection after one response", async (t) => {
   const node = await fakeNode(t, (req, res) => allow(req, res.setHeader("Connection", "close")));
-  await takeAll(pipelining([node]));
+  stopTimers(t);
+  await takeAll(pipelining(node));
 });
 
 test("all takes of a hung pipeline go on to the next node", async (t) => {
-  await takeAll(pipelining([await listen(t, net.createServer()), await fakeNode(t)]));
+  await takeAll(failingOver(await listen(t, net.createServer()), await fakeNode(t)));
 });
 
 test("a server that does not speak HTTP is skipped", async (t) => {
   const other = await listen(t, net.createServer((socket) => socket.write("-ERR unknown command\r\n\r\n")));
-  await takeAll(pipelining([other, await fakeNode(t)]));
+  await takeAll(failingOver(other, await fakeNode(t)));
 });
 
 test("the fetch transport sends the token and the description, and follows no redirect", async (t) => {

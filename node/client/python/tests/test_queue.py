@@ -258,7 +258,7 @@ def test_cancellation_is_not_lost_when_the_connect_timeout_is_due_too(monkeypatc
         loop.sock_connect = hang
         async with AsyncClient("http://127.0.0.1:1", on_failure="closed", timeout=0.05) as client:
             client._cluster.later = Mock()
-            job = asyncio.create_task(client.wait("llm", "k", timeout=3, queue={}))
+            job = asyncio.create_task(client.wait("llm", "k", timeout=PATIENCE, queue={}))
             for _ in range(2):  # the first attempt times out
                 await asyncio.wait_for(attempts.get(), PATIENCE)
             loop.call_later(0.01, job.cancel)

@@ -50,7 +50,7 @@ class NameServer:
         if host != self.name:
             return self._real(host, *args, **options)
         self.lookups += 1
-        self.responds.wait(PATIENCE / 10)
+        self.responds.wait(PATIENCE)
         if not self.answer:
             raise socket.gaierror("unknown name")
         return [found for address in self.answer for found in self._real(address, *args, **options)]

@@ -27,6 +27,7 @@ const asideDir = "aside" // under the data directory
 
 // A snapshot that an operator requests contains all earlier takes, or returns an error that says why it does not.
 func TestASnapshotOnRequest(t *testing.T) {
+	began := time.Now().Truncate(time.Second)
 	c := fixture.Config(t)
 	c.Persist.SnapshotEvery = time.Hour
 	store := fixture.NewSharedStore(t)
@@ -38,7 +39,7 @@ func TestASnapshotOnRequest(t *testing.T) {
 		t.Fatalf("%s %s", a.Status, a.Text)
 	}
 	var body api.Cluster
-	if err := json.Unmarshal([]byte(n.Call(t, "GET", "/v1/cluster", "").Text), &body); err != nil || body.Store.LastSnapshot == nil || time.Since(*body.Store.LastSnapshot) > time.Minute {
+	if err := json.Unmarshal([]byte(n.Call(t, "GET", "/v1/cluster", "").Text), &body); err != nil || body.Store.LastSnapshot == nil || body.Store.LastSnapshot.Before(began) {
 		t.Errorf("%+v, %v", body.Store, err)
 	}
 	if held, err := store.List(t.Context(), ""); len(held) == 0 || err != nil {
