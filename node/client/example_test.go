@@ -232,16 +232,21 @@ func ExampleClient_WithReservation() {
 }
 
 func ExampleClient_Pause() {
+	addr, stop := startNode()
+	defer stop()
+
 	ctx := context.Background()
-	limiter, err := client.New(client.Config{Nodes: []string{"http://127.0.0.1:8080"}, OnFailure: client.FailClosed})
+	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailClosed})
 	if err != nil {
 		log.Panic(err)
 	}
-	request := client.Request{Limit: "provider", Key: "model-1", Cost: 50, Queue: &api.Queue{Tenant: "acme"}, MaxWait: time.Minute}
+	defer limiter.Close()
+	request := client.Request{Limit: "uploads", Key: "frank", Queue: &api.Queue{Tenant: "acme"}, MaxWait: time.Minute}
 	decision, err := limiter.Wait(ctx, request) // never fails open; WithReservation accepts the same request
 	if err != nil {
 		log.Panic(err)
 	}
 	left, err := limiter.Pause(ctx, request, 5*time.Second)
-	fmt.Println(decision.Allowed, left, err)
+	fmt.Println(decision.Allowed, left > 0, err)
+	// Output: true true <nil>
 }

@@ -71,18 +71,15 @@ func TestClientsUseTheFastPath(t *testing.T) {
 					return nil
 				}
 			}
-			// The clients keep their default timeout, because another value would change their headers. A busy machine can exceed that timeout, so retry.
 			sent, err := record(t, at.HTTP, call)
-			for began := time.Now(); err != nil && time.Since(began) < time.Minute; time.Sleep(time.Second) {
-				t.Log("retrying:", err)
-				sent, err = record(t, at.HTTP, call)
-			}
 			if err != nil {
 				t.Fatal(err)
 			}
 			if c.name == "aiohttp" { // its headers depend on its version
 				return
 			}
+			// The scripts lengthen the default timeout for a busy machine. Setting a timeout instead would change which headers are sent.
+			sent = strings.ReplaceAll(sent, "X-RateLimit-Timeout: 60000\r", "X-RateLimit-Timeout: 250\r")
 			if os.Getenv("OPENCLAW_UPDATE") != "" {
 				writeFile(t, "testdata", c.name+".http", strings.ReplaceAll(sent, "\r\n", "\n"))
 			}
@@ -93,9 +90,18 @@ func TestClientsUseTheFastPath(t *testing.T) {
 	}
 }
 
+// patientTransport ignores the client's default timeout, which a busy machine can exceed.
+type patientTransport struct{ http.Transport }
+
+func (p *patientTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return p.Transport.RoundTrip(r.WithContext(context.WithoutCancel(r.Context())))
+}
+
 func callFromGo(ctx context.Context, url string) error {
 	const user = "u123@example.com"
-	c, err := client.New(client.Config{Nodes: []string{url}, OnFailure: client.FailClosed, Logger: slog.New(slog.DiscardHandler)})
+	transport := new(patientTransport)
+	defer transport.CloseIdleConnections()
+	c, err := client.New(client.Config{Nodes: []string{url}, OnFailure: client.FailClosed, Transport: transport, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,14 @@
 import assert from "node:assert";
 import { Client } from "../../../node/client/js/src/index.js";
 import { rateLimit } from "../../../node/client/js/src/express.js";
+import { connect } from "../../../node/client/js/src/pool.js";
+import { connectWith } from "../../../node/client/js/src/symbols.js";
 
 const user = "u123@example.com";
-const client = new Client({ nodes: [process.argv[2]], onFailure: "closed" });
+/** Lengthens the default timeout, for a busy machine. @type {typeof connect} */
+const patient = (url, options) => connect(url, { ...options, timeout: 60_000 });
+const config = { nodes: [process.argv[2]], onFailure: /** @type {const} */ ("closed"), [connectWith]: patient };
+const client = new Client(config);
 assert((await client.take("one", user)).allowed);
 
 // As much of Express as the middleware uses.

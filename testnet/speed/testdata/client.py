@@ -8,8 +8,10 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).parents[3] / "node/client/python/src"))
 
 import openclaw_edge as edge
+from openclaw_edge import _failover
 
 USER = "u123@example.com"
+TIMEOUT = _failover.DEFAULT_TIMEOUT = 60  # for a busy machine; a client whose timeout equals the default behaves as if it had none
 
 
 def call(url: str) -> None:
@@ -17,7 +19,7 @@ def call(url: str) -> None:
         return [b"served"]
 
     environ = {"REQUEST_METHOD": "POST", "PATH_INFO": "/api/orders", "REMOTE_ADDR": "203.0.113.7", "HTTP_X_USER": USER}
-    with edge.Client(url, on_failure="closed") as client:
+    with edge.Client(url, on_failure="closed", timeout=TIMEOUT) as client:
         assert client.take("one", USER).allowed
         assert list(edge.WSGIMiddleware(app, client, "writes", key="config")(environ, lambda *_: None)) == [b"served"]
         with client.reserve("one", USER, cost=5) as reservation:
@@ -35,7 +37,7 @@ async def call_async(url: str) -> None:
         pass
 
     scope = {"type": "http", "method": "POST", "path": "/api/orders", "client": ("203.0.113.7", 1), "headers": [(b"x-user", USER.encode())]}
-    async with edge.AsyncClient(url, on_failure="closed") as client:
+    async with edge.AsyncClient(url, on_failure="closed", timeout=TIMEOUT) as client:
         assert (await client.take("one", USER)).allowed
         await edge.ASGIMiddleware(app, client, "writes", key="config")(scope, None, send)
         assert not sent
