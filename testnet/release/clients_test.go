@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -27,7 +28,7 @@ func TestClientPackagesKeepTheirNames(t *testing.T) {
 		}
 		root := "../.."
 		if *record != "" {
-			root = releasedSource(t, r.release)
+			root = released.Source(t, r.release)
 		}
 		for name, list := range clientPackages {
 			t.Run(name, func(t *testing.T) { r.keeps(t, name, list(t, root)) })

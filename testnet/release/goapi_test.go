@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/internal/released"
 )
 
 // Programs that import any package of a release still compile. A release's go.txt has one line for each name, field and method. The first release's go.txt
@@ -23,7 +25,7 @@ func TestGoProgramsStillCompile(t *testing.T) {
 		t.Skip("compiles all packages")
 	}
 	if *record != "" {
-		lines := slices.Sorted(maps.Keys(listAPI(t, releasedSource(t, *record))))
+		lines := slices.Sorted(maps.Keys(listAPI(t, released.Source(t, *record))))
 		if err := os.WriteFile(surface{*record}.file("go"), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

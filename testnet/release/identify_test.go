@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -23,9 +24,9 @@ func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
 
 	last := len(releases) - 1
 	newest := "`" + releases[last] + "` or later"
-	wanted := map[string]string{process.Binary(t): newest, releasedBinary(t, releases[last]): newest}
+	wanted := map[string]string{process.Binary(t): newest, released.Binary(t, releases[last]): newest}
 	for _, release := range releases[:last] {
-		wanted[releasedBinary(t, release)] = "`" + release + "`"
+		wanted[released.Binary(t, release)] = "`" + release + "`"
 	}
 	for binary, want := range wanted {
 		dir := t.TempDir()

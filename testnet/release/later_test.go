@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -61,7 +62,7 @@ func TestALaterVersionBesideTheseTwo(t *testing.T) {
 		t.Skip("starts real processes")
 	}
 	b := &balancer{out: -1}
-	for i, binary := range []string{releasedBinary(t, firstRelease), process.Binary(t), laterBinary(t)} {
+	for i, binary := range []string{released.Binary(t, firstRelease), process.Binary(t), laterBinary(t)} {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: regions[i], Binary: binary, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}
 		if i > 0 {
 			o.Join = []string{b.nodes[0].Gossip}

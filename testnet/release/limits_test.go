@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -40,7 +41,7 @@ func TestAThousandExemptNetworksWaitForTheUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	old := process.Start(t, process.Options{Binary: releasedBinary(t, secondRelease), Config: exempting(1, 1)})
+	old := process.Start(t, process.Options{Binary: released.Binary(t, secondRelease), Config: exempting(1, 1)})
 	reloaded := process.Start(t, process.Options{Node: "edge-2", Join: []string{old.Gossip}, Config: exempting(1, 1)})
 	started := process.Start(t, process.Options{Node: "edge-3", Join: []string{old.Gossip}, Config: exempting(2, 1000)})
 	nodes := []*process.Node{old, reloaded, started}
@@ -51,7 +52,7 @@ func TestAThousandExemptNetworksWaitForTheUpgrade(t *testing.T) {
 	expect(t, started, "POST /v1/take/calls/192.0.2.1", http.StatusOK)
 	old.Eventually(patience, "hears of the take", func() bool { return old.Tokens("calls", "192.0.2.1") == 0 })
 
-	released := old.Binary
+	before := old.Binary
 	old.Stop()
 	old.Binary, old.Join = reloaded.Binary, []string{reloaded.Gossip}
 	old.Restart()
@@ -68,7 +69,7 @@ func TestAThousandExemptNetworksWaitForTheUpgrade(t *testing.T) {
 	whole(nodes, 3)
 
 	old.Stop()
-	old.Binary = released
+	old.Binary = before
 	old.Restart()
 	old.Ready(patience)
 	started.Eventually(patience, "names the node that was rolled back", func() bool { return strings.Contains(started.Logs(), "upgrade them") })

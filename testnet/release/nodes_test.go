@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -30,9 +29,6 @@ const patience = time.Minute // the timeout for anything that takes seconds on a
 
 var regions = []string{"eu", "us", "ap"} // the region of each node in a cluster
 
-// buildDir has the source and the binary of each release that a test has asked for.
-var buildDir string
-
 func TestMain(m *testing.M) {
 	if offset := os.Getenv(clockVariable); offset != "" {
 		if err := runNodeWithClock(offset); err != nil {
@@ -40,27 +36,9 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	var err error
-	if buildDir, err = os.MkdirTemp("", "openclaw-releases-*"); err != nil {
-		log.Fatal(err)
-	}
 	code := m.Run()
 	process.Cleanup()
-	os.RemoveAll(buildDir)
 	os.Exit(code)
-}
-
-// releasedSource extracts a release from the history of this repository, once, and returns its directory. Like releasedBinary, it must not
-// be called from parallel tests.
-func releasedSource(t *testing.T, release string) string {
-	t.Helper()
-	return released.Source(t, buildDir, release)
-}
-
-// releasedBinary builds openclaw-edge as it was released, once.
-func releasedBinary(t *testing.T, release string) string {
-	t.Helper()
-	return released.Binary(t, buildDir, release)
 }
 
 // run runs a command in a directory.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -25,7 +26,7 @@ func TestANonVoterStaysAwayFromOlderNodes(t *testing.T) {
 		n.Get("/v1/cluster", &c)
 		return c.Members
 	}
-	old := process.Start(t, process.Options{Node: "old", Binary: releasedBinary(t, secondRelease), Config: config})
+	old := process.Start(t, process.Options{Node: "old", Binary: released.Binary(t, secondRelease), Config: config})
 	voter := start(process.Options{Node: "voter"}, old)
 	app := start(process.Options{Node: "app", Config: "gossip: {vote: false}\n", Hasty: true}, voter)
 	app.Eventually(patience, "names the older node", func() bool {

@@ -38,7 +38,8 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the program again and again")
 	}
-	forEachRelease(t, func(t *testing.T, r surface) { r.keeps(t, "commands", commands(t, r.binary(t))) })
+	today := commands(t, surface{*record}.binary(t))
+	forEachRelease(t, func(t *testing.T, r surface) { r.keeps(t, "commands", today) })
 }
 
 // commands lists the usage, flags and variables of each command and subcommand.

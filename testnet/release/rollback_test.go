@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/internal/released"
 )
 
 func TestRollbackGuideSaysToRemoveTheWebhook(t *testing.T) {
@@ -18,7 +20,7 @@ func TestRollbackGuideSaysToRemoveTheWebhook(t *testing.T) {
 		if err := os.WriteFile(file, []byte(limits+webhook), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if out, err := exec.CommandContext(t.Context(), releasedBinary(t, thirdRelease), "check", file).CombinedOutput(); (err == nil) != accepted {
+		if out, err := exec.CommandContext(t.Context(), released.Binary(t, thirdRelease), "check", file).CombinedOutput(); (err == nil) != accepted {
 			t.Errorf("%s checks a config with %q: %v %s", thirdRelease, webhook, err, out)
 		}
 	}

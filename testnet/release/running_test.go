@@ -21,6 +21,7 @@ func TestARunningNodeKeepsItsSurface(t *testing.T) {
 		if testing.Short() {
 			t.Skip("starts real processes")
 		}
+		t.Parallel()
 		o := process.Options{Binary: r.binary(t), Config: readFile(t, filepath.Join("testdata", "surface", r.release, "config.yaml"))}
 		first, redisAddr := process.Start(t, o), process.FreeAddr(t)
 		o.Node, o.Join, o.Env = "edge-2", []string{first.Gossip}, []string{"OPENCLAW_REDIS=" + redisAddr}

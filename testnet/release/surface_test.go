@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -29,7 +30,7 @@ func forEachRelease(t *testing.T, test func(*testing.T, surface)) {
 // binary is the program under test: today's, or the release's own while it is being recorded.
 func (r surface) binary(t *testing.T) string {
 	if *record != "" {
-		return releasedBinary(t, r.release)
+		return released.Binary(t, r.release)
 	}
 	return process.Binary(t)
 }

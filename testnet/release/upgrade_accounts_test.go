@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -88,7 +89,7 @@ func TestRollingUpgradeKeepsAccounts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, secondRelease), process.Binary(t)
+	before, today := released.Binary(t, secondRelease), process.Binary(t)
 	b := &balancer{out: -1}
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -29,8 +30,8 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {
-	before, today := releasedBinary(t, release), process.Binary(t)
-	t.Parallel() // only after the builds
+	before, today := released.Binary(t, release), process.Binary(t)
+	t.Parallel()
 	version, third := 1, "spare"
 	config := func() string { return fmt.Sprintf(prepaidConfig, version, strict, third) }
 	var nodes []*process.Node

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -69,7 +70,8 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, fifthRelease), process.Binary(t)
+	t.Parallel()
+	before, today := released.Binary(t, fifthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)
 	for i, binary := range []string{before, today} {
 		o := process.Options{Node: fmt.Sprint("sidecar-", i), Binary: binary, Join: []string{c.nodes[0].Gossip}}
@@ -116,7 +118,8 @@ func TestReleasesShareTheRaftLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, sixthRelease), process.Binary(t)
+	t.Parallel()
+	before, today := released.Binary(t, sixthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)
 	for _, binary := range []string{today, before} {
 		for _, n := range c.nodes {
@@ -131,8 +134,9 @@ func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
+	t.Parallel()
 	today := process.Binary(t)
-	c := startStrictCluster(t, releasedBinary(t, fourthRelease))
+	c := startStrictCluster(t, released.Binary(t, fourthRelease))
 	for _, n := range c.nodes[:2] {
 		n.Stop()
 		restartAs(n, today)
@@ -150,7 +154,8 @@ func TestASecondUpgradeOfStrictLimitsReportsNoLoss(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, fifthRelease), process.Binary(t)
+	t.Parallel()
+	before, today := released.Binary(t, fifthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)
 	n := c.nodes[0]
 	replace := func(binary string, nodes ...*process.Node) {

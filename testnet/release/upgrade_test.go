@@ -12,6 +12,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -40,8 +41,8 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, release string) {
-	before, today := releasedBinary(t, release), process.Binary(t)
-	t.Parallel() // only after the builds; the rest mostly waits
+	before, today := released.Binary(t, release), process.Binary(t)
+	t.Parallel()
 	b := &balancer{out: -1}
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}
@@ -125,8 +126,8 @@ func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
 	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
 	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their upgrade.
 	today := process.Start(t, process.Options{Config: "version: 2\n" + strings.Replace(string(unchecked), "money: unlimited", "money: lots", 1)})
-	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: releasedBinary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
-	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: releasedBinary(t, secondRelease)})
+	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: released.Binary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
+	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: released.Binary(t, secondRelease)})
 	whole([]*process.Node{today, first, second}, 2)
 
 	run(t, ".", today.Binary, "plan", "set", "org=acme", "Free Tier", "--addr", today.HTTP, "--data-dir", today.Dir)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -17,8 +18,8 @@ func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, sixthRelease), process.Binary(t)
-	t.Parallel() // only after the builds
+	before, today := released.Binary(t, sixthRelease), process.Binary(t)
+	t.Parallel()
 	c := startStrictCluster(t, before)
 	awaitTake := c.load()
 	c.replaceAll(today)
@@ -42,8 +43,8 @@ func TestARollbackWithVotersLeftSetKeepsStrictUsage(t *testing.T) {
 	}
 	for _, release := range []string{fifthRelease, sixthRelease} {
 		t.Run(release, func(t *testing.T) {
-			before, today := releasedBinary(t, release), process.Binary(t)
-			t.Parallel() // only after the builds
+			before, today := released.Binary(t, release), process.Binary(t)
+			t.Parallel()
 			c := startStrictCluster(t, before)
 			for _, n := range c.nodes {
 				n.Env = []string{"OPENCLAW_VOTERS=3"}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -15,7 +16,7 @@ func TestAnOlderNodeOwnsNoQueues(t *testing.T) {
 		t.Skip("starts real processes")
 	}
 	const config = "version: 1\nlimits: [{name: slots, capacity: 1, in_flight: true}]\n"
-	old := process.Start(t, process.Options{Node: "old", Binary: releasedBinary(t, secondRelease), Config: config})
+	old := process.Start(t, process.Options{Node: "old", Binary: released.Binary(t, secondRelease), Config: config})
 	process.Start(t, process.Options{Node: "b", Config: config, Join: []string{old.Gossip}})
 	n := process.Start(t, process.Options{Node: "a", Config: config, Join: []string{old.Gossip}})
 	expect(t, old, "POST /v1/wait/reserve/slots/a", http.StatusNotFound)

@@ -48,7 +48,7 @@ return {0, capacity, tokens, -1, full}`
 func BenchmarkStrict(b *testing.B) {
 	b.Run("redis", func(b *testing.B) { compareRates(b, strictCluster(b, ""), replicatedRedis(b)) })
 	b.Run("d343fc4", func(b *testing.B) {
-		binary := released.Binary(b, b.TempDir(), "d343fc4")
+		binary := released.Binary(b, "d343fc4")
 		compareRates(b, strictCluster(b, ""), strictCluster(b, binary))
 	})
 }

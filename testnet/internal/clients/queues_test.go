@@ -103,7 +103,7 @@ limits:
   - {name: fast, capacity: 1, refill_rate: 1/s}
   - {name: once, capacity: 1, refill_rate: 1/h}
 `
-	nodes := []*process.Node{process.Start(t, process.Options{Binary: released.Binary(t, t.TempDir(), "58d0024"), Config: limits, Env: []string{"OPENCLAW_API_TOKEN=" + token}})}
+	nodes := []*process.Node{process.Start(t, process.Options{Binary: released.Binary(t, "58d0024"), Config: limits, Env: []string{"OPENCLAW_API_TOKEN=" + token}})}
 	queued := func(op, limit string, deadlineMS int) object {
 		return object{"op": op, "limit": limit, "key": "$K", "queue": object{"tenant": "acme"}, "deadline_ms": deadlineMS, "ttl_ms": 60_000}
 	}

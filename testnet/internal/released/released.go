@@ -1,39 +1,77 @@
-// Package released builds earlier releases from the history of this repository. Parallel tests must not share a directory.
+// Package released builds earlier releases from the history of this repository. It is safe for concurrent use.
 package released
 
 import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 )
 
-// Source extracts a commit below dir, once, and returns its directory. It skips the test if the commit is missing.
-func Source(t testing.TB, dir, commit string) string {
+// building keeps parallel tests from building the same release twice.
+var building sync.Mutex
+
+// Source extracts a commit into a temporary directory of the test. It skips the test if the commit is missing.
+func Source(t testing.TB, commit string) string {
 	t.Helper()
-	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+	hash := hashOf(t, commit)
+	dir := t.TempDir()
+	archive := filepath.Join(dir, "source.tar")
+	root := run(t, ".", "git", "rev-parse", "--show-toplevel")
+	run(t, root, "git", "archive", "--prefix", "source/", "-o", archive, hash)
+	run(t, dir, "tar", "-xf", archive)
+	return filepath.Join(dir, "source")
+}
+
+// Binary returns the path of a commit's openclaw-edge. It skips the test if the commit is missing. The binary is built once for each Go release, and
+// kept in openclaw-edge/releases under the user's cache directory, which may be deleted at any time between test runs.
+func Binary(t testing.TB, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := strings.Join([]string{hashOf(t, commit), runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
+	binary := filepath.Join(cache, "openclaw-edge", "releases", name, "openclaw-edge")
+
+	building.Lock()
+	defer building.Unlock()
+	if _, err := os.Stat(binary); err != nil {
+		build(t, Source(t, commit), binary)
+	}
+	return binary
+}
+
+// build compiles the command in source. The binary appears by a rename, so neither an interrupted build nor another process leaves half of one.
+func build(t testing.TB, source, binary string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(binary), "build-*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	built := filepath.Join(dir, "openclaw-edge")
+	run(t, source, "go", "build", "-o", built, "./cmd/openclaw-edge")
+	if err := os.Rename(built, binary); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// hashOf returns a commit's full hash, or skips the test.
+func hashOf(t testing.TB, commit string) string {
+	t.Helper()
+	hash, err := exec.Command("git", "rev-parse", "--verify", commit+"^{commit}").Output()
+	if err != nil {
 		// testnet/test.sh counts these skips by the end of the message.
 		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", commit)
 	}
-	source := filepath.Join(dir, commit)
-	if _, err := os.Stat(source); err != nil {
-		root := run(t, ".", "git", "rev-parse", "--show-toplevel")
-		run(t, root, "git", "archive", "--prefix", commit+"/", "-o", source+".tar", commit)
-		run(t, dir, "tar", "-xf", source+".tar")
-	}
-	return source
-}
-
-// Binary builds a commit's openclaw-edge below dir, once, and returns its path.
-func Binary(t testing.TB, dir, commit string) string {
-	t.Helper()
-	source := Source(t, dir, commit)
-	binary := filepath.Join(source, "openclaw-edge")
-	if _, err := os.Stat(binary); err != nil {
-		run(t, source, "go", "build", "-o", binary, "./cmd/openclaw-edge")
-	}
-	return binary
+	return strings.TrimSpace(string(hash))
 }
 
 // run runs a command in a directory, and returns its output.
