@@ -95,7 +95,8 @@ test_packages() {
 }
 
 test_processes() {
-	run processes -p 2 ./testnet/release ./testnet/process || status=1
+	# Their parallel tests mostly wait for restarts, so more run at once than there are cores. Those that measure a rate are not parallel.
+	run processes -p 2 -parallel 4 ./testnet/release ./testnet/process || status=1
 	run drill -run '^TestDrill$' ./alerts || status=1 # its scrapes time out after 500 ms, so it cannot compete with the packages
 }
 
