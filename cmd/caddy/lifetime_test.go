@@ -224,7 +224,7 @@ func TestAForgottenNodeRejoinsItsCluster(t *testing.T) {
 		return send(t, http.MethodPost, "http://"+first.api+"/-/forget/second", "", "Authorization", token).status < 300
 	})
 	second.child.Signal(syscall.SIGCONT)
-	eventually(t, "a new node", func() bool { return strings.Count(second.log.String(), "node started") > 1 })
+	eventually(t, "a new node", func() bool { return strings.Contains(second.log.String(), "the new node decides requests") })
 	second.awaitReady()
 	shared("203.0.113.2")
 }

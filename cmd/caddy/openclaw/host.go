@@ -133,6 +133,7 @@ func (h *host) runAgain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	h.log.Load().Info("the new node decides requests")
 	return <-stopped
 }
 
