@@ -14,15 +14,19 @@ import (
 
 // mistakesAtStart returns what puts the file on trial (see package agreement). saved holds the limits of the previous run, and may be nil.
 func (n *Node) mistakesAtStart(saved *crdt.Set) []mistake.Mistake {
-	removed := []mistake.Mistake{mistake.RemovedPlan(cmp.Or(n.cfg.File, "Config.Limits"))}
-	mayRemovePlan := len(n.cfg.Join) > 0 || n.cfg.Voters > 1 // without saved limits, only the peers can tell
-	if saved != nil {
-		mayRemovePlan = mistake.Check(removed, mistake.Working{Set: saved}, n.InForce().Set) != nil
+	file := cmp.Or(n.cfg.File, "Config.Limits")
+	possible := []mistake.Mistake{mistake.RemovedPlan(file)}
+	if n.cfg.Voters > 1 || n.cfg.NoVote { // a single node applies any version
+		possible = append(possible, mistake.ReusedVersion(file))
 	}
-	if !n.rejectsMistakes() || !mayRemovePlan {
+	isSuspect := len(n.cfg.Join) > 0 || n.cfg.Voters > 1 // without saved limits, only the peers can tell
+	if saved != nil {
+		isSuspect = mistake.Check(possible, mistake.Working{Set: saved}, n.InForce().Set) != nil
+	}
+	if !n.rejectsMistakes() || !isSuspect {
 		return n.cfg.Mistakes
 	}
-	return slices.Concat(n.cfg.Mistakes, removed)
+	return slices.Concat(n.cfg.Mistakes, possible)
 }
 
 // mistakesOnReload returns what the file's limits are checked for. An outdated file removes no plan, and its gossip settings must still apply.

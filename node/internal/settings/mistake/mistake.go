@@ -38,8 +38,11 @@ func Check(mistakes []Mistake, working Working, file *crdt.Set) error {
 }
 
 func (m Mistake) err(working Working, file *crdt.Set) error {
-	if plans, ok := m.setting.(removedPlans); ok {
-		return plans.err(m.text, working, file)
+	switch s := m.setting.(type) {
+	case removedPlans:
+		return s.err(m.text, working, file)
+	case reusedVersion:
+		return s.err(m.text, file)
 	}
 	return fmt.Errorf("%s. This mistake would replace a working value%s", m.text, detail(m.setting, working))
 }
