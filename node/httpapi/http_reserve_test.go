@@ -61,6 +61,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		refusal{"POST /v1/reserve/per-user/alice?ttl=1s&ttl=2s", "", 400, "ttl appears twice"},
 		refusal{"POST /v1/reserve/per-user/alice?cost=-1", "", 400, "cost must be"},
 		refusal{"POST /v1/reserve/per-user/alice?tll=2m", "", 400, "tll: unknown parameter (accepted: cost, ttl); did you mean ttl?"},
+		refusal{"POST /v1/take/per-user/alice?idempotency-key=a", "", 400, "idempotency-key: unknown parameter (accepted: cost); did you mean idempotency_key?"},
 		refusal{"POST /v1/take/per-user/alice?cots=5", "", 400, "cots: unknown parameter (accepted: cost); did you mean cost?"},
 		refusal{"POST /v1/reserve/per-user/", "", 400, "the key is missing"},
 		refusal{"POST /v1/reserve/nope/alice", "", 404, "unknown limit"},

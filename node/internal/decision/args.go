@@ -64,7 +64,12 @@ func (args Args) only(kind string, names []string, show func(string) string) err
 			if a.Bare { // a name without "=" may really be a secret key, so keep it out of the error message
 				show = api.Redact
 			}
-			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
+			known := slices.Clone(names)
+			if kind == "parameter" && a.Name != IdempotencyArg { // it is read before the others, so names lacks it
+				known = append(known, IdempotencyArg)
+			}
+			accepted := cmp.Or(strings.Join(names, ", "), "none")
+			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it"))
 		}
 	}
 	return nil
