@@ -12,13 +12,17 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Warnings returns one message for each lower capacity or rate, for each ban that loses its count_when, and for each spending chain that skips or reorders its quotas.
+// Warnings returns one message for each lower capacity or rate, for each limit that loses strict or count_when, and for each spending chain
+// that skips or reorders its quotas.
 func Warnings(before, after []crdt.Definition) (warnings []string) {
 	was, now := catalogOf(before), catalogOf(after)
 	for _, name := range slices.Sorted(maps.Keys(was.limits)) {
 		if now.limits[name] != nil {
 			warnings = append(warnings, sizeWarnings(name, was, now)...)
 			warnings = append(warnings, chainWarnings("limit "+name, was.chain(name), now.chain(name))...)
+		}
+		if next := now.limits[name]; next != nil && !next.Strict && was.limits[name].Strict {
+			warnings = append(warnings, "limit "+name+": without strict, a burst can exceed it, and a crash can lose its latest usage")
 		}
 		if next := now.limits[name]; next != nil && next.CountWhen == nil && was.limits[name].CountWhen != nil {
 			warnings = append(warnings, "limit "+name+": without count_when, it counts every request that it applies to")

@@ -10,7 +10,7 @@ import (
 
 const base = `
 limits:
-  - {name: api, capacity: 100, refill_rate: 10}
+  - {name: api, capacity: 100, refill_rate: 10, strict: true}
   - {name: burst, capacity: 20, window: 2s}
   - {name: monthly, capacity: 50, window: month, then: credits}
   - {name: credits, capacity: 0, window: lifetime, then: overage}
@@ -30,6 +30,7 @@ func TestWarnings(t *testing.T) {
 		{[]string{"capacity: 100", "capacity: 101", "refill_rate: 10", "refill_rate: 11", "5000", "unlimited"}, ""},
 		{[]string{"capacity: 100", "capacity: 90"}, "limit api: capacity falls from 100 to 90"},
 		{[]string{"refill_rate: 10", "refill_rate: 10/m"}, "limit api: rate falls from 10/s to 10/m"},
+		{[]string{", strict: true", ""}, "limit api: without strict, a burst can exceed it, and a crash can lose its latest usage"},
 		{[]string{"capacity: 20", "capacity: 10"}, "limit burst: capacity falls from 20 to 10"},
 		{[]string{"2s", "4s"}, "limit burst: rate falls from 10/s to 5/s\nlimit burst in plan team: rate falls from 20/s to 10/s"},
 		{[]string{"unlimited", "9"}, "limit overage: capacity falls from unlimited to 9"},
