@@ -108,7 +108,7 @@ test_races() {
 	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
 	# These slow tests only read the repository's files, or use one goroutine.
-	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
+	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
 	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1
 }
 
