@@ -155,7 +155,7 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	s.needed = false
 	s.rejoined = false
 	s.peer = nil
-	s.founders = s.founders | s.offered
+	s.founders |= s.offered
 	p.syncDue = false
 	for _, q := range n.peers {
 		q.missedSync = !n.hearsNow(q)

@@ -121,9 +121,9 @@ func (s *Sender) inspectDenial(id bucketID) (d due) {
 		}
 		used, _ := s.cfg.Reservations.Confirmed(quota, id.key)
 		gross, bought := s.grossCapacity(l, id.key)
-		d.remaining = d.remaining + (l.Effective() - used).Whole()
-		e.mark = e.mark + gross
-		e.bought = e.bought + bought
+		d.remaining += (l.Effective() - used).Whole()
+		e.mark += gross
+		e.bought += bought
 		d.epoch.resetAt = max(d.epoch.resetAt, b.EpochAt())
 		if i == 0 {
 			d.usage = usageOf(quota, l, id.key, used)

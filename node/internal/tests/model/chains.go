@@ -60,9 +60,9 @@ func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict 
 	for _, l := range chain {
 		q := m.judge(r, l, earlier)
 		held := m.estimated(chain, &q.Bucket) * Token
-		v.Capacity = v.Capacity + q.Capacity
-		v.ToppedUp = v.ToppedUp + q.ToppedUp
-		v.Level = v.Level + max(-held, q.Level)
+		v.Capacity += q.Capacity
+		v.ToppedUp += q.ToppedUp
+		v.Level += max(-held, q.Level)
 		if isEstimate {
 			held = 0
 		}

@@ -18,7 +18,7 @@ func (m *Model) Restore(backup, earlier *Model) {
 		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
 		b.written = true
 		b.requested = true
-		b.charged = b.charged + theirs.charged
+		b.charged += theirs.charged
 		m.clearPartsBefore(b.BucketID, theirs.resetAt)
 	}
 	for id, g := range backup.grants {
