@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const configFile = "alertmanager/alertmanager.yml"
 
 func TestAlertsReachTheirReceivers(t *testing.T) {
-	amtool := tool(t, "amtool")
+	amtool := tier.Tool(t, "amtool")
 	run(t, "1 templates", amtool, "check-config", configFile)
 	for labels, receivers := range map[string]string{
 		"alertname=OpenClawWatchdog severity=none":                                              "deadman",
@@ -29,7 +30,7 @@ func TestAlertsReachTheirReceivers(t *testing.T) {
 
 // Every template is rendered, with what Alertmanager gives when nothing is said.
 func TestTemplatesRender(t *testing.T) {
-	amtool := tool(t, "amtool")
+	amtool := tier.Tool(t, "amtool")
 	data := filepath.Join(t.TempDir(), "data.json")
 	write(t, data, `{
 		"status": "firing", "groupLabels": {"job": "edge"}, "commonLabels": {"severity": "critical"},

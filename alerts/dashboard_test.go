@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheDashboardIsWhatItsProgramWrites(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), tool(t, "go"), "run", "./grafana").Output()
+	out, err := exec.CommandContext(t.Context(), "go", "run", "./grafana").Output()
 	if err != nil || string(out) != read(t, "grafana/openclaw-edge.json") {
 		t.Errorf("go run ./alerts/grafana > alerts/grafana/openclaw-edge.json (%v)", err)
 	}

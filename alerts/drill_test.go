@@ -24,6 +24,7 @@ import (
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const speed = 20 // by which the rules are faster
@@ -93,7 +94,7 @@ type drill struct {
 }
 
 func start(t *testing.T) *drill {
-	prometheus, alertmanager := tool(t, "prometheus"), tool(t, "alertmanager", "prometheus-alertmanager")
+	prometheus, alertmanager := tier.Tool(t, "prometheus"), tier.Tool(t, "alertmanager", "prometheus-alertmanager")
 	t.Setenv("OPENCLAW_ADMIN_TOKEN", adminToken)
 	d := &drill{t: t, inbox: &inbox{}, http: map[string]string{}, metrics: map[string]string{}}
 	shared, _, err := config.Parse("", []byte(nodeConfig))

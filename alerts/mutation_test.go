@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Without OPENCLAW_LONG one of so many mutations is tried, always the same.
@@ -48,7 +49,7 @@ var survivor = map[string]string{
 // A rule that does not do what it says is worse than none. So each rule is removed, each number,
 // window, for and operator slipped, each label dropped from a join: some test must see it.
 func TestEveryMutationIsCaught(t *testing.T) {
-	promtool := tool(t, "promtool")
+	promtool := tier.Tool(t, "promtool")
 	all, n := rules(t), 0
 	cases := testCases(t, all)
 	for _, r := range all {

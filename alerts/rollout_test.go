@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Times are in seconds.
@@ -142,7 +144,7 @@ func (r rollout) expect(t *testing.T, query string, at, want int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c := (testCase{every: "15s", text: string(text)}); !c.holds(t, tool(t, "promtool"), c.needs(rules(t))) {
+	if c := (testCase{every: "15s", text: string(text)}); !c.holds(t, tier.Tool(t, "promtool"), c.needs(rules(t))) {
 		t.Errorf("after %d s, %s is not %d", at, query, want)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // ruleFile is a rule file of Prometheus.
@@ -84,21 +86,6 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-// tool finds a program by one of its names. Without it, and under -short, the test is skipped.
-func tool(t *testing.T, names ...string) string {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("it starts ", names[0])
-	}
-	for _, name := range names {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skipf("%s is not installed: apt-get install prometheus prometheus-alertmanager", names[0])
-	return ""
-}
-
 // run runs a program that has to succeed, and to say something.
 func run(t *testing.T, says string, args ...string) {
 	t.Helper()
@@ -109,7 +96,7 @@ func run(t *testing.T, says string, args ...string) {
 }
 
 func TestRulesPassPromtool(t *testing.T) {
-	promtool := tool(t, "promtool")
+	promtool := tier.Tool(t, "promtool")
 	run(t, "SUCCESS", append([]string{promtool, "check", "rules"}, glob(t, "rules/*.yml")...)...)
 	run(t, "SUCCESS", append([]string{promtool, "test", "rules"}, glob(t, "tests/*_test.yml")...)...)
 }
@@ -117,7 +104,7 @@ func TestRulesPassPromtool(t *testing.T) {
 // Since version 3, Prometheus leaves out a sample that is exactly as old as a range is long. Here ranges are a millisecond shorter: that
 // gives the same in version 2.
 func TestRulesHoldInPrometheus3(t *testing.T) {
-	promtool, dir := tool(t, "promtool"), t.TempDir()
+	promtool, dir := tier.Tool(t, "promtool"), t.TempDir()
 	for _, file := range slices.Concat(glob(t, "rules/*.yml"), glob(t, "tests/*_test.yml")) {
 		text := regexp.MustCompile(`\[\d+[smhd]\]`).ReplaceAllStringFunc(read(t, file), func(text string) string {
 			length, err := time.ParseDuration(strings.Replace(strings.Trim(text, "[]"), "1d", "24h", 1))
@@ -136,7 +123,7 @@ func TestRulesHoldInPrometheus3(t *testing.T) {
 
 // The Prometheus configuration in the manual is valid and finds the rules.
 func TestDocumentedPrometheusConfigIsValid(t *testing.T) {
-	promtool := tool(t, "promtool")
+	promtool := tier.Tool(t, "promtool")
 	m := regexp.MustCompile("(?ms)^```yaml\n(# prometheus.yml\n.*?)^```$").FindStringSubmatch(read(t, monitoringPage))
 	here, err := os.Getwd()
 	if m == nil || err != nil {

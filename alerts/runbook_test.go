@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -54,9 +55,7 @@ func TestEveryAlertHasItsSection(t *testing.T) {
 
 // Calls, commands and settings that the text names are those of our programs.
 func TestTheRunbookNamesWhatExists(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds and starts openclaw-edge")
-	}
+	tier.Integration(t)
 	text := read(t, "RUNBOOK.md")
 	help, err := exec.CommandContext(t.Context(), process.Binary(t), "--help").CombinedOutput()
 	if err != nil {

@@ -12,13 +12,12 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A limiter that is down for its own log's sake, or a read-only root, helps nobody.
 func TestANodeServesFromMemoryWhenItsDiskCannotBeWritten(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it mounts small disks, as root")
-	}
+	tier.Integration(t)
 	var cases sync.WaitGroup // not t.Parallel, because they mostly wait
 	for _, c := range []struct {
 		name   string
@@ -38,7 +37,7 @@ func TestANodeServesFromMemoryWhenItsDiskCannotBeWritten(t *testing.T) {
 func serveWithSpoiledDisk(t *testing.T, ranBefore bool, spoil func(t *testing.T, disk string)) {
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("no small file system can be mounted here: %v", err)
+		tier.Missing(t, "no small file system can be mounted here: %v", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
 	config := fixture.Config(t)

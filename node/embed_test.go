@@ -31,6 +31,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // embedded parses text as the config file of a server that embeds a node.
@@ -206,6 +207,7 @@ func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
 	}
 	const child = "OPENCLAW_TEST_EMBEDDED"
 	if os.Getenv(child) == "" {
+		tier.Tool(t, "env")
 		// Restore the default action, as nohup may have started the tests.
 		cmd := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), child+"=1")

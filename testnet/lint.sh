@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the linters and type checkers, and the unit tests of the JavaScript and Python clients. test.sh runs it after the Go tests have begun.
+# Runs the linters and type checkers. test.sh installs them, and runs this script before any test.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 source testnet/tools.sh
 require_go
-use_release_flags
+export GOGC=300 # the linters spend much of their time collecting garbage
 status=0
 
 # check NAME COMMAND… runs one check, and carries on if it fails.
@@ -53,7 +53,7 @@ readability() {
 	return $failed
 }
 
-javascript() (cd node/client/js && npm run --silent check && npm test --silent)
+javascript() (cd node/client/js && npm run --silent check)
 
 python() (
 	cd node/client/python || exit
@@ -66,7 +66,6 @@ python() (
 	fi
 	/usr/bin/python3 -m mypy --strict || failed=1
 	/usr/bin/python3 -m mypy --strict --python-version 3.9 --ignore-missing-imports --allow-subclassing-any "$callback/litellm/openclaw.py" || failed=1
-	/usr/bin/python3 -m pytest -q || failed=1
 	exit $failed
 )
 
@@ -80,8 +79,6 @@ if [[ ${1-} == caddy ]]; then
 fi
 
 check gofmt formatted
-check 'vet of the chart tests' go -C testnet/chart vet ./...
-check 'vet of the Go recipes' go -C testnet/recipes vet ./...
 check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
 	check golangci-lint golangci --new-from-rev="$first_release"
@@ -89,6 +86,6 @@ if has_history; then
 else
 	echo "golangci-lint and readability: skipped; they check what has changed since commit $first_release, which this clone lacks"
 fi
-if [[ -d node/client/js/node_modules/oxlint ]]; then check javascript javascript; else skip javascript 'its npm packages are not installed'; fi
+if has_javascript_tools; then check javascript javascript; else skip javascript 'its npm packages are not installed'; fi
 if has_python_tools; then check python python; else skip python 'its tools are not installed'; fi
 exit $status

@@ -1,45 +1,127 @@
 #!/usr/bin/env bash
-# Runs everything that has to pass before a change is merged. .github/CONTRIBUTING.md says how long that takes.
+# Runs the checks and tests, and installs the tools that they need. .github/CONTRIBUTING.md says how long each command takes.
 #
-#   bash testnet/test.sh [packages|processes|simulator|race|lint|caddy]
+#   bash testnet/test.sh check   formatting, linters, and the tests of lists, links, layers and generated files
+#   bash testnet/test.sh         check, go test ./..., the tests with real parts, and the race detector
+#   bash testnet/test.sh full    also the long stories, all seeds, all releases, the packages and Kubernetes
+#   bash testnet/test.sh STAGE   one stage of full
 #
-# With a stage, it runs only that one. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
-# A test that lacks a tool, or root for its network namespaces, is skipped and listed at the end. With TESTNET_NO_SKIPS=1, that is a failure.
+# Package testnet/tier decides which Go tests belong to which command. A test that lacks a tool or root is skipped, and listed at the end.
+# With TESTNET_NO_SKIPS=1, it fails. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 stages='packages|processes|simulator|race|lint|caddy'
-stage=${1:-all}
-known="^(all|$stages)\$"
-if (($# > 1)) || ! [[ $stage =~ $known ]]; then
-	echo "usage: bash testnet/test.sh [$stages]" >&2
+command=${1:-default}
+known="^(default|check|full|all|$stages)\$"
+if (($# > 1)) || ! [[ $command =~ $known ]]; then
+	echo "usage: bash testnet/test.sh [check|full], or with one stage of full: [$stages]" >&2
 	exit 2
 fi
-
-# includes STAGE succeeds if this run includes the stage.
-includes() { [[ $stage == all || $stage == "$1" ]]; }
+if [[ $command == all || ($command == default && -n ${OPENCLAW_LONG-}) ]]; then command=full; fi
 
 source testnet/tools.sh
 require_go
-if includes race; then require_c_compiler; fi
-use_release_flags
+case $command in default | full | race) require_c_compiler ;; esac
 
-timeout=25m simulator_timeout=1h # of each package
-[[ -z ${OPENCLAW_LONG-} ]] || timeout=3h simulator_timeout=5h
+export OPENCLAW_TIER=full
+if [[ $command == default ]]; then OPENCLAW_TIER=integration; fi
+timeout=1h # of each package
+[[ -z ${OPENCLAW_LONG-} ]] || timeout=5h
 
 log=$(mktemp -d)
-# Only the jobs of in_background have a process group to kill. The installation of tools is awaited, so that no package manager is interrupted.
-trap 'for job in $(jobs -p); do kill -- -$job 2>/dev/null || true; done; wait; rm -rf "$log"' EXIT
-status=0
+trap 'wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
+failed=
 
-step() { printf '== %s (%d s)\n' "$1" $SECONDS; }
-
-# run NAME ARGS… runs go test and logs its events. The output of failed tests is printed.
-run() {
-	"$log/tools/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- -count=1 -timeout $timeout -vet=off -exec 'env -u GOGC' "${@:2}"
+# step NAME runs the function test_NAME. A failure is recorded with fail, so the run goes on.
+step() {
+	printf '== %s (%d s)\n' "$1" $SECONDS
+	"test_$1"
 }
 
-# race NAME PACKAGES… runs the short tests with the race detector. Each package gets one processor, because the detector crashes when two
+fail() { failed="$failed $1"; }
+
+# go_test NAME ARGS… runs go test and logs its events. The output of failed tests is printed.
+go_test() {
+	"$log/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- "${@:2}" || fail "$1"
+}
+
+# run is go_test without the cache of results, which does not notice a change in a program that a test starts.
+run() { go_test "$1" -count=1 -timeout $timeout -vet=off "${@:2}"; }
+
+# run_module DIRECTORY ARGS… runs the tests of another Go module.
+run_module() {
+	cd "$1"
+	run "${1##*/}" "${@:2}" ./...
+	cd "$OLDPWD"
+}
+
+# any_of NAME… prints a regular expression that matches exactly these names.
+any_of() (
+	IFS='|'
+	echo "^($*)\$"
+)
+
+test_check() {
+	bash testnet/lint.sh || fail lint
+	local tests name
+	tests=$(awk '/^\./ {print $2}' testnet/checks.txt)
+	run lists -run "$(any_of $tests)" $(awk '/^\./ {print $1}' testnet/checks.txt)
+	for name in $tests; do
+		[[ -n $failed ]] || grep -q "\"Test\":\"$name\"" "$log/lists.json" || fail "testnet/checks.txt, as $name does not exist"
+	done
+	[[ -z $failed ]] || finish
+}
+
+test_unit() { OPENCLAW_TIER=unit go_test unit -count=1 ./...; }
+
+# deferred FIELD PATTERN lists the packages or the names of the tests that test_unit has left to this script.
+deferred() { grep 'runs with bash testnet/test.sh,' "$log/unit.json" | sed -E "s|.*\"$1\":\"($2).*|\1|" | sort -u; }
+
+# run_in_real_time is for tests with deadlines on the real clock, so nothing else runs or compiles beside a package. Its parallel
+# tests mostly wait, so more of them run at once than there are cores.
+run_in_real_time() { run "$1" -p 1 -parallel 4 "${@:2}"; }
+
+test_integration() { run_in_real_time integration -run "$(any_of $(deferred Test '[^"/]+'))" $(deferred Package '[^"]+'); }
+
+test_clients() {
+	if has_javascript_tools; then npm --prefix node/client/js test --silent || fail javascript; fi # lint.sh reports missing tools
+	if has_python_tools; then (cd node/client/python && /usr/bin/python3 -m pytest -q) || fail python; fi
+	run_module testnet/recipes -vet=all
+}
+
+test_chart() {
+	local short=-short # leaves out Kubernetes
+	[[ $OPENCLAW_TIER != full ]] || short=
+	run_module testnet/chart -vet=all $short
+}
+
+test_caddy() {
+	run_module cmd/caddy
+	bash testnet/lint.sh caddy || fail caddy-lint
+}
+
+test_lint() {
+	step check
+	step clients
+	step chart
+}
+
+test_packages() {
+	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/page|testnet/internal/(clients|frameworks))$'
+	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
+	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
+	run_in_real_time real-time -skip '^TestDrill$' $(grep -E "$real_time" <<<"$packages")
+}
+
+test_processes() {
+	run_in_real_time processes ./testnet/release ./testnet/process
+	run_in_real_time drill -run '^TestDrill$' ./alerts
+}
+
+test_simulator() { run simulator ./testnet/sim; }
+
+# race NAME ARGS… runs the short tests with the race detector. Each package gets one processor, because the detector crashes when two
 # processors set timers of one testing/synctest bubble (golang.org/issue/78156).
 race() { CGO_ENABLED=1 run "$1" -race -short -cpu 1 -p 3 "${@:2}"; }
 
@@ -51,56 +133,7 @@ concurrent_packages() {
 	done
 }
 
-# in_background FUNCTION starts a job at the lowest priority. It gets a process group, so that renice and kill reach its children.
-in_background() {
-	set -m
-	"$1" </dev/null &>"$log/$1" &
-	set +m
-	renice -n 19 -g $! >/dev/null || true
-}
-
-# await FUNCTION waits for the job whose process ID is in the variable of that name, and prints its output.
-await() {
-	wait "${!1}" || status=1
-	cat "$log/$1"
-}
-
-# The simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
-# more CPU time, mostly to wake threads.
-simulator() { run sim -cpu 1 -timeout $simulator_timeout ./testnet/sim; }
-simulator_race() {
-	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
-	race sim-race -timeout $simulator_timeout -run "$sample" ./testnet/sim
-}
-
-chart_and_linters() {
-	local failed=0
-	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
-	(cd testnet/recipes && run recipes ./...) || failed=1 # so is this
-	bash testnet/lint.sh || failed=1
-	return $failed
-}
-
-# The Caddy module is a Go module of its own. Compiling Caddy keeps two cores busy for minutes, so no test with a timeout may run beside it.
-test_caddy() {
-	(cd cmd/caddy && run caddy ./...) || status=1
-	bash testnet/lint.sh caddy || status=1
-}
-
-test_packages() {
-	local packages
-	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
-	# The slowest packages start first.
-	run packages -p 4 -skip '^TestDrill$' ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
-}
-
-test_processes() {
-	# Their parallel tests mostly wait for restarts, so more run at once than there are cores. Those that measure a rate are not parallel.
-	run processes -p 2 -parallel 4 ./testnet/release ./testnet/process || status=1
-	run drill -run '^TestDrill$' ./alerts || status=1 # its scrapes time out after 500 ms, so it cannot compete with the packages
-}
-
-test_races() {
+test_race() {
 	local packages sequential
 	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
 	# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
@@ -109,82 +142,44 @@ test_races() {
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
-	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1
+	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages
+
+	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
+	[[ $OPENCLAW_TIER != full ]] || race simulator-race -run "$sample" ./testnet/sim
 }
 
-# test_all overlaps the stages, to keep two cores busy.
-test_all() {
-	step packages
-	in_background simulator
-	simulator=$!
-	test_packages
-
-	# These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
-	step processes
-	in_background simulator_race
-	simulator_race=$!
-	in_background chart_and_linters
-	chart_and_linters=$!
-	test_processes
-
-	step lint # some of its tests have timeouts, so they must end before the CPU is busy again
-	await chart_and_linters
-
-	step race
-	test_races
-
-	step caddy
-	test_caddy
-
-	step simulator
-	await simulator
-	await simulator_race
-}
-
-step 'build, and install tools'
-if [[ $stage != simulator ]]; then # it needs only Go
-	install_tools &
-	export TESTNET_BINARIES=$log/bin # see testnet/process
-	mkdir "$TESTNET_BINARIES"
-	go build -o "$TESTNET_BINARIES" ./cmd/...
-fi
-GOBIN=$log/tools go install gotest.tools/gotestsum@v1.13.0
-wait
-has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
-
-[[ $stage == all ]] || step "$stage"
-case $stage in
-all) test_all ;;
-packages) test_packages ;;
-processes) test_processes ;;
-simulator) simulator || status=1 ;;
-lint) chart_and_linters || status=1 ;;
-caddy) test_caddy ;;
-race)
-	test_races
-	simulator_race || status=1
-	;;
-esac
-
-step 'slowest tests'
-[[ $stage == race ]] || rm -f "$log"/*race.json # the race detector repeats tests of the other stages
-cat "$log"/*.json >"$log/whole"
-"$log/tools/gotestsum" tool slowest --threshold 1s <"$log/whole" | awk "NR <= 10" # head would end it early, and with it this script
-
-# count ACTION: how many tests ended so.
-count() { grep '"Test":' "$log/whole" | grep -c "\"Action\":\"$1\"" || true; }
-skipped=$(count skip)
-if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in the other stages
-	"$log/tools/gotestsum" --format none --hide-summary failed,errors --raw-command -- cat "$log/whole" | grep -v '^DONE' || true
-	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
-	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see testnet/internal/released
-	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
-	optional=$((optional + $(grep -c '_test.go:[0-9]*: optional: ' "$log/whole" || true))) # Kubernetes, the systemd guest and arm64
-	if includes packages; then
-		command -v traefik >/dev/null || ((optional += 12))
-		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 3))
+test_tools() {
+	if [[ $command != simulator ]]; then # it needs only Go
+		if [[ $command == check ]]; then install_linters; else install_tools; fi &
+		export TESTNET_BINARIES=$log/bin # see testnet/process
+		mkdir "$TESTNET_BINARIES"
+		go build -ldflags=-w -o "$TESTNET_BINARIES" ./cmd/...
 	fi
-	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1
-fi
-printf '%s: %d passed, %d failed, %d skipped, %d s\n' "$( ((status)) && echo FAIL || echo PASS)" "$(count pass)" "$(count fail)" "$skipped" $SECONDS
-exit "$status"
+	GOBIN=$log go install gotest.tools/gotestsum@v1.13.0
+	wait
+	has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
+}
+
+# finish prints the summary, and exits.
+finish() {
+	cat "$log"/*.json >"$log/all"
+	echo '== slowest tests'
+	"$log/gotestsum" tool slowest --threshold 1s <"$log/all" | awk 'NR <= 10' # head would end it early, and with it this script
+	echo '== tests that lack a tool, root or the history'
+	sed -nE 's/.*"Test":"([^"]+)".*\.go:[0-9]+: (optional: .*|.*provides what is missing|.*its whole history.*)\\n".*/\1: \2/p' "$log/all" | sort -u
+	if [[ -n $failed ]]; then
+		echo "FAIL:$failed ($SECONDS s)"
+		exit 1
+	fi
+	echo "PASS ($SECONDS s)"
+	exit 0
+}
+
+case $command in
+default) steps='check unit integration clients chart caddy race' ;;
+full) steps='lint packages processes simulator caddy race' ;;
+*) steps=$command ;;
+esac
+case $command in full | packages) use_release_flags ;; esac # the other commands share their build cache with go run and go test
+for name in tools $steps; do step "$name"; done
+finish

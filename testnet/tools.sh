@@ -28,9 +28,16 @@ use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath 
 golangci_version=2.12.2
 golangci_program=$tool_cache/golangci-lint-$golangci_version/bin/golangci-lint
 
-export GOGC=300 # for the compiler, the linker and the linters; tests get the default
+install_linters() {
+	has_python_tools || install_apt python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy
+	command -v npm >/dev/null || install_apt nodejs npm
+	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
+	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
+	(install_npm node/client/js && install_npm test/consumer) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
+}
 
 install_tools() {
+	install_linters
 	install_debian
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
 	[[ $(uname) != Linux || -x $tool_cache/kubernetes/bin/helm ]] || install_conda kubernetes kubernetes-{server,client}=1.34 kubernetes-helm etcd coredns ||
@@ -40,18 +47,15 @@ install_tools() {
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/litellm/bin/litellm ]] || install_conda litellm python=3.12 litellm=1.82.6 apscheduler backoff boto3 \
 		cryptography email-validator fastapi orjson pyjwt pynacl python-multipart pyyaml redis-py rich uvicorn uvloop websockets ||
 		echo 'not installed: LiteLLM; its test will be skipped' >&2
-	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
-	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
 	(install_npm cmd/openclaw-edge/testdata/redis) || echo 'not installed: ioredis; its test will be skipped' >&2
-	(install_npm node/client/js && install_npm test/consumer) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
 	(install_npm node/client/js/test/recipes) || echo 'not installed: the frameworks of the JavaScript recipes; their tests will be skipped' >&2
 	[[ -z ${OPENCLAW_LONG:-} ]] || (install_npm node/client/js/test/recipes/next) || echo 'not installed: Next.js; its test will be skipped' >&2
 }
 
 # install_debian installs ip and nft for the namespaces, Prometheus and Alertmanager for
 # the alerts, Redis, a browser for the page, the proxies that are shipped with a configuration, openssl
-# for the certificate that the README makes, npm for Cloudflare's runtime, buildah and podman for the image,
+# for the certificate that the README makes, buildah and podman for the image,
 # and the clients of Redis that the manual has examples for.
 install_debian() {
 	local packages=()
@@ -68,7 +72,6 @@ install_debian() {
 	command -v caddy >/dev/null || packages+=(caddy)
 	command -v openssl >/dev/null || packages+=(openssl)
 	command -v systemd-analyze >/dev/null || packages+=(systemd)
-	command -v npm >/dev/null || packages+=(nodejs npm)
 	command -v buildah >/dev/null || packages+=(buildah)
 	command -v podman >/dev/null || packages+=(podman)
 	command -v runc >/dev/null || packages+=(runc)
@@ -80,15 +83,20 @@ install_debian() {
 		command -v qemu-system-x86_64 >/dev/null || packages+=(qemu-system-x86)
 		command -v qemu-aarch64-static >/dev/null || packages+=(qemu-user-static)
 	fi
-	has_python_tools || packages+=(python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy)
-	((${#packages[@]})) || return 0
+	((${#packages[@]} == 0)) || install_apt "${packages[@]}"
+}
+
+# install_apt PACKAGE… installs Debian packages, which needs root.
+install_apt() {
 	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null &&
-		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null; then
+		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "$@" >/dev/null; then
 		return 0
 	fi
-	echo "not installed: ${packages[*]} (Debian's names); the tests that need them will be skipped" >&2
+	echo "not installed: $* (Debian's names); the tests that need them will be skipped" >&2
 	[[ $OSTYPE != darwin* ]] || echo 'on macOS, more tests run after: brew install node redis prometheus' >&2
 }
+
+has_javascript_tools() { [[ -d node/client/js/node_modules/oxlint ]]; }
 
 # has_python_tools: whether Debian's Python has what the Python client's checks need.
 has_python_tools() {

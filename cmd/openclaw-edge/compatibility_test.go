@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const correctFile = `version: 1
@@ -81,9 +82,7 @@ type fileMistake struct {
 }
 
 func TestOnlyLevel2RejectsMistakesInTheFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts the program again and again")
-	}
+	tier.Integration(t)
 	const correctLength = "correct the address or the length"
 	for name, m := range map[string]fileMistake{
 		"comma in a plan": {file: mistakenFile("{pro:", `{team: {monthly: "60,000"}, pro:`), advice: "plans.team.monthly", isIgnored: true},
@@ -152,9 +151,7 @@ func (m fileMistake) isAcceptedAtLevel1(t *testing.T, n *process.Node) {
 }
 
 func TestFlagsSupplyTheJoinListAndVotersAtLevel2(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts the program again and again")
-	}
+	tier.Integration(t)
 	const level2 = "compatibility_level: 2\n" + correctFile
 	first := process.Start(t, process.Options{Config: level2, Flags: []string{"--voters=1"}})
 	second := process.Start(t, process.Options{Node: "edge-2", Join: []string{first.Gossip}, Config: level2 + "gossip: {voters: 1}"})

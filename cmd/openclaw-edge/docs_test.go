@@ -24,6 +24,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The documents are tested: play_test.go types their commands, and here is what can be checked without a
@@ -167,10 +168,8 @@ func receiver(fn *ast.FuncDecl) string {
 
 // Every --flag and OPENCLAW_VARIABLE is one of our programs', and the command lines of openclaw-edge parse.
 func TestFlagsInTheDocumentsExist(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it builds our programs, and asks them for their flags")
-	}
-	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
+	tier.Integration(t)
+	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_TIER": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
 		"--cacert": true, "--cert": true, "--key": true, // curl's
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
@@ -378,7 +377,7 @@ func TestWhatTheDocumentsTellToRunExists(t *testing.T) {
 func TestTheDocumentsBeginWithHowToRunAndTest(t *testing.T) {
 	firstScreen := strings.SplitAfter(documents(t)["README.md"], "\n")[:24]
 	commands := strings.Join(blocks(strings.Join(firstScreen, ""), "sh"), "")
-	for _, command := range []string{"go run ./cmd/openclaw-edge ", "bash testnet/test.sh "} {
+	for _, command := range []string{"go run ./cmd/openclaw-edge ", "go test ./... "} {
 		if !strings.Contains(commands, command) {
 			t.Errorf("the first screen of the README lacks %q", command)
 		}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const apiToken = "token-of-the-tests"
@@ -15,9 +17,7 @@ func TestMain(m *testing.M) {
 
 // The scripts of testdata/script are the command's documentation too.
 func TestScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts the program again and again")
-	}
+	tier.Integration(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

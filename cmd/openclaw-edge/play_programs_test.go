@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // applications maps each command that starts a guide's web application to the port that the guide gives for it.
@@ -44,7 +45,7 @@ func (r *reader) linkJavaScript() {
 	client := r.inRepository("node/client/js")
 	express := filepath.Join(client, "node_modules/express")
 	if _, err := os.Stat(express); err != nil {
-		r.t.Skip("no Express; run npm ci --ignore-scripts in node/client/js")
+		tier.Missing(r.t, "no Express; run npm ci --ignore-scripts in node/client/js")
 	}
 	r.link("node_modules/openclaw-edge", client)
 	r.link("node_modules/express", express)
@@ -54,7 +55,7 @@ func (r *reader) linkPython() {
 	const python = "/usr/bin/python3"
 	const check = "import importlib.util as u; assert all(map(u.find_spec, ['aiohttp', 'fastapi', 'uvicorn']))"
 	if exec.CommandContext(r.t.Context(), python, "-c", check).Run() != nil {
-		r.t.Skip("needs Debian's Python with aiohttp, FastAPI and Uvicorn")
+		tier.Missing(r.t, "needs Debian's Python with aiohttp, FastAPI and Uvicorn")
 	}
 	r.link(".venv/bin/python", python)
 	r.env = append(r.env, "PYTHONPATH="+r.inRepository("node/client/python/src"), "PYTHONDONTWRITEBYTECODE=1", "UVICORN_PORT="+r.ports["8000"])

@@ -15,18 +15,14 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 	"github.com/openclaw/edge/testnet/wallclock"
 )
 
 // Every command in a console block prints what is written below it. Each page runs by itself, in an empty directory.
 func TestCommandsOfTheDocumentsWork(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nodes and proxies")
-	}
 	for _, tool := range []string{"bash", "curl", "grep", "sort", "uniq", "caddy", "haproxy", "openssl", "systemd-analyze"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
+		tier.Tool(t, tool)
 	}
 	for name, text := range documents(t) {
 		if len(blocks(text, "console")) == 0 {

@@ -8,13 +8,12 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // TestJavaScriptRecipes runs the manual's recipes in their real frameworks.
 func TestJavaScriptRecipes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts a node and Node.js")
-	}
+	tier.Integration(t)
 	recipes := filepath.Join(root, "node/client/js/test/recipes")
 	config, err := os.ReadFile(filepath.Join(recipes, "config.yaml"))
 	if err != nil {
@@ -34,7 +33,7 @@ func TestJavaScriptRecipes(t *testing.T) {
 	n.Ready(patience)
 	runIn := func(t *testing.T, dir string) {
 		if _, err := os.Stat(filepath.Join(dir, "node_modules")); err != nil {
-			t.Skip("run npm ci --ignore-scripts in node/client/js, and in " + dir)
+			tier.Missing(t, "run npm ci --ignore-scripts in node/client/js, and in %s", dir)
 		}
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test *.test.js")
 		cmd.Dir = dir

@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // redisClient describes how to run the example for one language from the Redis documentation page. The program reads lines such as "ann 300 2", makes 300
@@ -201,10 +202,14 @@ func startGoExample(t *testing.T, address, token string) example {
 
 // require skips the test unless the library is installed.
 func (c redisClient) require(t *testing.T) {
+	tier.Integration(t)
 	has := exec.Command(c.has[0], c.has[1:]...)
 	has.Dir = "testdata/redis"
 	if out, err := has.CombinedOutput(); err != nil {
-		t.Skipf("%s: %v %.200s", strings.Join(c.has, " "), err, out)
+		if c.has[0] == "javap" {
+			t.Skip("optional: it needs Java, with Jedis in CLASSPATH")
+		}
+		tier.Missing(t, "%s: %v %.200s", strings.Join(c.has, " "), err, out)
 	}
 }
 

@@ -9,14 +9,14 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The command lines of testdata/released.txt keep their meaning: the requests that they send, their JSON output and their exit status.
 // Help and error messages may be reworded, as long as they name the same flags and values.
 func TestReleasedCommandLines(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts the program again and again")
-	}
+	tier.Integration(t)
 	recorded, err := os.ReadFile("testdata/released.txt")
 	if err != nil {
 		t.Fatal(err)

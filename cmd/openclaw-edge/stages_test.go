@@ -7,14 +7,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The CI workflow must list every stage of testnet/test.sh, or that stage would never run on a pull request. The test gets the stages from the usage
 // message that the script prints for an unknown one.
 func TestTheWorkflowRunsEveryStage(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip(err)
-	}
+	tier.Tool(t, "bash")
 	usage, err := exec.CommandContext(t.Context(), "bash", filepath.Join(root, "testnet/test.sh"), "unknown").CombinedOutput()
 	stages := regexp.MustCompile(`usage: .* (\[[a-z|]+\])`).FindStringSubmatch(string(usage))
 	if err == nil || stages == nil {

@@ -16,13 +16,12 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/leak"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Without an argument: a page, load, all that runs named, and nothing left when it stops.
 func TestThePageIsUpAndLeavesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for nodes in real time")
-	}
+	tier.Integration(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	before := goleak.IgnoreCurrent()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

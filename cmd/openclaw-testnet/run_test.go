@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -15,17 +17,13 @@ func TestMain(m *testing.M) {
 
 // The scripts of testdata/script are the command's documentation too.
 func TestScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts the program")
-	}
+	tier.Integration(t)
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true})
 }
 
 // An interrupt in the middle of a play ends it at once, and leaves nothing behind.
 func TestAnInterruptLeavesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts the program")
-	}
+	tier.Integration(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A running node parses every change of its file, and must survive any content. The test measures allocations, because time depends on the machine. The
 // inputs that used to take a minute or crash the node allocated gigabytes.
 func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	repeat := func(text string) string { return strings.Repeat(text, maxFile/len(text)) }
 	numbered := func(before, after string) string {

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const redisLimits = fixture.GatewayLimits + `
@@ -133,9 +134,7 @@ func TestTheRedisPortAsksForTheToken(t *testing.T) {
 
 // A client that stops in the middle of a command is cut off. One that is silent between commands is not.
 func TestHalfACommandIsCutOff(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes as long as a command may")
-	}
+	tier.Integration(t)
 	_, address := redisNode(t, nil)
 	silent, err := net.Dial("tcp", address)
 	if err != nil {

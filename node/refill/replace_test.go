@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // replacingWorld has nodes that replace dead members.
@@ -268,8 +269,9 @@ func (h *history) majorities() map[int]string {
 }
 
 func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("short: it takes a minute with the race detector, and has only one goroutine")
+		t.Skip("it takes a minute with the race detector, and has only one goroutine; run go test without -short")
 	}
 	histories, changes := uint64(4), uint64(0)
 	if os.Getenv("OPENCLAW_LONG") != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // greedy makes calls as fast as the budget allows, until ctx ends.
@@ -33,6 +34,7 @@ func greedy(t *testing.T, ctx context.Context, c *Store) {
 // Members make as many calls as they can, and restart in various ways. No five-minute window may exceed Cloudflare's limit, including retries, with or
 // without budget files.
 func TestNoRestartMakesACallMore(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	for _, story := range []restartStory{
 		{name: "one in a crash loop", lives: [2]time.Duration{1500 * time.Millisecond, time.Hour}},
@@ -43,7 +45,7 @@ func TestNoRestartMakesACallMore(t *testing.T) {
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			if testing.Short() && story.away == 0 {
-				t.Skip("short: one story is enough for the race detector")
+				t.Skip("one story is enough for the race detector; run go test without -short")
 			}
 			t.Parallel()
 			synctest.Test(t, story.run)

@@ -18,15 +18,14 @@ import (
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/redis"
 	"github.com/openclaw/edge/testnet/stores"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const password = "hunter2-not-in-any-log"
 
 func startRedis(t *testing.T, o redis.Options) *redis.Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts redis-server")
-	}
+	tier.Integration(t)
 	return redis.Start(t, o)
 }
 
@@ -82,9 +81,7 @@ func TestRedisKeepsTheLawsBehindASentinel(t *testing.T) {
 }
 
 func TestRedisKeepsTheLawsInACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three redis-servers")
-	}
+	tier.Integration(t)
 	c := redis.StartCluster(t, 3, redis.Options{})
 	r := openRedis(t, c.URL(), true)
 	stores.Laws(t, r)

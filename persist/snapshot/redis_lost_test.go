@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/persist"
 	redisstore "github.com/openclaw/edge/persist/redis"
 	"github.com/openclaw/edge/testnet/redis"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func openRedis(t *testing.T, url string, cluster bool) *redisstore.Store {
@@ -24,9 +25,7 @@ func openRedis(t *testing.T, url string, cluster bool) *redisstore.Store {
 // Only Redis has the data that KV did not accept. It loses that data between two saves, while no put fails and nothing changes. The next save must
 // notice the loss, and rewrite the data before it acknowledges anything. A restore by a new writer then finds everything.
 func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts redis-server")
-	}
+	tier.Integration(t)
 	for name, c := range map[string]redisLoss{
 		"away for a save":              {lose: killRedisForASave},
 		"one key evicted":              {lose: evictOneKey, asked: true},

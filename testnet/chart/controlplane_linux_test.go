@@ -29,7 +29,7 @@ func isolate(t *testing.T) bool {
 		return true
 	}
 	if testing.Short() {
-		t.Skip("short: it starts Kubernetes")
+		t.Skip("it starts Kubernetes; run bash testnet/test.sh full, or leave out -short")
 	}
 	for _, tool := range strings.Fields("etcd kube-apiserver kube-controller-manager kube-scheduler coredns kubectl helm ip nsenter chroot") {
 		if _, err := exec.LookPath(tool); err != nil {

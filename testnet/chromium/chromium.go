@@ -4,7 +4,6 @@ package chromium
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // patience is for what takes no time but the browser's: other tests may keep the machine busy.
@@ -30,10 +31,8 @@ type Person struct {
 // Open starts a browser that ends with the test. It skips the test where there is none.
 func Open(t testing.TB) *Person {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a browser")
-	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(find(t)), chromedp.NoSandbox, chromedp.DisableGPU,
+	path := tier.Tool(t, "chromium", "chromium-browser", "google-chrome")
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.UserDataDir(t.TempDir()), chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
@@ -57,16 +56,6 @@ func Open(t testing.TB) *Person {
 		}
 	}()
 	return b
-}
-
-func find(t testing.TB) string {
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skip("no chromium: apt-get install chromium")
-	return ""
 }
 
 // Do does what a person does.

@@ -21,6 +21,7 @@ import (
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func must(t *testing.T, err error) {
@@ -54,9 +55,7 @@ func virtually(t *testing.T, nodes int, story func(t *testing.T, w *Testnet)) {
 // What the page is a window to, in real time: nodes that listen, KV that fails, snapshots that go to Redis, a crash
 // after which nothing is written any more, a start on the same addresses. In the end nothing is left.
 func TestInRealTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for snapshots, in real time")
-	}
+	tier.Integration(t)
 	home := t.TempDir()
 	t.Setenv("TMPDIR", home)
 	before := goleak.IgnoreCurrent()

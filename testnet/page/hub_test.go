@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // virtually lets a hub play six real nodes in virtual time.
@@ -58,8 +59,9 @@ func logged(h *hub, text string) (times int) {
 // What breaks, one after the other, and what the page says of it: why refill is as it is, the one line on
 // top, and what is new in the log. Each is repaired before the next.
 func TestThePageSaysWhy(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("takes minutes of virtual time")
+		t.Skip("takes minutes of virtual time; run go test without -short")
 	}
 	virtually(t, func(t *testing.T, h *hub) {
 		pass(t, h, 5*time.Second)
@@ -130,8 +132,9 @@ func TestACleanStopIsNotShownAsACrash(t *testing.T) {
 
 // Everything is broken at once, and one switch repairs it.
 func TestRepairRepairsEverything(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("short: six nodes and a flood")
+		t.Skip("six nodes and a flood; run go test without -short")
 	}
 	virtually(t, func(t *testing.T, h *hub) {
 		pass(t, h, 6*time.Second, command{Do: "region", Name: "eu", Mode: both}, command{Do: "link", From: "us", To: "ap", Mode: flap},

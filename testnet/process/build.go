@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // binaries is a directory with this module's commands, if the environment names one. Linking one takes
@@ -18,6 +19,7 @@ var binaries = os.Getenv("TESTNET_BINARIES")
 // Command builds one of this module's commands, such as openclaw-edge, and returns its path.
 func Command(t testing.TB, name string) string {
 	t.Helper()
+	tier.Integration(t)
 	path, err := build(t.TempDir(), name)
 	if err != nil {
 		t.Fatal(err)
@@ -39,6 +41,7 @@ func build(dir, name string) (path string, err error) {
 // Binary is the path of openclaw-edge, built once for this test process.
 func Binary(t testing.TB) string {
 	t.Helper()
+	tier.Integration(t)
 	path, err := Build()
 	if err != nil {
 		t.Fatal(err)

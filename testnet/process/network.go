@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Network is some machines, Linux network namespaces, whose links can be cut:
@@ -34,19 +36,14 @@ var networks atomic.Int64 // of this process, for their names
 // skips the test without them.
 func NewNetwork(t testing.TB, machines int) *Network {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("makes network namespaces")
-	}
 	for _, tool := range []string{"ip", "nft"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip("partitions need Linux and: apt-get install iproute2 nftables")
-		}
+		tier.Tool(t, tool)
 	}
 	sweep()
 	w := &Network{t: t, prefix: fmt.Sprintf("ocedge-%d-%d-", os.Getpid(), networks.Add(1))}
 	router := w.prefix + "router"
 	if err := run("ip", "netns", "add", router); err != nil {
-		t.Skip("partitions need root: ", err)
+		tier.Missing(t, "partitions need root: %v", err)
 	}
 	t.Cleanup(func() { remove(w.prefix) })
 	// The kernel refuses a second link of the same name: so the subnet is ours alone.

@@ -78,7 +78,7 @@ const (
 func Start(t testing.TB, o Options) *Node {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("starts real processes")
+		t.Skip("starts real processes; run go test without -short")
 	}
 	o.Node, o.Region = cmp.Or(o.Node, "edge-1"), cmp.Or(o.Region, "eu")
 	if o.Dir == "" {

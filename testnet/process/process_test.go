@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -237,7 +238,7 @@ func TestAFullDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", dir).CombinedOutput(); err != nil {
-		t.Skipf("mounting a small disk needs root: %v: %s", err, out)
+		tier.Missing(t, "mounting a small disk needs root: %v: %s", err, out)
 	}
 	t.Cleanup(func() { exec.Command("umount", "--lazy", dir).Run() })
 	n := process.Start(t, process.Options{Dir: dir, Config: hourly})

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A program that is given a port can listen on it at once, while children are started.
 func TestAFreePortIsFreeAtOnce(t *testing.T) {
-	seeds.SkipSlow(t)
+	tier.Tool(t, "true")
 	stop := make(chan struct{})
 	var starting sync.WaitGroup
 	for range 3 {

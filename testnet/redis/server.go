@@ -22,6 +22,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Options say how to start a server. The zero value is one without password, TLS and limit.
@@ -82,12 +83,7 @@ func Start(t testing.TB, o Options) *Server {
 // start runs a program of Redis until the test ends, and waits until it answers.
 func start(t testing.TB, binary string, o Options, args func(dir, port string) []string) *Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts Redis")
-	}
-	if _, err := exec.LookPath(binary); err != nil {
-		t.Skip("redis: redis-server is not installed (Debian: apt-get install redis-server redis-sentinel)")
-	}
+	tier.Tool(t, binary)
 	port, err := program.FreePort()
 	if err != nil {
 		t.Fatal(err)

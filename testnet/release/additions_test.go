@@ -20,7 +20,7 @@ func TestAdditionsAreListed(t *testing.T) {
 	listed := readAdditions(t)
 	t.Run("go", func(t *testing.T) {
 		if testing.Short() {
-			t.Skip("compiles all packages")
+			t.Skip("compiles all packages; run without -short")
 		}
 		today := slices.Collect(maps.Keys(listAPI(t, "../..")))
 		checkAdditions(t, "go", goNames(t, headings(last.read(t, "go"))), goNames(t, today), listed["go"],

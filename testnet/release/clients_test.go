@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // clientPackages has a function for each client package that lists its API in a checkout. The heading of a section is a name. Its lines
@@ -38,9 +39,7 @@ func TestClientPackagesKeepTheirNames(t *testing.T) {
 
 // listPython lists the API of the Python package, and the options of the LiteLLM callback.
 func listPython(t *testing.T, root string) []section {
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("needs python3")
-	}
+	tier.Tool(t, "python3")
 	list := exec.Command("python3", "testdata/python_api.py", root)
 	list.Stderr = os.Stderr
 	out, err := list.Output()

@@ -22,7 +22,7 @@ import (
 // is shorter: it has only the names that the second release dropped and a later one brought back.
 func TestGoProgramsStillCompile(t *testing.T) {
 	if testing.Short() {
-		t.Skip("compiles all packages")
+		t.Skip("compiles all packages; run without -short")
 	}
 	if *record != "" {
 		lines := slices.Sorted(maps.Keys(listAPI(t, released.Source(t, *record))))

@@ -11,13 +11,12 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Released packages print only a label as their version, so the upgrade guide identifies them by their commands.
 func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the releases")
-	}
+	tier.Full(t) // it builds every release
 	guide := readFile(t, "../../cmd/openclaw-edge/UPGRADING.md")
 	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*`).FindString(guide)
 	rows := regexp.MustCompile("(?m)^\\| (?:`(\\w+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)

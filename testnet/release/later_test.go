@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // later lists the source edits that simulate a future version. Each replaces a text that occurs exactly once in its file.
@@ -58,9 +59,7 @@ func laterBinary(t *testing.T) string {
 // A simulated future version, whose limits have a new setting, joins a cluster with nodes of the current code and of a release. All nodes become ready, and
 // nothing is lost.
 func TestALaterVersionBesideTheseTwo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	b := &balancer{out: -1}
 	for i, binary := range []string{released.Binary(t, firstRelease), process.Binary(t), laterBinary(t)} {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: regions[i], Binary: binary, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}

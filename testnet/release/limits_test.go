@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // exempting returns a config whose limit exempts the given number of networks, starting with 10.0.0.0/24.
@@ -38,9 +39,7 @@ func reloadWith(t *testing.T, n *process.Node, config string) (status int, body 
 }
 
 func TestAThousandExemptNetworksWaitForTheUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	old := process.Start(t, process.Options{Binary: released.Binary(t, secondRelease), Config: exempting(1, 1)})
 	reloaded := process.Start(t, process.Options{Node: "edge-2", Join: []string{old.Gossip}, Config: exempting(1, 1)})
 	started := process.Start(t, process.Options{Node: "edge-3", Join: []string{old.Gossip}, Config: exempting(2, 1000)})

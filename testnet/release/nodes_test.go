@@ -10,20 +10,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
 // The released commits.
 const (
-	firstRelease  = "667cf90"
-	secondRelease = "c8671d2"
-	thirdRelease  = "4ab249f"
-	fourthRelease = "58d0024"
-	fifthRelease  = "d343fc4"
-	sixthRelease  = "5391c9f"
+	firstRelease   = "667cf90"
+	secondRelease  = "c8671d2"
+	thirdRelease   = "4ab249f"
+	fourthRelease  = "58d0024"
+	fifthRelease   = "d343fc4"
+	sixthRelease   = "5391c9f"
+	seventhRelease = "db8ef44"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 
@@ -39,6 +41,12 @@ func TestMain(m *testing.M) {
 	code := m.Run()
 	process.Cleanup()
 	os.Exit(code)
+}
+
+func TestReleasesEndWithTheLastRelease(t *testing.T) {
+	if last := releases[len(releases)-1]; last != released.Last {
+		t.Errorf("releases ends with %s, but released.Last is %s; follow \"Add a release\" in README.md", last, released.Last)
+	}
 }
 
 // run runs a command in a directory.

@@ -9,13 +9,12 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A non-voter joins only after the upgrade. A node that is rolled back afterwards cannot reach it, and so gives it no vote.
 func TestANonVoterStaysAwayFromOlderNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	const config = "version: 1\nlimits: [{name: api, capacity: 10, refill_rate: 1/d}]\n"
 	start := func(o process.Options, join *process.Node) *process.Node {
 		o.Config, o.Join = config+o.Config, []string{join.Gossip}

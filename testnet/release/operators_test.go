@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Every config that a release accepted is still accepted. The meaning of the settings is tested by
@@ -35,9 +36,7 @@ func TestConfigsAreAccepted(t *testing.T) {
 
 // Commands keep their arguments, flags, defaults and variables.
 func TestCommandsKeepTheirFlags(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts the program again and again")
-	}
+	tier.Integration(t)
 	today := commands(t, surface{*record}.binary(t))
 	forEachRelease(t, func(t *testing.T, r surface) { r.keeps(t, "commands", today) })
 }

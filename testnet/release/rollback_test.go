@@ -8,12 +8,11 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/internal/released"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestRollbackGuideSaysToRemoveTheWebhook(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a release")
-	}
+	tier.Integration(t)
 	const limits = "limits: [{name: daily, capacity: 5, window: day}]\n"
 	file := filepath.Join(t.TempDir(), "edge.yaml")
 	for webhook, accepted := range map[string]bool{"": true, "webhook: {url: 'https://billing.example/', secret_env: WEBHOOK_SECRET}": false} {

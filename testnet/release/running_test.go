@@ -12,15 +12,14 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A running node still has everything that callers and operators could see in each release. The exact bytes of a take's response are tested by
 // node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r surface) {
-		if testing.Short() {
-			t.Skip("starts real processes")
-		}
+		tier.Integration(t)
 		t.Parallel()
 		o := process.Options{Binary: r.binary(t), Config: readFile(t, filepath.Join("testdata", "surface", r.release, "config.yaml"))}
 		first, redisAddr := process.Start(t, o), process.FreeAddr(t)

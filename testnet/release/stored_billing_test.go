@@ -14,17 +14,18 @@ type storedBilling struct {
 	Made                 int64
 	Call, Chain, Sliding string // IDs of open reservations
 	Leaderless           string // the ID of a reservation that was settled without a leader
+	Overdrawn            string // the ID of an open reservation whose quota was overdrawn by a later take
 }
 
 // readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage", two nodes were killed while the third was down, and
-// must decide without it.
+// must decide without it. In "trio-voters", the nodes were stopped in turn, and the first two must decide without the last.
 func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
 	var answers map[string]storedBilling
 	f := fixture{release: release}
 	f.readJSON(t, "answers.json", &answers)
 	stored := answers[store]
 	f.limits, f.clock = readFile(t, f.path("config.template")), time.Unix(stored.Made, 0).Add(time.Minute)
-	if store == "trio-outage" {
+	if store == "trio-outage" || store == "trio-voters" {
 		f.absent = "edge-3"
 	}
 	return f, stored
@@ -34,7 +35,9 @@ func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
 // journal has all its decisions.
 func checkFifthRelease(t *testing.T, archive string) {
 	f, stored := readBilling(t, fifthRelease, archive)
-	stored.check(t, f.startOnDisks(t, archive))
+	nodes := f.startOnDisks(t, archive)
+	stored.check(t, nodes)
+	checkStrictTopUps(t, nodes)
 }
 
 // check checks idempotency keys, invoices, chains and strict limits.
@@ -48,8 +51,6 @@ func (stored storedBilling) check(t *testing.T, nodes []*process.Node) {
 		{"/v1/take/budget/retries-budget?cost=100&ttl=1h&idempotency_key=kept", `"again":true`},
 		{"/v1/refund/budget/retries-budget?cost=60&ttl=1h&idempotency_key=regretted", `"tokens":60`},
 		{"/v1/reset/budget/invoices-budget?idempotency_key=invoice-2", `"cleared":70`},
-		{"/v1/take/budget/strict-top-ups?cost=101", `"reason":"rate_limited"`},
-		{"/v1/take/budget/strict-top-ups?cost=100", `"allowed":true`},
 		{"/v1/settle/" + stored.Call + "?used=300", `"applied":true`},
 		{"/v1/settle/" + stored.Chain + "?used=350", `"spent":{"credits":300,"overage":50}`},
 	})
@@ -58,6 +59,16 @@ func (stored storedBilling) check(t *testing.T, nodes []*process.Node) {
 		awaitUsed(t, n, "budget/reservations-budget", 325)
 		awaitUsed(t, n, "budget/strict-others", 1700)
 		awaitUsed(t, n, "overage/chain-open", 50)
+	}
+}
+
+// checkStrictTopUps checks the top-ups of a strict allowance. Fixtures at compatibility level 2 have none, because that level rejects them.
+func checkStrictTopUps(t *testing.T, nodes []*process.Node) {
+	expectBodies(t, nodes[0], []exchange{
+		{"/v1/take/budget/strict-top-ups?cost=101", `"reason":"rate_limited"`},
+		{"/v1/take/budget/strict-top-ups?cost=100", `"allowed":true`},
+	})
+	for _, n := range nodes {
 		expect(t, n, "POST /v1/take/budget/strict-top-ups", http.StatusTooManyRequests)
 	}
 }

@@ -1,11 +1,15 @@
 package release_test
 
 import (
+	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,6 +17,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,7 +51,7 @@ type fixture struct {
 	lost    string    // a file that is deleted from each data directory before the start; "": none
 	absent  string    // a node that is not started
 	env     []string  // variables that the config refers to
-	issuer  string    // the config's jwks_url, to which the saved keys are moved; "": none
+	issuer  string    // the config's jwks_url or OpenID issuer, to which the saved keys are moved; "": none
 }
 
 // stores has a function for each kind of fixture, which starts nodes on a copy of it.
@@ -61,65 +66,58 @@ var stores = map[string]func(fixture, *testing.T) []*process.Node{
 
 // Nodes of each release have taken, credited, reserved, settled, voted and removed. Today's nodes must restore all of it from every kind of store.
 // The files in testdata/stored are as those nodes left them, except that the snapshots never expire.
+//
+// It runs in the unit tier, so it must not need any other program. The nodes are processes of the test binary.
 func TestWhatWasStoredOpensWhole(t *testing.T) {
 	if testing.Short() {
-		t.Skip("starts real processes")
+		t.Skip("starts real processes; run without -short")
 	}
+	checks := map[string]func(*testing.T){}
 	first := fixture{release: firstRelease, limits: storedLimits, clock: storedAt.AddDate(0, 0, daysStored)}
 	for store := range stores {
 		if seeds.Long() || slices.Contains([]string{"killed", "cluster", "backup"}, store) { // the other stores hold the same segments
-			t.Run(fourthRelease+"/"+store, func(t *testing.T) {
-				t.Parallel()
-				checkFourthRelease(t, store)
-			})
+			checks[fourthRelease+"/"+store] = func(t *testing.T) { checkFourthRelease(t, store) }
 		}
-		t.Run(thirdRelease+"/"+store, func(t *testing.T) {
-			t.Parallel()
-			checkThirdRelease(t, store, time.Minute)
-		})
+		checks[thirdRelease+"/"+store] = func(t *testing.T) { checkThirdRelease(t, store, time.Minute) }
 		if store == "backup" { // earlier releases have none
 			continue
 		}
-		t.Run(firstRelease+"/"+store, func(t *testing.T) {
-			t.Parallel()
+		checks[firstRelease+"/"+store] = func(t *testing.T) {
 			nodes := first.open(t, store)
 			for _, n := range nodes {
 				compare(t, n, len(nodes))
 			}
-		})
-		t.Run(secondRelease+"/"+store, func(t *testing.T) {
-			t.Parallel()
-			checkSecondRelease(t, store, time.Minute)
-		})
+		}
+		checks[secondRelease+"/"+store] = func(t *testing.T) { checkSecondRelease(t, store, time.Minute) }
 	}
 	for _, archive := range []string{"solo-killed", "trio-killed", "trio-stopped", "trio-outage"} {
-		t.Run(fifthRelease+"/"+archive, func(t *testing.T) {
-			t.Parallel()
-			checkFifthRelease(t, archive)
-		})
+		checks[fifthRelease+"/"+archive] = func(t *testing.T) { checkFifthRelease(t, archive) }
 	}
 	for _, store := range []string{"solo-killed", "trio-killed", "trio-stopped", "trio-outage", "trio-alone", "backup"} {
-		t.Run(sixthRelease+"/"+store, func(t *testing.T) {
-			t.Parallel()
-			checkSixthRelease(t, store)
+		checks[sixthRelease+"/"+store] = func(t *testing.T) { checkSixthRelease(t, store) }
+	}
+	for _, store := range []string{"trio-killed", "trio-voters", "backup"} {
+		checks[seventhRelease+"/"+store] = func(t *testing.T) { checkSeventhRelease(t, store) }
+	}
+	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
+	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
+	checks[thirdRelease+"/votes file"] = checkVotesFile
+	checks[thirdRelease+"/limits file"] = checkLimitsFile
+	runConcurrently(t, checks)
+}
+
+// runConcurrently runs subtests that mostly wait, four at a time. With t.Parallel, a machine with two cores would run only two.
+func runConcurrently(t *testing.T, subtests map[string]func(*testing.T)) {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, 4)
+	for _, name := range slices.Sorted(maps.Keys(subtests)) {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, subtests[name])
 		})
 	}
-	t.Run(secondRelease+"/a year later", func(t *testing.T) {
-		t.Parallel()
-		checkSecondRelease(t, "stopped", 366*24*time.Hour)
-	})
-	t.Run(thirdRelease+"/a year later", func(t *testing.T) {
-		t.Parallel()
-		checkThirdRelease(t, "killed", 366*24*time.Hour)
-	})
-	t.Run(thirdRelease+"/votes file", func(t *testing.T) {
-		t.Parallel()
-		checkVotesFile(t)
-	})
-	t.Run(thirdRelease+"/limits file", func(t *testing.T) {
-		t.Parallel()
-		checkLimitsFile(t)
-	})
+	running.Wait()
 }
 
 // open starts nodes on a store, and waits until they have restored it and saved it again.
@@ -153,7 +151,9 @@ func (f fixture) starter(t *testing.T, persist string) func(process.Options) *pr
 // startOnDisks starts a node on each data directory of an archive.
 func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.Node) {
 	dir, start := t.TempDir(), f.starter(t, "kv: {backend: local}")
-	run(t, ".", "tar", "-xzmf", f.path(archive+".tar.gz"), "-C", dir)
+	if err := extract(f.path(archive+".tar.gz"), dir); err != nil {
+		t.Fatal(err)
+	}
 	homes, _ := filepath.Glob(dir + "/*")
 	for i, home := range homes {
 		if filepath.Base(home) == f.absent {
@@ -164,7 +164,9 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 			replaceIssuer(t, filepath.Join(home, "jwks.json"), f.issuer)
 		}
 		if f.lost != "" {
-			run(t, home, "rm", f.lost)
+			if err := os.Remove(filepath.Join(home, f.lost)); err != nil {
+				t.Fatal(err)
+			}
 		}
 		o := process.Options{Node: filepath.Base(home), Region: regions[i], Dir: home}
 		if i > 0 {
@@ -173,6 +175,48 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 		nodes = append(nodes, start(o))
 	}
 	return nodes
+}
+
+// extract unpacks a .tar.gz file into a directory. The files keep their permissions, but not their owners or times.
+func extract(archive, dir string) error {
+	file, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	unzipped, err := gzip.NewReader(file)
+	if err != nil {
+		return err
+	}
+	entries := tar.NewReader(unzipped)
+	for {
+		header, err := entries.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		content, err := io.ReadAll(entries)
+		if err != nil {
+			return err
+		}
+		path := filepath.Join(dir, header.Name)
+		mode := header.FileInfo().Mode().Perm()
+		switch {
+		case !filepath.IsLocal(header.Name):
+			err = fmt.Errorf("%s: %s is outside the directory", archive, header.Name)
+		case header.Typeflag == tar.TypeDir:
+			err = os.MkdirAll(path, mode)
+		case header.Typeflag == tar.TypeReg:
+			err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, mode)) // some archives list no directories
+		default:
+			err = fmt.Errorf("%s: %s is neither a file nor a directory", archive, header.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // replaceRosterAddresses rewrites a node's saved member list to use ports that the test owns. Another program may be listening on the recorded ones.

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
@@ -32,12 +33,13 @@ func checkSixthRelease(t *testing.T, store string) {
 		nodes = f.startOnDisks(t, store)
 	}
 	stored.check(t, nodes)
+	checkStrictTopUps(t, nodes)
 	n := nodes[len(nodes)-1]
 	checkSlidingWindows(t, n, stored.Sliding)
 	checkEditedKeys(t, n)
 	awaitUsed(t, n, "members/signed-in", 2)
 	if store != "backup" { // which has no keys
-		checkSavedKeys(t, n)
+		checkSavedKeys(t, n, storedToken)
 	}
 	if stored.Leaderless != "" {
 		awaitUsed(t, n, "budget/without-a-leader-plain", 7)
@@ -78,12 +80,12 @@ func checkEditedKeys(t *testing.T, n *process.Node) {
 }
 
 // checkSavedKeys checks that a token verifies. Otherwise the limit would not apply to the request.
-func checkSavedKeys(t *testing.T, n *process.Node) {
+func checkSavedKeys(t *testing.T, n *process.Node, token string) {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.HTTP+"/v1/check/members", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	request.Header.Set("Authorization", "Bearer "+storedToken)
+	request.Header.Set("Authorization", "Bearer "+token)
 	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
@@ -94,8 +96,13 @@ func checkSavedKeys(t *testing.T, n *process.Node) {
 
 // replaceIssuer assigns a node's saved keys to a URL that the test owns.
 func replaceIssuer(t *testing.T, file, url string) {
+	text := readFile(t, file)
+	if strings.Contains(text, `"discovered"`) {
+		text = regexp.MustCompile(`http://127\.0\.0\.1:\d+`).ReplaceAllString(text, url)
+		url += "/.well-known/openid-configuration"
+	}
 	field := fmt.Sprintf(`"url_sha256":"%x"`, sha256.Sum256([]byte(url)))
-	text := regexp.MustCompile(`"url_sha256":"\w+"`).ReplaceAllString(readFile(t, file), field)
+	text = regexp.MustCompile(`"url_sha256":"\w+"`).ReplaceAllString(text, field)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // account is what a node shows of a customer.
@@ -86,9 +87,7 @@ func (w *biller) setUp(org string, unblock bool) bool {
 // Plans, blocks and top-ups are written on old and new nodes throughout an upgrade in which one node is rolled back. After each step, all nodes
 // show each of them exactly once.
 func TestRollingUpgradeKeepsAccounts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	before, today := released.Binary(t, secondRelease), process.Binary(t)
 	b := &balancer{out: -1}
 	for i, region := range regions {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const prepaidConfig = `version: %d
@@ -21,12 +22,11 @@ persist: {snapshot_every: 3s}
 // Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit's name is misspelled while that node runs the current
 // code, and corrected after its rollback. So the older release has to recover the balances that the newer one kept for the missing limit.
 func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // that release cannot share strict limits with the current code
 	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
 	t.Run(sixthRelease, func(t *testing.T) { upgradePrepaidBalances(t, sixthRelease, true) })
+	t.Run(seventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, seventhRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {

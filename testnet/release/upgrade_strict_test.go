@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const strictConfig = `version: 1
@@ -67,9 +68,7 @@ func restartAs(n *process.Node, binary string) {
 }
 
 func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	t.Parallel()
 	before, today := released.Binary(t, fifthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)
@@ -115,11 +114,16 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 
 // Each version replays the Raft log that the other has left in a crash, and decides together with nodes of the other.
 func TestReleasesShareTheRaftLog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	t.Parallel()
-	before, today := released.Binary(t, sixthRelease), process.Binary(t)
+	for _, release := range []string{sixthRelease, seventhRelease} {
+		t.Run(release, func(t *testing.T) { shareRaftLog(t, release) })
+	}
+}
+
+func shareRaftLog(t *testing.T, release string) {
+	before, today := released.Binary(t, release), process.Binary(t)
+	t.Parallel()
 	c := startStrictCluster(t, before)
 	for _, binary := range []string{today, before} {
 		for _, n := range c.nodes {
@@ -131,12 +135,10 @@ func TestReleasesShareTheRaftLog(t *testing.T) {
 }
 
 func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	t.Parallel()
-	today := process.Binary(t)
-	c := startStrictCluster(t, released.Binary(t, fourthRelease))
+	before, today := released.Binary(t, fourthRelease), process.Binary(t)
+	c := startStrictCluster(t, before)
 	for _, n := range c.nodes[:2] {
 		n.Stop()
 		restartAs(n, today)
@@ -151,9 +153,7 @@ func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
 }
 
 func TestASecondUpgradeOfStrictLimitsReportsNoLoss(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	t.Parallel()
 	before, today := released.Binary(t, fifthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)

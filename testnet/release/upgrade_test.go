@@ -14,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // upgradeConfig is a format string for a config. Its arguments are the version, and the capacity of the limit votes.
@@ -32,9 +33,7 @@ persist: {snapshot_every: 3s}
 // A cluster of each release is upgraded node by node under load, and then one node is rolled back. No request within its limit may be denied, and in
 // the end all nodes must have everything that was acknowledged.
 func TestRollingUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
 	}
@@ -119,9 +118,7 @@ func expect(t *testing.T, n *process.Node, request string, status int) {
 
 // Values that only the first release accepted work today, and nodes of both releases accept the resulting set of limits.
 func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Full(t) // it needs the first two releases
 	files := txtar.Parse([]byte(readFile(t, "testdata/configs.txtar"))).Files
 	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
 	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their upgrade.

@@ -12,12 +12,11 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	before, today := released.Binary(t, sixthRelease), process.Binary(t)
 	t.Parallel()
 	c := startStrictCluster(t, before)
@@ -38,9 +37,7 @@ func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
 
 // Older releases ignore the variable, so nothing reminds an operator to remove it.
 func TestARollbackWithVotersLeftSetKeepsStrictUsage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	for _, release := range []string{fifthRelease, sixthRelease} {
 		t.Run(release, func(t *testing.T) {
 			before, today := released.Binary(t, release), process.Binary(t)

@@ -9,12 +9,11 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestAnOlderNodeOwnsNoQueues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	const config = "version: 1\nlimits: [{name: slots, capacity: 1, in_flight: true}]\n"
 	old := process.Start(t, process.Options{Node: "old", Binary: released.Binary(t, secondRelease), Config: config})
 	process.Start(t, process.Options{Node: "b", Config: config, Join: []string{old.Gossip}})

@@ -2,6 +2,7 @@
 // every time, so that one commit gets one answer.
 //
 //	-short            only the first
+//	not the full tier a tenth of them; see package tier
 //	OPENCLAW_LONG=1   ten times as many, every deliberate bug, long chaos
 //	OPENCLAW_SEED=27  this one alone, as a failed test printed it
 package seeds
@@ -11,6 +12,8 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Long reports whether OPENCLAW_LONG asks for all that there is.
@@ -30,6 +33,8 @@ func List(t testing.TB, n int) []uint64 {
 		n *= 10
 	case testing.Short():
 		n = min(n, 1)
+	case !tier.IsFull(t):
+		n = (n + 9) / 10
 	}
 	seeds := make([]uint64, n)
 	for i := range seeds {

@@ -1,13 +1,17 @@
 package seeds
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
+)
 
 // SkipSlow leaves a test out of go test -short, because it takes about half a second of CPU time or more, or waits for seconds.
 //
-// It does not skip under the race detector, which CI runs with -short. A test that is too slow even for that checks testing.Short itself.
+// The race detector runs with -short, and includes the test only in the full tier. A test that is too slow even for that checks testing.Short itself.
 func SkipSlow(t testing.TB) {
 	t.Helper()
-	if testing.Short() && !raceDetector {
-		t.Skip("short: it is slow")
+	if testing.Short() && !(raceDetector && tier.IsFull(t)) {
+		t.Skip("it is slow; run go test without -short")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Memory is collected late: that is an eighth of the time.
@@ -22,10 +25,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// sample lists the tests that run below the full tier: two partitions, and the main kinds of random history.
+var sample = []string{
+	"TestThreeNodesAndAPartition", "TestOneOfThreeIsCutOff", "TestSimulation", "TestQuotasAndGroups", "TestUsageEqualsTheLedger",
+	"TestStrictLimitsHoldUnderRandomFaults", "TestStrictLimitsHoldWhenNodesStart", "TestStrictHistoriesAreLinearizable",
+}
+
 // play runs a story in virtual time, on links of 5 ms.
 func play(t *testing.T, cfg sim.Config, story func(t *testing.T, c *sim.Cluster)) {
 	t.Helper()
-	if t.Name() != "TestThreeNodesAndAPartition" { // the quick tests include only this example
+	if name, _, _ := strings.Cut(t.Name(), "/"); !slices.Contains(sample, name) {
+		tier.Full(t)
+	}
+	if t.Name() != "TestThreeNodesAndAPartition" { // -short includes only this example
 		seeds.SkipSlow(t)
 	}
 	if cfg.Dir == "" {
@@ -47,7 +59,7 @@ func play(t *testing.T, cfg sim.Config, story func(t *testing.T, c *sim.Cluster)
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("takes long, even in virtual time")
+		t.Skip("takes long, even in virtual time; run go test without -short")
 	}
 }
 

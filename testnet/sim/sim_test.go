@@ -8,12 +8,14 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Random clusters of three to six nodes obey the laws under random weather; and one of thirty does. What happened to
 // one that fails is printed.
 func TestSimulation(t *testing.T) {
 	t.Run("thirty nodes", func(t *testing.T) {
+		tier.Full(t)
 		long(t)
 		t.Parallel()
 		weather(t, 1_000_001, 30)

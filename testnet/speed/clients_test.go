@@ -27,6 +27,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -61,8 +62,9 @@ func TestClientsUseTheFastPath(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			call := callFromGo
 			if c.command != nil {
+				tier.Integration(t)
 				if err := exec.Command(c.probe[0], c.probe[1:]...).Run(); err != nil {
-					t.Skipf("%s: %v", c.probe[0], err)
+					tier.Missing(t, "%s: %v", c.probe[0], err)
 				}
 				call = func(ctx context.Context, url string) error {
 					if out, err := exec.CommandContext(ctx, c.command[0], append(c.command[1:], url)...).CombinedOutput(); err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 	"github.com/openclaw/edge/testnet/wallclock"
 )
 
@@ -37,9 +38,7 @@ func TestMain(m *testing.M) {
 // The scripts of testdata/script are the command's documentation too. One with an edge.yaml has a
 // node, at OPENCLAW_ADDR, and its certificates if that has tls; one with a canned.json has at CANNED a server that gives those answers.
 func TestScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts the program again and again")
-	}
+	tier.Integration(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

@@ -32,6 +32,7 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // uncomment returns the commented-out block of text that begins with the given first line, with the comment prefix removed from each line.
@@ -323,6 +324,7 @@ func matched(rules []config.EnvoyRule, d []config.EnvoyEntry) bool {
 // The manual has a command that verifies that an Istio gateway is rate limited. This test runs it against a stand-in for the gateway, which asks a
 // node and returns the node's headers, as Envoy does.
 func TestTheIstioCheckFailsIfNothingIsLimited(t *testing.T) {
+	tier.Tool(t, "curl")
 	page, err := os.ReadFile("../docs/integrations/envoy.md")
 	if err != nil {
 		t.Fatal(err)

@@ -9,10 +9,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The Containerfile builds a small image, and a node runs in it without any privileges.
 func TestTheImageRunsANode(t *testing.T) {
+	tier.Full(t)
 	c := newContainers(t)
 	c.build("v1.2.3")
 
@@ -60,16 +63,12 @@ type containers struct {
 }
 
 func newContainers(t *testing.T) *containers {
-	if testing.Short() {
-		t.Skip("short: it builds an image")
-	}
+	tier.Integration(t)
 	if os.Getuid() != 0 {
-		t.Skip("it needs root, to run containers")
+		tier.Missing(t, "it needs root, to run containers")
 	}
 	for _, tool := range []string{"buildah", "podman", "runc", "nsenter", "curl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%v; apt-get install buildah podman runc", err)
-		}
+		tier.Tool(t, tool)
 	}
 	return &containers{t, t.TempDir()}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // In liteLLMFiles, PROVIDER stands for the provider's URL.
@@ -101,7 +102,7 @@ func TestRealLiteLLM(t *testing.T) {
 func startLiteLLM(t *testing.T) *liteLLM {
 	binary := filepath.Join(cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache")), "openclaw-edge/litellm/bin/litellm")
 	if _, err := os.Stat(binary); err != nil {
-		t.Skip("needs LiteLLM, which testnet/tools.sh installs")
+		tier.Missing(t, "needs LiteLLM, which testnet/tools.sh installs")
 	}
 	l := &liteLLM{node: process.Start(t, process.Options{Config: limitsOfLiteLLM}), provider: &provider{tokens: map[string]int{}}}
 	upstream := httptest.NewServer(l.provider)

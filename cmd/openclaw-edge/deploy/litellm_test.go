@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const limitsOfLiteLLM = `
@@ -20,10 +21,7 @@ groups: {chat: [tokens, money, gpu]}
 
 // This test runs the LiteLLM callback against a real node. A stand-in for LiteLLM's proxy calls the callback's hooks.
 func TestLiteLLMReservesAndSettles(t *testing.T) {
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip(err)
-	}
+	python := tier.Tool(t, "python3")
 	node := process.Start(t, process.Options{Config: limitsOfLiteLLM})
 	block(t, node.HTTP, node.Token(), "org=debtor")
 	var blocking string

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // noticesFile is where packages and the image have the output of notices.sh.
@@ -22,7 +24,9 @@ require example.com/library v1.2.3
 replace example.com/library => ./library
 -- main.go --
 package main
-import "embed"
+import (
+	"embed"
+)
 import _ "example.com/library/copied/linked"
 //go:embed assets/chart/chart.js
 var assets embed.FS
@@ -46,6 +50,7 @@ unwanted
 `
 
 func TestNoticesCoverWhatIsLinked(t *testing.T) {
+	tier.Tool(t, "bash")
 	dir := filepath.Join(t.TempDir(), "a clone")
 	if err := txtar.Write(txtar.Parse([]byte(programWithDependencies)), dir); err != nil {
 		t.Fatal(err)

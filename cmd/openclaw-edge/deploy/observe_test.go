@@ -21,14 +21,13 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const observeToken = "observers-0123456789"
 
 func observeCommand(t testing.TB, address string, args ...string) *exec.Cmd {
-	if testing.Short() {
-		t.Skip("short: it builds the program")
-	}
+	tier.Integration(t)
 	binary := process.Binary(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
@@ -38,9 +37,7 @@ func observeCommand(t testing.TB, address string, args ...string) *exec.Cmd {
 }
 
 func startObserved(t testing.TB, limits string) *process.Node {
-	if testing.Short() {
-		t.Skip("short: it starts a node")
-	}
+	tier.Integration(t)
 	return process.Start(t, process.Options{Config: "api: {token_env: OPENCLAW_API_TOKEN}\nlimits: [" + limits + "]", Env: []string{"OPENCLAW_API_TOKEN=" + observeToken}})
 }
 

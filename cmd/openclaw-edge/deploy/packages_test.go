@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The packages that deploy/release.sh builds are complete, and the deb package can be installed and removed.
 func TestThePackages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it builds a release")
-	}
+	tier.Full(t)
+	tier.Integration(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("it needs sha256sum, and what Linux has")
 	}
@@ -44,11 +44,9 @@ func TestThePackages(t *testing.T) {
 	bash(t, dir, `for rpm in *.rpm; do grep -q "$1" "$rpm"; done`, filepath.Base(noticesFile)) // an rpm's list of files is not compressed
 
 	if os.Getuid() != 0 {
-		t.Skip("it needs root, to install the deb")
+		tier.Missing(t, "it needs root, to install the deb")
 	}
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip(err)
-	}
+	tier.Tool(t, "dpkg")
 	users, err := os.ReadFile("/etc/passwd")
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +99,7 @@ func bash(t *testing.T, dir, script string, args ...string) string {
 
 // With different flags, the tests of the packages and of the image would compile every dependency again, which takes minutes.
 func TestReleasesAreCompiledWithTheFlagsOfTheTests(t *testing.T) {
+	tier.Tool(t, "bash")
 	flags := bash(t, root, `source testnet/tools.sh; go() { :; }; use_release_flags; echo "$GOFLAGS"`)
 	if !strings.Contains(flags, "-trimpath") {
 		t.Fatalf("the tests have the flags %q", flags)

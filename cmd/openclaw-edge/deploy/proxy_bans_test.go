@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/node/replay"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const bansOfTheTest = `
@@ -30,15 +31,10 @@ const scanner, victim = "127.0.3.1", "127.0.3.2"
 
 // Each proxy checks with one of three nodes, and observe reports the proxy's log to another.
 func TestAScannerIsBannedOnAllNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	for _, p := range proxied {
 		t.Run(p.program, func(t *testing.T) {
-			binary, err := exec.LookPath(p.program)
-			if err != nil {
-				t.Skipf("%v; apt-get install nginx-light haproxy caddy; traefik is on conda-forge", err)
-			}
+			binary := proxyBinary(t, p.program)
 			nodes := []*process.Node{process.Start(t, process.Options{Config: bansOfTheTest})}
 			for _, name := range []string{"edge-2", "edge-3"} {
 				nodes = append(nodes, process.Start(t, process.Options{Config: bansOfTheTest, Node: name, Join: []string{nodes[0].Gossip}}))

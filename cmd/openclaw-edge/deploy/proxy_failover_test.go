@@ -2,26 +2,21 @@ package deploy_test
 
 import (
 	"net"
-	"os/exec"
 	"slices"
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestProxiesFailOverToASecondNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	for _, p := range proxied {
 		if !slices.Contains([]string{"nginx.conf", "Caddyfile", "haproxy.cfg"}, p.file) {
 			continue
 		}
 		t.Run(p.program, func(t *testing.T) {
-			binary, err := exec.LookPath(p.program)
-			if err != nil {
-				t.Skip(err)
-			}
+			binary := proxyBinary(t, p.program)
 			newProxied(t, &p, binary).failsOver()
 		})
 	}

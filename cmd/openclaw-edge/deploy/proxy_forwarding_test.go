@@ -10,20 +10,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // eachProxy runs test for each shipped configuration. The proxy is not started yet, and accepts any host name.
-// Each caller skips a subtest if Traefik is missing. When you add a caller, raise the number of such skips that testnet/test.sh tolerates.
 func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	for _, p := range proxied {
 		t.Run(p.program, func(t *testing.T) {
-			binary, err := exec.LookPath(p.program)
-			if err != nil {
-				t.Skipf("%v; apt-get install nginx-light haproxy caddy; traefik is on conda-forge", err)
-			}
+			binary := proxyBinary(t, p.program)
 			w := newProxied(t, &p, binary)
 			w.write("accounts", w.accounts)
 			if p.program == "caddy" {
@@ -224,4 +220,13 @@ func (w *proxiedAPI) staysClosedForLargeRequests() {
 			}
 		}
 	}
+}
+
+// proxyBinary returns the path of a proxy. Traefik is optional even in CI, because Debian has no package for it.
+func proxyBinary(t *testing.T, name string) string {
+	t.Helper()
+	if _, err := exec.LookPath(name); err != nil && name == "traefik" {
+		t.Skip("optional: it needs traefik, which bash testnet/test.sh installs if micromamba is available")
+	}
+	return tier.Tool(t, name)
 }

@@ -3,10 +3,11 @@ package deploy_test
 import (
 	"fmt"
 	"net/http/httptest"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // nginxLocations holds location blocks that override the shipped settings. OTHER stands for the address of a second API.
@@ -27,13 +28,7 @@ location @login { auth_request off; auth_basic off; proxy_pass http://api; }
 location / {`
 
 func TestNginxLocationsKeepTheirSettings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nginx")
-	}
-	binary, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip(err)
-	}
+	binary := tier.Tool(t, "nginx")
 	w, other := newProxied(t, &proxied[0], binary), newHeaderRecorder(t)
 	w.write("accounts", w.accounts)
 	w.write("admins", "root:{PLAIN}secret\n")
@@ -113,13 +108,7 @@ func TestNginxLocationsKeepTheirSettings(t *testing.T) {
 }
 
 func TestNginxBasicFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nginx")
-	}
-	binary, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip(err)
-	}
+	binary := tier.Tool(t, "nginx")
 	basic := proxied[0]
 	basic.file = "nginx-basic.conf"
 	w, c := newProxied(t, &basic, binary), from("127.0.0.2")

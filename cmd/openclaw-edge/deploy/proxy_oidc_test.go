@@ -10,7 +10,6 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const oidcPackages = root + "/node/client/js/test/recipes"
@@ -36,15 +36,9 @@ groups: {site: [members, anonymous]}
 // Each user of two real OpenID providers gets exactly five requests, however many tokens they use. The test takes over 20 s, because it waits for
 // two fetches of keys, which are 10 s apart.
 func TestNginxLimitsUsersOfOpenIDProviders(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nginx and OpenID providers")
-	}
-	binary, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip(err)
-	}
+	binary := tier.Tool(t, "nginx")
 	if _, err := os.Stat(oidcPackages + "/node_modules/oidc-provider"); err != nil {
-		t.Skip("run npm ci --ignore-scripts in node/client/js/test/recipes")
+		tier.Missing(t, "run npm ci --ignore-scripts in node/client/js/test/recipes")
 	}
 	w := newProxied(t, &proxied[0], binary)
 	first, second := startOIDCProvider(t), startOIDCProvider(t)

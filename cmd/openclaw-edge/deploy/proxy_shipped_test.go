@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // proxy describes how to start a proxy with one of the configurations in this directory, and how to give it user accounts.
@@ -42,15 +42,10 @@ const bcrypted = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
 
 // This test runs each real proxy in front of a small API, with its shipped configuration in which only the addresses are changed.
 func TestShippedConfigurationsOfProxies(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	for _, p := range proxied {
 		t.Run(p.program, func(t *testing.T) {
-			binary, err := exec.LookPath(p.program)
-			if err != nil {
-				t.Skipf("%v; apt-get install nginx-light haproxy caddy; traefik is on conda-forge", err)
-			}
+			binary := proxyBinary(t, p.program)
 			w := newProxied(t, &p, binary)
 			w.start()
 			w.limitsByAddress()

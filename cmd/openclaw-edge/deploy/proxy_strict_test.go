@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // slowDecision is a little longer than a node waits for the coordinator of strict limits.
@@ -40,9 +42,7 @@ func slowNode(rw http.ResponseWriter, r *http.Request) {
 }
 
 func TestProxiesWaitForStrictLimitsAndFailClosed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	var all sync.WaitGroup // t.Parallel would limit the subtests to the number of CPUs, although they mostly wait
 	defer all.Wait()
 	for _, p := range proxied {

@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 	"github.com/openclaw/edge/testnet/wallclock"
 )
 
@@ -266,13 +267,7 @@ func (w *proxiedAPI) call(c *http.Client, method, path, body string, headers ...
 
 // The manual's recipe, with its config and its edit of nginx.conf, gives each API key its own bucket.
 func TestNginxLimitsByAPIKey(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nginx")
-	}
-	binary, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip(err)
-	}
+	binary := tier.Tool(t, "nginx")
 	page, err := os.ReadFile("../docs/integrations/proxies.md")
 	if err != nil {
 		t.Fatal(err)

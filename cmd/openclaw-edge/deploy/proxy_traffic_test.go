@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // unlimited has each proxy's config without a rate limit, as its own documentation would write it.
@@ -50,17 +51,12 @@ listen public
 // With its shipped config, each proxy must handle traffic just as it does without rate limiting. The test covers each rate limit check that the config
 // offers, and failing open while the node is down.
 func TestShippedFilesBreakNoTraffic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts proxies")
-	}
+	tier.Integration(t)
 	basic := proxied[0]
 	basic.file = "nginx-basic.conf"
 	for _, p := range append(slices.Clone(proxied), basic) {
 		t.Run(p.file, func(t *testing.T) {
-			binary, err := exec.LookPath(p.program)
-			if err != nil {
-				t.Skipf("%v; apt-get install nginx-light haproxy caddy; traefik is on conda-forge", err)
-			}
+			binary := proxyBinary(t, p.program)
 			w := newTraffic(newProxied(t, &p, binary))
 			want := w.send(strings.NewReplacer("http://127.0.0.1:8000", w.url, "127.0.0.1:8000", w.front()).Replace(unlimited[p.program]))
 			for kind, outcome := range want {

@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func deployed(t *testing.T, name string) string {
@@ -39,8 +40,9 @@ func TestTheUnitLeavesMemoryToTheAPI(t *testing.T) {
 // The alerts on old snapshots and on restarts need the start time of the node. The node reads it from /proc, parts of which the systemd unit may
 // hide, so this test mounts /proc as systemd would.
 func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
-	if testing.Short() || os.Getuid() != 0 {
-		t.Skip("it mounts /proc anew, which takes root, and starts a node")
+	tier.Integration(t)
+	if os.Getuid() != 0 {
+		tier.Missing(t, "it mounts /proc anew, which takes root, and starts a node")
 	}
 	options := "hidepid=invisible"
 	if regexp.MustCompile(`(?m)^ProcSubset=pid`).MatchString(deployed(t, "openclaw-edge.service")) {
@@ -48,7 +50,7 @@ func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	}
 	mount := exec.CommandContext(t.Context(), "unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", "mount -t proc -o "+options+" proc /proc")
 	if out, err := mount.CombinedOutput(); err != nil {
-		t.Skipf("no mounts here: %v %s", err, out)
+		tier.Missing(t, "no mounts here: %v %s", err, out)
 	}
 	dir := t.TempDir()
 	node := exec.CommandContext(t.Context(), "unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c",
@@ -75,9 +77,7 @@ func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 
 // The first ExecReload command decides whether the node gets SIGHUP. TestTheDebUnderSystemd runs it under systemd.
 func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it builds the program")
-	}
+	tier.Integration(t)
 	_, command, _ := strings.Cut(deployed(t, "openclaw-edge.service"), "\nExecReload=")
 	command, _, _ = strings.Cut(command, "\n")
 	if !strings.Contains(command, " check ") {
@@ -102,13 +102,7 @@ func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 }
 
 func TestTheUnitIsOneForSystemd(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts systemd-analyze")
-	}
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("systemd-analyze is not installed")
-	}
+	analyze := tier.Tool(t, "systemd-analyze")
 	for file, name := range map[string]string{
 		"openclaw-edge.service":          "openclaw-edge.service",
 		"openclaw-edge-observe@.service": "openclaw-edge-observe@site.service",

@@ -1,14 +1,13 @@
 package deploy_test
 
 import (
-	"os/exec"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestBuildVersionIncludesTheCommit(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip(err)
-	}
+	tier.Tool(t, "git")
 	// The script creates a Git repository, runs the shell commands $1 in it, and prints what version.sh returns for the argument $2. In both $2 and
 	// the output, the word HEAD stands for the commit hash.
 	const script = `

@@ -8,16 +8,15 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // TestJavaScriptPackage runs the tests of the npm package that need real nodes: its middleware, and the examples of the manual.
 func TestJavaScriptPackage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts nodes and Node.js")
-	}
+	tier.Integration(t)
 	dir := filepath.Join(root, "node/client/js")
 	if _, err := os.Stat(filepath.Join(dir, "test/consumer/node_modules/jest")); err != nil {
-		t.Skip("no Jest; run npm ci --ignore-scripts in node/client/js, and in its test/consumer")
+		tier.Missing(t, "no Jest; run npm ci --ignore-scripts in node/client/js, and in its test/consumer")
 	}
 	config, err := os.ReadFile(filepath.Join(dir, "test/cluster/config.yaml"))
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const installWorker = "run npm ci --ignore-scripts in cmd/openclaw-edge/deploy/worker"
@@ -54,12 +55,10 @@ type worker struct {
 }
 
 func startWorker(t testing.TB) *worker {
-	if testing.Short() {
-		t.Skip("short: it starts nodes and Cloudflare's runtime")
-	}
+	tier.Integration(t)
 	runtime, err := filepath.Glob("worker/node_modules/@cloudflare/workerd-*/bin/workerd")
 	if err != nil || len(runtime) == 0 {
-		t.Skip("no workerd; " + installWorker)
+		tier.Missing(t, "no workerd; "+installWorker)
 	}
 	w := &worker{left: make(chan struct{}), stories: process.FreeAddr(t), shipped: process.FreeAddr(t)}
 	w.api = httptest.NewServer(http.HandlerFunc(w.answer))

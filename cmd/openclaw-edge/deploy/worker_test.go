@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // TestWorker runs the module for Cloudflare Workers in Cloudflare's own runtime, with two real nodes. The last subtests kill the nodes.
@@ -414,13 +415,11 @@ func TestWorkerIsAsShipped(t *testing.T) {
 	if n := len(deployed(t, "worker/openclaw-edge.js")); n >= 14<<10 {
 		t.Errorf("openclaw-edge.js has %d bytes, want less than 14 kB", n)
 	}
-	if testing.Short() {
-		t.Skip("short: it starts the compiler of TypeScript")
-	}
+	tier.Integration(t)
 	tsc := exec.Command("node_modules/.bin/tsc", "-p", ".")
 	tsc.Dir = "worker"
 	if out, err := tsc.CombinedOutput(); errors.Is(err, fs.ErrNotExist) {
-		t.Skip("no tsc; " + installWorker)
+		tier.Missing(t, "no tsc; "+installWorker)
 	} else if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

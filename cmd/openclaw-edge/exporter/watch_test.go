@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestAWholeClusterIsOneGroup(t *testing.T) {
@@ -112,6 +113,7 @@ func TestALinkHasTwoEnds(t *testing.T) {
 }
 
 func TestASlowNodeDelaysNobody(t *testing.T) {
+	tier.Integration(t)
 	seeds.SkipSlow(t)
 	c := newTown(t, "a", "b", "c")
 	c.w.Timeout = 2 * time.Second

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func heap() uint64 {
@@ -22,7 +23,7 @@ func heap() uint64 {
 // A million buckets with 16-byte keys and one writer each take at most 200 bytes apiece. A scrape walks them all while takes continue.
 func TestAMillionBucketsAreSmall(t *testing.T) {
 	if testing.Short() {
-		t.Skip("short: a million buckets")
+		t.Skip("a million buckets; run go test without -short")
 	}
 	n := quietNode(t, 100, "10", 2_000_000)
 	keys := benchKeys(1_000_000)
@@ -36,7 +37,6 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 	if len(drained) != len(keys) {
 		t.Fatalf("%d buckets dirty, want %d", len(drained), len(keys))
 	}
-	drained = nil
 	each := float64(heap()-before) / float64(len(keys))
 	t.Logf("%.0f bytes a bucket, key included", each)
 	if each > 200 {
@@ -54,8 +54,9 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 // A flood has five times as many random keys as max_buckets, and empties each bucket at once. Memory stays bounded, existing keys keep their own
 // buckets, and new keys share the overflow buckets.
 func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("short: a million keys")
+		t.Skip("a million keys; run go test without -short")
 	}
 	most := 200_000
 	if seeds.Long() {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const batchConfig = `
@@ -38,12 +39,10 @@ type batch struct {
 
 // eachBatch runs a subtest for one driver after the other. The limit named batch has the given capacity.
 func eachBatch(t *testing.T, capacity func(driver string) int, test func(t *testing.T, b *batch, capacity int)) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	for name, command := range drivers {
 		t.Run(name, func(t *testing.T) {
-			requireProgram(t, command[0])
+			tier.Tool(t, command[0])
 			n := process.Start(t, process.Options{Config: fmt.Sprintf(batchConfig, capacity(name)), Env: []string{"OPENCLAW_API_TOKEN=" + token}})
 			n.Ready(patience)
 			limited := append([]string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}, command...)

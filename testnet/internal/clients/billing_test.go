@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const billingConfig = `
@@ -57,9 +57,7 @@ func TestStrictBalancesAreExactAfterFaults(t *testing.T) {
 	stop := func() { done.Store(true); callers.Wait() }
 	defer stop()
 	for i, name := range slices.Sorted(maps.Keys(drivers)) {
-		if _, err := exec.LookPath(drivers[name][0]); err != nil {
-			t.Skip(err)
-		}
+		tier.Tool(t, drivers[name][0])
 		for first := range urls {
 			d := startDriver(t, drivers[name], nil)
 			t.Cleanup(func() { d.stop(t) })

@@ -17,6 +17,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -152,18 +153,12 @@ func eachDriver(t *testing.T, test func(t *testing.T, command []string)) {
 	for name, command := range drivers {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				requireProgram(t, command[0])
+				tier.Tool(t, command[0])
 				test(t, command)
 			})
 		})
 	}
 	wg.Wait()
-}
-
-func requireProgram(t *testing.T, name string) {
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(err)
-	}
 }
 
 func playAll(t *testing.T, command []string, nodes []*process.Node, scenarios []scenario) {

@@ -4,12 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The callback for LiteLLM has its own client, because it must work as a single copied file. This test runs it through all scenarios that only make
 // reservations.
 func TestLiteLLMCallback(t *testing.T) {
-	requireProgram(t, "python3")
+	tier.Tool(t, "python3")
 	scenarios := slices.DeleteFunc(readScenarios(t), func(s scenario) bool {
 		return s.NotForLiteLLM != "" || slices.ContainsFunc(s.Steps, needsWholeClient)
 	})

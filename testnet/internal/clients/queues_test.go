@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Each client, set to fail open, has waiters on the node that owns the queue, which must fail over to another node. It also has waiters on another
@@ -20,7 +21,7 @@ func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 	running := map[string]*driver{}
 	for name, command := range drivers {
 		if _, err := exec.LookPath(command[0]); err != nil {
-			t.Run(name, func(t *testing.T) { t.Skip(err) })
+			t.Run(name, func(t *testing.T) { tier.Missing(t, "%v", err) })
 			continue
 		}
 		for where, order := range map[string][]*process.Node{" on the owner": {owner, others[0], others[1]}, " elsewhere": {others[1], owner, others[0]}} {
@@ -93,9 +94,7 @@ func findOwner(t *testing.T, nodes []*process.Node, key string) *process.Node {
 }
 
 func TestWaitersPollAReleaseWithoutQueues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	tier.Integration(t)
 	const limits = `
 version: 1
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}

@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // app is a running application.
@@ -76,13 +77,13 @@ func startApp(t *testing.T, flavor, nodeURL string, routes map[string][]rule) *a
 
 func needPackage(t *testing.T, name string) {
 	if _, err := os.Stat(clientDir + "/js/node_modules/" + name); err != nil {
-		t.Skip("run npm ci --ignore-scripts in node/client/js")
+		tier.Missing(t, "run npm ci --ignore-scripts in node/client/js")
 	}
 }
 
 func needPython(t *testing.T) {
 	if exec.Command("/usr/bin/python3", "-c", "import importlib.util as u; assert all(map(u.find_spec, 'aiohttp django fastapi gunicorn uvicorn'.split()))").Run() != nil {
-		t.Skip("needs Debian's Python with aiohttp, Django, FastAPI, Gunicorn and Uvicorn")
+		tier.Missing(t, "needs Debian's Python with aiohttp, Django, FastAPI, Gunicorn and Uvicorn")
 	}
 }
 
@@ -99,7 +100,7 @@ http {
 // run runs a program until the test ends.
 func (a *app) run(t *testing.T, cmd *exec.Cmd, listeners ...interface{ File() (*os.File, error) }) {
 	if cmd.Err != nil {
-		t.Skip(cmd.Err)
+		tier.Missing(t, "%v", cmd.Err)
 	}
 	for _, l := range listeners {
 		file, err := l.File()

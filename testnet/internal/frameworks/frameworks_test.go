@@ -24,6 +24,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -96,9 +97,7 @@ type step struct {
 }
 
 func TestMiddleware(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts Node.js, Python and nginx")
-	}
+	tier.Integration(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The limits on the applications' routes, some deny rules, and a limit by session that applies to all honest requests.
@@ -55,9 +56,7 @@ func (g *speller) honest() (s spelling) {
 
 // If an application routes a request elsewhere, a route's rule must not count or deny it. The routers share 10,000 requests.
 func TestHonestRequestsAreNotCounted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts Node.js and Python")
-	}
+	tier.Integration(t)
 	t.Parallel()
 	count := 10_000 / len(routers)
 	if seeds.Long() {

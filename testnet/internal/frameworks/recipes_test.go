@@ -11,13 +11,12 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The first example of the manual's Go page works against a default node, and its recipes work too.
 func TestRecipesWorkInAnotherModule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it builds a module")
-	}
+	tier.Integration(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
 	}

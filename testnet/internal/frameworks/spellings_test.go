@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Each application has these three routes behind our middleware. A handler responds with the name of its limit.
@@ -38,9 +39,7 @@ var ordinaryTargets = []string{
 
 // If an application serves a request, the limit on that route must have counted it, both in the middleware and in a proxy check.
 func TestServedSpellingsAreCounted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: it starts Node.js and Python")
-	}
+	tier.Integration(t)
 	t.Parallel()
 	count := 100
 	if seeds.Long() {

@@ -9,7 +9,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
+
+// Last is the newest release. Tests that need an earlier one run only in the full tier.
+const Last = "db8ef44"
 
 // building keeps parallel tests from building the same release twice.
 var building sync.Mutex
@@ -30,11 +35,12 @@ func Source(t testing.TB, commit string) string {
 // kept in openclaw-edge/releases under the user's cache directory, which may be deleted at any time between test runs.
 func Binary(t testing.TB, commit string) string {
 	t.Helper()
+	hash := hashOf(t, commit)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := strings.Join([]string{hashOf(t, commit), runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
+	name := strings.Join([]string{hash, runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
 	binary := filepath.Join(cache, "openclaw-edge", "releases", name, "openclaw-edge")
 
 	building.Lock()
@@ -66,10 +72,13 @@ func build(t testing.TB, source, binary string) {
 // hashOf returns a commit's full hash, or skips the test.
 func hashOf(t testing.TB, commit string) string {
 	t.Helper()
+	if commit != Last {
+		tier.Full(t)
+	}
+	tier.Integration(t)
 	hash, err := exec.Command("git", "rev-parse", "--verify", commit+"^{commit}").Output()
 	if err != nil {
-		// testnet/test.sh counts these skips by the end of the message.
-		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", commit)
+		t.Skipf("no commit %s here: this needs git, and a clone with its whole history, from git fetch --unshallow", commit)
 	}
 	return strings.TrimSpace(string(hash))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func write(t *testing.T, path, text string) string {
@@ -204,6 +205,7 @@ func firstMatch(c *config.Config, entries []config.EnvoyEntry) int {
 
 // This test covers wildcards inside a value, which the version of envoyproxy/ratelimit in testnet/envoy does not support.
 func TestRulesChooseTheSameLimitAsTheTree(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	values := append([]string{"ba", "aab", "c"}, treeValues...)
 	for seed := range uint64(200) {

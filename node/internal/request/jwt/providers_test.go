@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // signWithJose is a script that signs each payload with each algorithm, using the npm package jose.
@@ -50,10 +50,10 @@ var shapes = []struct {
 }
 
 func TestTokensOfAnotherLibraryInTheShapesOfProviders(t *testing.T) {
-	seeds.SkipSlow(t)
+	tier.Integration(t)
 	const recipes = "../../../client/js/test/recipes"
 	if _, err := os.Stat(recipes + "/node_modules/jose"); err != nil {
-		t.Skip("needs the npm package jose, which testnet/tools.sh installs")
+		tier.Missing(t, "needs the npm package jose, which testnet/tools.sh installs")
 	}
 	sign := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e", signWithJose)
 	for _, shape := range shapes {

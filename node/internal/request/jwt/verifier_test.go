@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/issuer"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const testSecret = "a-secret-of-thirty-two-bytes-123"
@@ -201,6 +202,7 @@ func TestAChangedConfigEmptiesTheCache(t *testing.T) {
 }
 
 func TestTheCacheIsBounded(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	heap := func() int {
 		var stats runtime.MemStats

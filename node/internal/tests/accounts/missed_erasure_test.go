@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -103,6 +104,7 @@ func TestUsageAfterAnErasureSurvivesAnEditOfStrict(t *testing.T) {
 }
 
 func TestErasedUsageThatWasSetAsideDoesNotReturnFromADisk(t *testing.T) {
+	tier.Full(t)
 	for name, yaml := range map[string]string{"plain": plainQuota, "strict": strictQuota} {
 		for _, first := range []string{"return", "revert"} {
 			t.Run(name+"/"+first, func(t *testing.T) {

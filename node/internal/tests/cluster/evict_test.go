@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const evictingYAML = `
@@ -59,6 +60,7 @@ func wantMembers(o *harness.Operator, want int) {
 }
 
 func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	for _, how := range []string{"runs", "is down", "is down for 34 days", "has stopped", "restarts", "runs, with another", "is down, with another", "restarts, with another"} {
 		t.Run(how, func(t *testing.T) {

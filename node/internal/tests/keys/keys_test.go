@@ -22,6 +22,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -44,8 +45,9 @@ const legend = `# The bucket keys of release 4ab249f. keys_test.go says how to r
 `
 
 func TestKeysAreThoseOfTheRelease(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("takes a minute with the race detector")
+		t.Skip("takes a minute with the race detector; run go test without -short")
 	}
 	sections := make([]string, len(limits))
 	var results atomic.Int64

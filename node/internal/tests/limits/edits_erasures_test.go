@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // rekeyed is a limit whose key setting the test edits. The keys X-Org and org read the same header, so an edit from one to the other is only a rename.
@@ -76,6 +77,7 @@ var rekeyings = map[string]bool{ // whether the usage is kept
 }
 
 func TestAnErasureFollowsTheCustomerThroughEditsOfTheKey(t *testing.T) {
+	tier.Full(t)
 	for i, k := range rekeyedLimits {
 		for steps, isKept := range rekeyings {
 			isEditEraseRevert := strings.Count(steps, " ") == 2 && strings.HasSuffix(steps, "=bob org")

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // A node that has not seen an edit must still refund the bucket that holds the estimate, and no other.
@@ -154,6 +155,7 @@ func TestARenewalMovesToTheNextDayOfItsTimeZone(t *testing.T) {
 }
 
 func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	const ann, bob, eve = "2001:db8::1", "2001:db8::2", "2001:db8::3"
 	for _, edit := range []string{"refill_rate: 1/d, key: ip", "refill_rate: 1/d, on_partition: open", "window: lifetime", "in_flight: true", "removed"} {

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const day = 24 * time.Hour
@@ -91,6 +92,7 @@ func (e *editor) wantLeft(key string, tokens float64) {
 func (e *editor) dropped() uint64 { return harness.PartsOf(e.Node).Dropped().Total() }
 
 func TestARevertBringsBackUsageAndTopUpsTogether(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	for _, mistake := range []string{"removed", "capacity: 0, window: month", "capacity: 5, window: minute", "capacity: 5, refill_rate: 1/d", "capacity: 5, in_flight: true"} {
 		t.Run(mistake, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // workingLimits starts on line 3 of its file.
@@ -134,6 +135,7 @@ func expectMistakes(o *harness.Operator, count int) {
 }
 
 func TestAMistakeChangesNoDecisionOrBalance(t *testing.T) {
+	tier.Full(t)
 	var manyPlans strings.Builder
 	for i := range crdt.MaxLimits - 4 {
 		fmt.Fprintf(&manyPlans, "  p%d: {}\n", i)

@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // windowUsage charges limits with short windows, and knows what each must show.
@@ -60,6 +61,7 @@ func (u *windowUsage) check(when string) {
 }
 
 func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	downtimes := []time.Duration{300 * time.Millisecond, 3 * time.Second, 12 * time.Second, 2 * time.Minute}
 	seeds := uint64(2)

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestAnEstimateInABackupIsRefundedOnce(t *testing.T) {
@@ -125,6 +126,7 @@ func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
 
 // A reset clears what the cluster holds at that time, which includes a restored estimate only if the restore came first.
 func TestAResetAffectsOnlyTheEstimatesThatWereRestoredBeforeIt(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	const limits = "limits: [{name: quota, key: org, capacity: 100000, window: lifetime, counts: tokens, strict: %v}]"
 	// The origin has used 3000, reserved 1500 and made a backup. The target has used 100. Each reset is followed by a take of 2000.

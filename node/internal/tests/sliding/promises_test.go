@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const second = time.Second
@@ -156,6 +157,7 @@ func TestAMinorityStopsItsWindows(t *testing.T) {
 
 // The guide's table of what a partition costs.
 func TestEachSideOfAPartitionAllowsAtMostTheCapacity(t *testing.T) {
+	tier.Full(t)
 	for setting, want := range map[string]string{
 		"on_partition: quorum": "[[30 30] [30 0] [30 0]]",
 		"on_partition: share":  "[[30 30] [20 10] [20 10]]",

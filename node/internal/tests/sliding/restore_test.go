@@ -9,10 +9,12 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The origin has used 3000 and reserved 1500, in one cell. After an hour, a reservation is too old to be restored.
 func TestARestoredWindowCountsUsageAndNotExpiredEstimates(t *testing.T) {
+	tier.Full(t)
 	seeds.SkipSlow(t)
 	const limits = "limits: [{name: api, key: user, capacity: 9000, window: day, sliding: true, strict: %v}]"
 	for steps, want := range map[string]int{

@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const (
@@ -30,8 +31,9 @@ var billingDays = []int{1, 11, 21}
 
 // With the config of the guide to metered plans, every decision, invoice and balance equals the ledger, and each low balance sells one pack.
 func TestAYearOfMeteredPlans(t *testing.T) {
+	tier.Full(t)
 	if testing.Short() {
-		t.Skip("takes long, even in virtual time")
+		t.Skip("takes long, even in virtual time; run go test without -short")
 	}
 	prices := readPriceList(t)
 	seeds.Run(t, 1, func(t *testing.T, seed uint64) {
