@@ -48,6 +48,7 @@ func IsSupported(algorithm string) bool { return slices.Contains(allAlgorithms, 
 type Key struct {
 	ID     string // kid; may be empty
 	Issuer string // the only issuer that the key vouches for; "" means any
+	Tenant string // the tenant of Microsoft Entra ID that the key's own field issuer names, in lower case; may be empty
 
 	material   any
 	algorithms []string
@@ -75,7 +76,8 @@ func (k Key) Verifies(algorithm, text string, signature []byte) bool {
 
 // Equal reports whether both keys verify the same tokens.
 func (k Key) Equal(other Key) bool {
-	return k.ID == other.ID && k.Issuer == other.Issuer && slices.Equal(k.algorithms, other.algorithms) && bytes.Equal(k.encoded, other.encoded)
+	sameScope := k.Issuer == other.Issuer && k.Tenant == other.Tenant
+	return k.ID == other.ID && sameScope && slices.Equal(k.algorithms, other.algorithms) && bytes.Equal(k.encoded, other.encoded)
 }
 
 // Source is the origin of a key set. It determines whether the set may contain HMAC secrets.
@@ -127,8 +129,10 @@ func parseKey(text []byte) (Key, bool) {
 	if len(algorithms) == 0 {
 		return Key{}, false
 	}
+	var extension struct{ Issuer string }
+	_ = json.Unmarshal(text, &extension) // an issuer that is not a string names no tenant
 	encoded, err := jose.JSONWebKey{Key: jwk.Key}.MarshalJSON()
-	return Key{ID: jwk.KeyID, material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
+	return Key{ID: jwk.KeyID, Tenant: tenantOf(extension.Issuer), material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
 }
 
 // decodeKey parses a JSON Web Key, ignoring its certificate fields. They add no trust here, and go-jose would reject the key for a flaw in them.

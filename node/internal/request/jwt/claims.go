@@ -56,6 +56,13 @@ func (p payload) isFrom(issuer string) bool {
 	return actual == issuer || tenant != "" && actual == strings.Replace(issuer, jwks.TenantID, tenant, 1)
 }
 
+// isOfTenant reports whether the token's iss names a tenant, which must be in lower case, and its tid names no other.
+func (p payload) isOfTenant(tenant string) bool {
+	iss, _ := p["iss"].(string)
+	tid, _ := p["tid"].(string)
+	return (tid == "" || strings.EqualFold(tid, tenant)) && strings.Contains(strings.ToLower(iss)+"/", "/"+tenant+"/")
+}
+
 // mismatch says why the config does not accept a token's issuer or audience.
 type mismatch struct {
 	result Result

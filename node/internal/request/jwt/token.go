@@ -6,7 +6,7 @@
 //	parse.go     the parts of a token
 //	claims.go    the payload of a verified token
 //	cache.go     tokens that have been verified
-//	throttle.go  clients that send forged tokens
+//	throttle.go  clients that send forged or foreign tokens
 //	keys.go      the config and the keys, and their refresh
 //	source.go    the URLs that supply keys, and their copy in the data directory
 //	fetch.go     OpenID discovery, and the download of a key set

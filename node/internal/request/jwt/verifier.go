@@ -141,7 +141,8 @@ func (s *state) find(value string) (text string, known *claims) {
 }
 
 // verifyNew verifies a token that is not cached. It returns its new cache entry if it is correctly signed and current, and otherwise the reason.
-// The signature of a token for another issuer or audience is checked too, because it tells a mistake in the config from a forgery.
+// The signature of a token for another issuer or audience is checked too, because it tells a mistake in the config from a forgery. Such a token
+// cannot count either way, so it has a budget of its own, and never throttles its client.
 func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.Time) (*claims, Token) {
 	switch {
 	case len(text) > maxTokenBytes:
@@ -156,9 +157,9 @@ func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.
 	}
 	parties, result := t.payload.checkParties(s.cfg), l.resultAt(now)
 	if result == Valid && !s.cfg.VerifiedByGateway {
-		result = v.checkSignature(s, &t, parties)
+		result = v.checkSignature(s, &t, parties, client)
 	}
-	if result == BadSignature {
+	if result == BadSignature && parties == Valid {
 		v.throttle.noteFailure(client, now)
 	}
 	foreign := t.payload.mismatch(s.cfg, parties)
@@ -172,11 +173,14 @@ func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.
 }
 
 // checkSignature verifies the signature with the configured keys. It never uses a key or key URL that is embedded in the token.
-func (v *Verifier) checkSignature(s *state, t *parsed, parties Result) Result {
+func (v *Verifier) checkSignature(s *state, t *parsed, parties Result, client netip.Addr) Result {
 	if t.header.Critical != nil {
 		return Malformed
 	}
 	candidates := s.keysFor(t, parties)
+	if parties != Valid && len(candidates) > 0 && !v.throttle.takeForeign(client, time.Now()) {
+		return parties
+	}
 	for _, k := range candidates[:min(len(candidates), maxKeysTried)] {
 		if k.Verifies(t.header.Algorithm, t.signed, t.signature) {
 			return Valid
@@ -196,9 +200,12 @@ func (v *Verifier) checkSignature(s *state, t *parsed, parties Result) Result {
 // ID. A token from an issuer that is not accepted cannot count, so it gets the keys of all issuers.
 func (s *state) keysFor(t *parsed, parties Result) []jwks.Key {
 	id := t.header.KeyID
+	isMultiTenant := slices.ContainsFunc(s.cfg.Issuers, func(issuer string) bool { return strings.Contains(issuer, jwks.TenantID) })
 	var named, others []jwks.Key
 	for _, k := range s.keys {
-		vouches := k.Issuer == "" || parties == OtherIssuer || t.payload.isFrom(k.Issuer)
+		fitsIssuer := k.Issuer == "" || t.payload.isFrom(k.Issuer)
+		fitsTenant := k.Tenant == "" || !isMultiTenant || t.payload.isOfTenant(k.Tenant)
+		vouches := parties == OtherIssuer || fitsIssuer && fitsTenant
 		switch {
 		case !vouches || !k.Supports(t.header.Algorithm):
 		case k.ID == id:

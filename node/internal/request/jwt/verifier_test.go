@@ -253,6 +253,49 @@ func TestForgedTokensAreThrottledByAddress(t *testing.T) {
 	})
 }
 
+func TestOnlyForgeriesThrottleRealUsers(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		keys := map[string]issuer.Key{"the right key": f.key, "the same kid": issuer.NewKey(t, "first"), "no kid": issuer.NewKey(t, ""), "another kid": issuer.NewKey(t, "other")}
+		for want, claims := range map[Result]issuer.Claims{OtherIssuer: {"iss": "other"}, OtherAudience: {"aud": "shop"}, Expired: {"exp": 1}, NotYetValid: {"nbf": 1e10}} {
+			for name, key := range keys {
+				token := key.Sign(t, claims)
+				for range maxFailures + 1 {
+					f.expect(name, token, want)
+				}
+				f.expect("a real user after "+name, f.key.Sign(t, nil), Valid)
+				time.Sleep(time.Second)
+			}
+		}
+	})
+}
+
+// A correctly signed foreign token is counted only if its signature was checked.
+func TestAFloodOfForeignTokensCausesFewSignatureChecks(t *testing.T) {
+	withIssuer(t, func(f *fixture) {
+		cfg := urlConfig()
+		cfg.Secrets = []config.Secret{testSecret}
+		f.restart(cfg)
+		flood := func(what string, key issuer.Key, address string, want uint64) {
+			before := f.foreign.Load()
+			for range 150 {
+				f.Verify([]string{key.Sign(t, issuer.Claims{"aud": "shop"})}, from(address))
+			}
+			if got := f.foreign.Load() - before; got != want {
+				t.Errorf("%s: %d tokens were verified, want %d", what, got, want)
+			}
+			f.expect("a real user after "+what, f.key.Sign(t, nil), Valid)
+		}
+		right := secretKey([]byte(testSecret), "")
+		flood("forgeries", secretKey([]byte("not-"+testSecret), ""), "203.0.113.7", 0)
+		flood("the same address", right, "203.0.113.7", 0)
+		flood("a second address", right, "203.0.113.8", 100)
+		flood("a third address", right, "203.0.113.9", 0)
+		time.Sleep(time.Second)
+		flood("an unknown kid, which needs no check", issuer.NewKey(t, "other"), "203.0.113.7", 0)
+		flood("the next second", right, "203.0.113.7", 100)
+	})
+}
+
 func FuzzVerify(f *testing.F) {
 	valid := secretKey([]byte(testSecret), "").Sign(f, issuer.Claims{"a": []any{1, issuer.Claims{"b": true}}, "jti": "1"})
 	f.Add(valid, "/a/1/b")
