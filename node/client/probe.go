@@ -118,8 +118,11 @@ func (s *scheduler) fileProbe(b *bucket) {
 	if j.denial.Decision != nil {
 		b.entry.rank++
 	}
-	if isNext && j.doubtful {
+	if isNext && (j.doubtful || j.forecast <= longestHold) { // a probe would lose the refill to any waiter on the node
 		b.doubt.position = b.entry.position
+		if !j.doubtful {
+			b.doubt.rank += 2 * priorities
+		}
 		s.doubts.add(&b.doubt)
 	}
 	switch {

@@ -167,3 +167,54 @@ func TestASettlementResumesJobsThatShareAKey(t *testing.T) {
 		t.Error(b.sharing)
 	}
 }
+
+// crowd adds a job for each of that many new keys, and denies their probes.
+func (b *bench) crowd(keys, rank int, retryAfter time.Duration) {
+	for range keys {
+		b.arriveAt(lineFor(fmt.Sprint(len(b.jobs)), "", rank), 1, time.Hour)
+	}
+	b.denyProbes(retryAfter)
+}
+
+func TestNoPriorityShutsOutAnother(t *testing.T) {
+	for ranks, want := range map[[3]int][3]int{
+		{highRank, normalRank, lowRank}: {64, 68, 72},
+		{normalRank, lowRank, highRank}: {56, 60, 64},
+	} {
+		b := newBench(96)
+		for i, rank := range ranks {
+			b.crowd(70, rank, time.Minute)
+			b.remove(b.jobs[70*i], true) // the permit is used again
+			if got := len(b.permitted()); got != want[i] {
+				t.Errorf("after the ranks %v, %d waits are open, want %d", ranks[:i+1], got, want[i])
+			}
+		}
+	}
+}
+
+func TestAJobJoinsTheNodesQueueBeforeItsRefill(t *testing.T) {
+	for _, keys := range []int{70, 500} {
+		b := newBench(96)
+		for rank := range priorities {
+			b.crowd(keys, rank, time.Minute)
+		}
+		for rank := range priorities {
+			b.crowd(1, rank, time.Second)
+		}
+		expectStates(t, b.jobs[3*keys:], jobPermitted, jobPermitted, jobPermitted)
+	}
+}
+
+func TestJobsNearTheirRefillLeavePermitsForDoubtfulAndUrgentOnes(t *testing.T) {
+	b := newBench(96)
+	b.crowd(70, normalRank, time.Second)
+	b.crowd(70, normalRank, 2*time.Hour)
+	b.crowd(70, highRank, time.Minute)
+	var got [3]int
+	for _, i := range b.permitted() {
+		got[i/70]++
+	}
+	if got != [3]int{60, 4, 8} {
+		t.Error("the open waits are", got)
+	}
+}

@@ -59,7 +59,6 @@ type queuedJob struct {
 	probeAt  time.Time     // when it may be probed again; zero if it may be now
 	forecast time.Duration // the Retry-After of its latest probe
 	doubtful bool          // that Retry-After is beyond its deadline
-	spare    bool          // its wait has a spare permit
 }
 
 func (j *queuedJob) wake() {
@@ -80,6 +79,7 @@ type line struct {
 	held   minHeap[*queuedJob]
 	open   int     // number of open waits
 	window float64 // maximum number of open waits
+	spare  bool    // it has a spare permit, until its last open wait ends
 
 	tagged  bool    // whether tag has been assigned for the next job
 	tag     float64 // the next job's start tag for fair queueing, in the tier's virtual time
@@ -119,6 +119,7 @@ type tenant struct {
 type tier struct {
 	first, further       minHeap[*line] // lines without an open wait, and lines that already have one
 	maxFirst, maxFurther int            // the tier gets no permit once all tiers together have this many open waits of that kind
+	firstOpen            int            // its part of scheduler.firstOpen
 	clock                float64        // virtual time: the highest start tag that has got a permit
 }
 
@@ -129,12 +130,13 @@ type scheduler struct {
 	lines   map[lineID]*line
 	tenants map[tenantID]*tenant
 	probes  minHeap[*bucket]                // the buckets for which a probe is due
-	doubts  minHeap[*bucket]                // the buckets whose first job is doubtful
+	doubts  minHeap[*bucket]                // the buckets whose first job asks for a spare permit
 	sharing map[string]*minHeap[*bucket]    // by share, the buckets whose first job depends on probes
 	overdue map[*bucket]map[*queuedJob]bool // the held jobs that have reached their deadline, and wait for a node's decision
 
-	permits, spares                 int // spares is the number of spare permits that are free
+	permits, spares                 int // spares is the number of permits that can be spare ones
 	firstOpen, furtherOpen, probing int // the permits in use
+	sparesOpen                      int // the spare ones among firstOpen
 	arrivals                        uint64
 }
 
@@ -151,7 +153,7 @@ func newScheduler(maxWaits int) *scheduler {
 	further := permits / 3
 	headroom := (permits-1)/12 + 1
 	forProbes := (permits-1)/24 + 1
-	s.spares = forProbes
+	s.spares = headroom
 	for rank := range s.tiers {
 		s.tiers[rank].maxFirst = max(1, permits-max(further, forProbes)-rank*headroom)
 		s.tiers[rank].maxFurther = further - max(rank*headroom, forProbes)

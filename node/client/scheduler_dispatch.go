@@ -8,7 +8,7 @@ func (s *scheduler) update(changed *line) {
 	s.dispatch()
 }
 
-// dispatch hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes.
+// dispatch hands out the free permits: to waits in order of priority, then as spare ones, and then to probes.
 func (s *scheduler) dispatch() {
 	for s.firstOpen+s.furtherOpen+s.probing < s.permits {
 		mayWait := s.firstOpen+s.furtherOpen < s.permits-1 // the last permit is for probes
@@ -16,9 +16,9 @@ func (s *scheduler) dispatch() {
 		switch {
 		case mayWait && next != nil:
 			s.issuePermit(next)
-		case mayWait && doubt != nil && s.spares > 0:
-			s.spares--
-			doubt.lines.first().held.first().spare = true
+		case mayWait && doubt != nil && s.sparesOpen < s.sparesFor(doubt.lines.first().held.first()):
+			s.sparesOpen++
+			doubt.lines.first().spare = true
 			s.issuePermit(doubt.lines.first())
 		case s.probes.first() != nil:
 			s.startProbe(s.probes.first())
@@ -26,6 +26,14 @@ func (s *scheduler) dispatch() {
 			return
 		}
 	}
+}
+
+// sparesFor returns the number of spare permits in use at which a job gets none. Half are kept for doubtful jobs.
+func (s *scheduler) sparesFor(j *queuedJob) int {
+	if j.doubtful {
+		return s.spares
+	}
+	return s.spares / 2
 }
 
 // file puts l, a queue of jobs, into the heap from which it will be served next: tenant.holdingBack if it is backing off after a denial, tier.first if
@@ -94,8 +102,10 @@ func (s *scheduler) nextLine() *line {
 	for rank := range s.tiers {
 		t := &s.tiers[rank]
 		first, further := t.first.first(), t.further.first()
+		// Each priority may have a few first waits beyond its bound, but not to overtake a more urgent job in memory.
+		exempt := first != nil && t.firstOpen < s.spares/2 && first.bucket.lines.first().turn.rank == rank
 		switch {
-		case first != nil && s.firstOpen < t.maxFirst:
+		case first != nil && (s.firstOpen-s.sparesOpen < t.maxFirst || exempt):
 			return first
 		case first == nil && further != nil && s.furtherOpen < t.maxFurther:
 			return further
@@ -115,6 +125,7 @@ func (s *scheduler) issuePermit(l *line) {
 	s.takeTurn(l)
 	if l.open == 0 {
 		s.firstOpen++
+		s.tiers[l.id.tenant.rank].firstOpen++
 	} else {
 		s.furtherOpen++
 	}
@@ -134,13 +145,14 @@ func (s *scheduler) vacate(j *queuedJob) {
 		j.entry.rank, j.entry.order = 0, 0
 		l.held.add(&j.entry)
 		l.pending -= j.cost
-		if j.spare {
-			j.spare = false
-			s.spares++
+		if l.spare && l.open == 1 {
+			l.spare = false
+			s.sparesOpen--
 		}
 		l.open--
 		if l.open == 0 {
 			s.firstOpen--
+			s.tiers[l.id.tenant.rank].firstOpen--
 		} else {
 			s.furtherOpen--
 		}

@@ -24,7 +24,6 @@ class Job extends Entry {
     probeAt = 0;
     forecast = Infinity;
     doubtful = false;
-    spare = false;
     wake = () => { };
     constructor(claim, line) {
         super();
@@ -70,6 +69,7 @@ class Line extends Entry {
     held = new heap_js_1.Heap();
     open = 0;
     window = Infinity;
+    spare = false;
     tag;
     charged = 0;
     pending = 0;
@@ -106,6 +106,7 @@ class Tier {
     tenants = new Map();
     first = new heap_js_1.Heap();
     further = new heap_js_1.Heap();
+    firstOpen = 0;
     clock = 0;
     constructor(permits, rank) {
         const further = Math.floor(permits / 3);
@@ -132,6 +133,7 @@ class Tier {
 class Scheduler {
     #permits;
     #spares;
+    #sparesOpen = 0;
     #tiers;
     #buckets = new Map();
     #lines = new Map();
@@ -143,7 +145,7 @@ class Scheduler {
     #arrivals = 0;
     constructor(maxWaits) {
         this.#permits = Math.max(2, maxWaits);
-        this.#spares = Math.ceil(this.#permits / 24);
+        this.#spares = Math.ceil(this.#permits / 12);
         this.#tiers = priorities.map((_, rank) => new Tier(this.#permits, rank));
     }
     add(claim) {
@@ -323,15 +325,15 @@ class Scheduler {
         while (this.#open.first + this.#open.further + this.#open.probes < this.#permits) {
             const mayWait = this.#open.first + this.#open.further < this.#permits - 1;
             const line = this.#nextLine();
-            const doubtful = this.#doubts.first?.bucket.next;
+            const asking = this.#doubts.first?.bucket.next;
             const job = this.#probes.first?.next;
             if (mayWait && line) {
                 this.#issuePermit(line);
             }
-            else if (mayWait && doubtful && this.#spares > 0) {
-                this.#spares--;
-                doubtful.spare = true;
-                this.#issuePermit(doubtful.line);
+            else if (mayWait && asking && this.#sparesOpen < (asking.doubtful ? this.#spares : Math.floor(this.#spares / 2))) {
+                this.#sparesOpen++;
+                asking.line.spare = true;
+                this.#issuePermit(asking.line);
             }
             else if (job) {
                 this.#startProbe(job);
@@ -387,7 +389,9 @@ class Scheduler {
         bucket.arrival = doubt.arrival = job.arrival;
         bucket.order = overdue ? -Infinity : job.deadline;
         doubt.order = job.deadline;
-        if (isNext && job.doubtful)
+        if (!job.doubtful)
+            doubt.rank += 2 * priorities.length;
+        if (isNext && (job.doubtful || job.forecast <= longestHold))
             this.#doubts.add(doubt);
         if (overdue || (isNext && job.probeAt === 0))
             this.#probes.add(bucket);
@@ -415,8 +419,9 @@ class Scheduler {
         return retryAfter < job.forecast / 2 ? Math.min(delay, retryAfter) : delay;
     }
     #nextLine() {
-        for (const { first, further, maxFirst, maxFurther } of this.#tiers) {
-            if (first.first && this.#open.first < maxFirst)
+        for (const { rank, first, further, firstOpen, maxFirst, maxFurther } of this.#tiers) {
+            const exempt = firstOpen < Math.floor(this.#spares / 2) && first.first?.bucket.lines.first?.rank === rank;
+            if (first.first && (this.#open.first - this.#sparesOpen < maxFirst || exempt))
                 return first.first;
             if (!first.first && further.first && this.#open.further < maxFurther)
                 return further.first;
@@ -434,6 +439,8 @@ class Scheduler {
         this.#setState(job, "permitted");
         line.tier.takeTurn(line);
         this.#open[line.open === 0 ? "first" : "further"]++;
+        if (line.open === 0)
+            line.tier.firstOpen++;
         line.open++;
         this.#file(line);
     }
@@ -454,10 +461,13 @@ class Scheduler {
             job.rank = job.order = 0;
             line.held.add(job);
             line.pending -= job.cost;
-            if (job.spare)
-                this.#spares++;
-            job.spare = false;
             line.open--;
+            if (line.open === 0) {
+                line.tier.firstOpen--;
+                if (line.spare)
+                    this.#sparesOpen--;
+                line.spare = false;
+            }
             this.#open[line.open === 0 ? "first" : "further"]--;
         }
         job.state = "held";

@@ -48,7 +48,6 @@ class Job extends Entry {
   probeAt = 0; // when it may be probed again; 0 if it may be now
   forecast = Infinity; // the Retry-After of its latest probe
   doubtful = false; // that Retry-After is beyond its deadline
-  spare = false; // its wait has a spare permit
   wake = () => {};
 
   /** @param {Claim} claim @param {Line} line */
@@ -115,6 +114,7 @@ class Line extends Entry {
   held = new Heap();
   open = 0; // waits
   window = Infinity; // the most that may be open
+  spare = false; // it has a spare permit, until its last open wait ends
   /** @type {number | undefined} The turn of its next job, by the tier's clock. */
   tag;
   charged = 0; // to the tenant for that turn
@@ -166,6 +166,7 @@ class Tier {
   first = new Heap();
   /** @type {Heap<Line>} The ready lines with one. */
   further = new Heap();
+  firstOpen = 0; // its lines with an open wait
   clock = 0; // the latest tag that got a permit
 
   /** @param {number} permits @param {number} rank  0 is the highest. */
@@ -199,7 +200,8 @@ class Tier {
 
 export class Scheduler {
   #permits;
-  #spares; // the spare permits that are free
+  #spares; // the permits that can be spare ones
+  #sparesOpen = 0; // these also count as first waits
   #tiers;
   /** @type {Map<string, Bucket>} */
   #buckets = new Map();
@@ -207,7 +209,7 @@ export class Scheduler {
   #lines = new Map();
   /** @type {Heap<Bucket>} The buckets for which a probe is due. */
   #probes = new Heap();
-  /** @type {Heap<Listing>} The buckets whose first job is doubtful. */
+  /** @type {Heap<Listing>} The buckets whose first job asks for a spare permit. */
   #doubts = new Heap();
   /** @type {Map<string, Heap<Listing>>} By share, the buckets whose first job depends on probes. */
   #sharing = new Map();
@@ -219,7 +221,7 @@ export class Scheduler {
   /** @param {number} maxWaits */
   constructor(maxWaits) {
     this.#permits = Math.max(2, maxWaits); // one for a wait, and one for probes
-    this.#spares = Math.ceil(this.#permits / 24);
+    this.#spares = Math.ceil(this.#permits / 12);
     this.#tiers = priorities.map((_, rank) => new Tier(this.#permits, rank));
   }
 
@@ -417,19 +419,19 @@ export class Scheduler {
     this.#dispatch();
   }
 
-  /** Hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes. */
+  /** Hands out the free permits: to waits in order of priority, then as spare ones, and then to probes. */
   #dispatch() {
     while (this.#open.first + this.#open.further + this.#open.probes < this.#permits) {
       const mayWait = this.#open.first + this.#open.further < this.#permits - 1; // the last permit is for probes
       const line = this.#nextLine();
-      const doubtful = this.#doubts.first?.bucket.next;
+      const asking = this.#doubts.first?.bucket.next;
       const job = this.#probes.first?.next;
       if (mayWait && line) {
         this.#issuePermit(line);
-      } else if (mayWait && doubtful && this.#spares > 0) {
-        this.#spares--;
-        doubtful.spare = true;
-        this.#issuePermit(doubtful.line);
+      } else if (mayWait && asking && this.#sparesOpen < (asking.doubtful ? this.#spares : Math.floor(this.#spares / 2))) {
+        this.#sparesOpen++;
+        asking.line.spare = true;
+        this.#issuePermit(asking.line);
       } else if (job) {
         this.#startProbe(job);
       } else {
@@ -484,7 +486,8 @@ export class Scheduler {
     bucket.arrival = doubt.arrival = job.arrival;
     bucket.order = overdue ? -Infinity : job.deadline;
     doubt.order = job.deadline;
-    if (isNext && job.doubtful) this.#doubts.add(doubt);
+    if (!job.doubtful) doubt.rank += 2 * priorities.length;
+    if (isNext && (job.doubtful || job.forecast <= longestHold)) this.#doubts.add(doubt); // a probe would lose the refill to any waiter on the node
     if (overdue || (isNext && job.probeAt === 0)) this.#probes.add(bucket);
   }
 
@@ -520,8 +523,10 @@ export class Scheduler {
 
   /** No line gets a further wait while another of its priority lacks its first, or it could keep its permit forever. */
   #nextLine() {
-    for (const { first, further, maxFirst, maxFurther } of this.#tiers) {
-      if (first.first && this.#open.first < maxFirst) return first.first;
+    for (const { rank, first, further, firstOpen, maxFirst, maxFurther } of this.#tiers) {
+      // Each priority may have a few first waits beyond its bound, but not to overtake a more urgent job in memory.
+      const exempt = firstOpen < Math.floor(this.#spares / 2) && first.first?.bucket.lines.first?.rank === rank;
+      if (first.first && (this.#open.first - this.#sparesOpen < maxFirst || exempt)) return first.first;
       if (!first.first && further.first && this.#open.further < maxFurther) return further.first;
     }
   }
@@ -539,6 +544,7 @@ export class Scheduler {
     this.#setState(job, "permitted");
     line.tier.takeTurn(line);
     this.#open[line.open === 0 ? "first" : "further"]++;
+    if (line.open === 0) line.tier.firstOpen++;
     line.open++;
     this.#file(line);
   }
@@ -562,9 +568,12 @@ export class Scheduler {
       job.rank = job.order = 0;
       line.held.add(job);
       line.pending -= job.cost;
-      if (job.spare) this.#spares++;
-      job.spare = false;
       line.open--;
+      if (line.open === 0) {
+        line.tier.firstOpen--;
+        if (line.spare) this.#sparesOpen--;
+        line.spare = false;
+      }
       this.#open[line.open === 0 ? "first" : "further"]--;
     }
     job.state = "held";

@@ -35,6 +35,13 @@ function denyProbes(scheduler, jobs, retryAfterMs) {
   return count;
 }
 
+/** Adds a job for each of that many new keys, and denies their probes. */
+function crowd(scheduler, keys, priority, retryAfterMs) {
+  const jobs = Array.from({ length: keys }, (_, key) => arriveAt(scheduler, `${priority} ${retryAfterMs} ${key}`, { priority, deadline: 3_600_000 }));
+  denyProbes(scheduler, jobs, retryAfterMs);
+  return jobs;
+}
+
 /** Returns a client whose only node is a function. */
 function clientOf(send, config) {
   return new Client({ nodes: ["http://node.invalid"], onFailure: "open", ...config, [Symbol.for("openclaw-edge.connectWith")]: () => ({ send, close() {} }) });
@@ -174,6 +181,33 @@ test("doubtful jobs take turns on the spare permits", () => {
   assert.deepEqual(permitted(jobs), [0, 1, 2]);
   scheduler.remove(jobs[2], false);
   assert.deepEqual(permitted(jobs), [0, 1, 3]);
+});
+
+test("no priority shuts out another", () => {
+  for (const waits of [{ high: 64, normal: 4, low: 4 }, { normal: 56, low: 4, high: 4 }]) {
+    const scheduler = new Scheduler(96);
+    for (const [priority, want] of Object.entries(waits)) {
+      const jobs = crowd(scheduler, 70, priority, 60_000);
+      scheduler.remove(jobs[0], true); // the permit is used again
+      assert.equal(permitted(jobs).length, want);
+    }
+  }
+});
+
+test("a job joins the node's queue before its refill", () => {
+  const priorities = ["high", "normal", "low"];
+  for (const keys of [70, 500]) {
+    const scheduler = new Scheduler(96);
+    for (const priority of priorities) crowd(scheduler, keys, priority, 60_000);
+    for (const priority of priorities) assert.deepEqual(states(crowd(scheduler, 1, priority, 1_000)), ["permitted"]);
+  }
+});
+
+test("jobs near their refill leave permits for doubtful and urgent ones", () => {
+  const scheduler = new Scheduler(96);
+  for (const [priority, retryAfterMs, want] of [["normal", 1_000, 60], ["normal", 7_200_000, 4], ["high", 60_000, 8]]) {
+    assert.equal(permitted(crowd(scheduler, 70, priority, retryAfterMs)).length, want);
+  }
 });
 
 test("a settlement resumes jobs that share a key", () => {

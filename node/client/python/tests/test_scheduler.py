@@ -9,7 +9,7 @@ import pytest
 from openclaw_edge import AsyncClient, Result
 from openclaw_edge._failover import Failure, Response
 from openclaw_edge._queue import _shares
-from openclaw_edge._scheduler import Job, LineID, Scheduler
+from openclaw_edge._scheduler import PRIORITIES, Job, LineID, Scheduler
 from openclaw_edge.testing import FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1"})
@@ -55,6 +55,13 @@ def deny_probes(scheduler: Scheduler, jobs: list[Job], retry_after: float) -> in
             scheduler.postpone(job, 0, Result(False, retry_after=retry_after))
         count += len(probing)
     return count
+
+
+def crowd(scheduler: Scheduler, keys: int, priority: str, retry_after: float) -> list[Job]:
+    """Adds a job for each of that many new keys, and denies their probes."""
+    jobs = [arrive_at(scheduler, f"{priority} {retry_after} {key}", priority, deadline=3600) for key in range(keys)]
+    deny_probes(scheduler, jobs, retry_after)
+    return jobs
 
 
 @pytest.mark.parametrize(("permits", "want"), [(96, [64, 80, 92]), (3, [1, 1, 2]), (1, [1, 1, 1])])
@@ -161,6 +168,30 @@ def test_doubtful_jobs_take_turns_on_the_spare_permits() -> None:
     assert permitted(jobs) == [0, 1, 2]
     scheduler.remove(jobs[2], granted=False)
     assert permitted(jobs) == [0, 1, 3]
+
+
+@pytest.mark.parametrize("waits", [{"high": 64, "normal": 4, "low": 4}, {"normal": 56, "low": 4, "high": 4}])
+def test_no_priority_shuts_out_another(waits: dict[str, int]) -> None:
+    scheduler = Scheduler(96)
+    for priority, want in waits.items():
+        jobs = crowd(scheduler, 70, priority, 60)
+        scheduler.remove(jobs[0], granted=True)  # the permit is used again
+        assert len(permitted(jobs)) == want
+
+
+@pytest.mark.parametrize("keys", [70, 500])
+def test_job_joins_the_nodes_queue_before_its_refill(keys: int) -> None:
+    scheduler = Scheduler(96)
+    for priority in PRIORITIES:
+        crowd(scheduler, keys, priority, 60)
+    for priority in PRIORITIES:
+        assert states(crowd(scheduler, 1, priority, 1)) == ["permitted"]
+
+
+def test_jobs_near_their_refill_leave_permits_for_doubtful_and_urgent_ones() -> None:
+    scheduler = Scheduler(96)
+    for priority, retry_after, want in (("normal", 1, 60), ("normal", 7200, 4), ("high", 60, 8)):
+        assert len(permitted(crowd(scheduler, 70, priority, retry_after))) == want
 
 
 def test_settlement_resumes_jobs_that_share_a_key() -> None:

@@ -52,7 +52,6 @@ class Job:
     probe_at: float = 0  # when it may be probed again; 0 if it may be now
     forecast: float = math.inf  # the Retry-After of its latest probe
     doubtful: bool = False  # that Retry-After is beyond its deadline
-    spare: bool = False  # its wait has a spare permit
 
 
 @dataclass(eq=False)
@@ -101,6 +100,7 @@ class Line:
     held: Heap[Job] = field(default_factory=Heap)  # in order of arrival
     open: int = 0  # waits
     window: float = math.inf  # the most that may be open
+    spare: bool = False  # it has a spare permit, until its last open wait ends
     tag: float | None = None  # the turn of its next job, by the tier's clock
     charged: float = 0  # to the tenant for that turn
     denied: Job | None = None  # if set, the line holds back
@@ -132,6 +132,7 @@ class Tier:
         self.max_further = further - max(headroom, for_probes)
         self.first: Heap[Line] = Heap()  # the ready lines without an open wait
         self.further: Heap[Line] = Heap()  # and those with one
+        self.first_open = 0  # its lines with an open wait
         self.tenants: dict[str, Tenant] = {}
         self.clock = 0.0  # the latest tag that got a permit
 
@@ -153,12 +154,13 @@ class Scheduler:
     def __init__(self, max_waits: int) -> None:
         self._lock = threading.Lock()  # owns the rest, and all buckets, lines, tenants and jobs
         self._permits = max(2, max_waits)  # one for a wait, and one for probes
-        self._spares = math.ceil(self._permits / 24)  # the spare permits that are free
+        self._spares = math.ceil(self._permits / 12)  # the permits that can be spare ones
+        self._spares_open = 0  # these also count as first waits
         self._tiers = {priority: Tier(self._permits, rank) for rank, priority in enumerate(PRIORITIES)}
         self._buckets: dict[str, Bucket] = {}
         self._lines: dict[LineID, Line] = {}
         self._probes: Heap[Bucket] = Heap()  # the buckets for which a probe is due
-        self._doubts: Heap[Bucket] = Heap()  # the buckets whose first job is doubtful
+        self._doubts: Heap[Bucket] = Heap()  # the buckets whose first job asks for a spare permit
         self._sharing: dict[str, Heap[Bucket]] = {}  # by share, the buckets whose first job depends on probes
         self._overdue: dict[Bucket, set[Job]] = {}  # the held jobs that have reached their deadline, and wait for a node's decision
         self._open = {"first": 0, "further": 0, "probes": 0}
@@ -341,15 +343,16 @@ class Scheduler:
         self._dispatch()
 
     def _dispatch(self) -> None:
-        """Hands out the free permits: to waits in order of priority, then to doubtful jobs, and then to probes."""
+        """Hands out the free permits: to waits in order of priority, then as spare ones, and then to probes."""
         while sum(self._open.values()) < self._permits:
             may_wait = self._open["first"] + self._open["further"] < self._permits - 1  # the last permit is for probes
             line, doubt = self._next_line(), self._doubts.first()
+            job = doubt.next() if doubt else None
             if may_wait and line:
                 self._issue_permit(line)
-            elif may_wait and self._spares and doubt and (job := doubt.next()):
-                self._spares -= 1
-                job.spare = True
+            elif may_wait and job and self._spares_open < (self._spares if job.doubtful else self._spares // 2):
+                self._spares_open += 1
+                job.line.spare = True
                 self._issue_permit(job.line)
             elif bucket := self._probes.first():
                 self._start_probe(bucket)
@@ -392,8 +395,8 @@ class Scheduler:
         if not job or bucket.probe:
             return
         line, overdue = job.line, bucket in self._overdue
-        if is_next and job.doubtful:
-            self._doubts.add(bucket, line.tier.rank, job.deadline, job.arrival)
+        if is_next and (job.doubtful or job.forecast <= LONGEST_HOLD):  # a probe would lose the refill to any waiter on the node
+            self._doubts.add(bucket, not job.doubtful, line.tier.rank, job.deadline, job.arrival)
         if overdue or (is_next and not job.probe_at):
             self._probes.add(bucket, line.tier.rank, job.denial is not None, -math.inf if overdue else job.deadline, job.arrival)
 
@@ -424,7 +427,10 @@ class Scheduler:
         """No line gets a further wait while another of its priority lacks its first, or it could keep its permit forever."""
         for tier in self._tiers.values():
             first, further = tier.first.first(), tier.further.first()
-            if first and self._open["first"] < tier.max_first:
+            # Each priority may have a few first waits beyond its bound, but not to overtake a more urgent job in memory.
+            ahead = first.bucket.lines.first() if first else None
+            exempt = tier.first_open < self._spares // 2 and ahead is not None and ahead.tier is tier
+            if first and (self._open["first"] - self._spares_open < tier.max_first or exempt):
                 return first
             if not first and further and self._open["further"] < tier.max_further:
                 return further
@@ -440,6 +446,8 @@ class Scheduler:
         self._set_state(job, "permitted")
         line.tier.take_turn(line)
         self._open["further" if line.open else "first"] += 1
+        if not line.open:
+            line.tier.first_open += 1
         line.open += 1
         self._file(line)
 
@@ -461,9 +469,11 @@ class Scheduler:
             line.bucket.open.remove(job)
             line.held.add(job, job.arrival)
             line.pending -= job.cost
-            if job.spare:
-                job.spare = False
-                self._spares += 1
+            if line.spare and line.open == 1:
+                line.spare = False
+                self._spares_open -= 1
             line.open -= 1
+            if not line.open:
+                line.tier.first_open -= 1
             self._open["further" if line.open else "first"] -= 1
         job.state = "held"
