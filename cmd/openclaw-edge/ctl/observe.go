@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -51,8 +52,9 @@ func (c *observeCmd) Run(s *session) error {
 	s.ctx = sending
 	err = observe.Run(signaled, observe.Options{
 		Log: os.Stdin, Fields: fields, Format: c.Format,
-		Post: func(body []byte) ([]byte, bool, error) { return c.post(s, body) },
-		Warn: func(message string) { s.warn("%s", message) },
+		Post:     func(body []byte) ([]byte, bool, error) { return c.post(s, body) },
+		Warn:     func(message string) { s.warn("%s", message) },
+		Detected: func(format string) { fmt.Fprintln(s.errs, "detected format:", format) },
 	})
 	return s.meant(err, c.Limit, s.limitNames)
 }

@@ -14,7 +14,7 @@ import (
 
 const histogramWidth = 40
 
-// showReplay writes the report to standard output, and skipped lines and warnings to standard error.
+// showReplay writes the report to standard output, and formats, skipped lines and warnings to standard error.
 func (s *session) showReplay(r *replay.Report) error {
 	if s.json {
 		body, err := json.Marshal(r)
@@ -24,6 +24,9 @@ func (s *session) showReplay(r *replay.Report) error {
 		fmt.Fprintln(s.out, graphicJSON(string(body)))
 	} else {
 		s.showReplayTables(r)
+	}
+	for _, format := range r.Formats {
+		fmt.Fprintln(s.errs, "detected format of", format)
 	}
 	for _, line := range r.SkippedLines {
 		fmt.Fprintln(s.errs, "skipped", line)

@@ -122,7 +122,7 @@ func TestOversizedRequestsDoNotEscapeObserve(t *testing.T) {
 	cmd.Stdin = strings.NewReader(combinedLine("203.0.113.1", "/"+strings.Repeat("a/../", 20_000)+"login", 401) +
 		strings.TrimSpace(combinedLine("127.0.0.1", "/login", 401)) + ` "` + forged + "203.0.113.2\"\n" +
 		combinedLine("203.0.113.3", "/login", 401) + combinedLine("203.0.113.4", "/other", 401))
-	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "detected format: common or combined\n" {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for client, want := range map[string]bool{"203.0.113.1": true, "203.0.113.2": true, "203.0.113.3": true, "203.0.113.4": false, "198.51.100.1": false} {
@@ -190,7 +190,7 @@ func BenchmarkObserve(b *testing.B) {
 			const cpu = "process_cpu_seconds_total"
 			ours, before := observeCommand(b, n.HTTP, "scans"), n.Metric(cpu)
 			ours.Stdin = strings.NewReader(log.String())
-			if out, err := ours.CombinedOutput(); err != nil || len(out) > 0 {
+			if out, err := ours.CombinedOutput(); err != nil || string(out) != "detected format: common or combined\n" {
 				b.Fatalf("%v: %s", err, out)
 			}
 			node := n.Metric(cpu) - before

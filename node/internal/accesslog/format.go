@@ -101,7 +101,7 @@ func (f *format) locate(cfg *Config) error {
 		return f.index(append([]string{cfg.Fields[attribute]}, names...)...)
 	}
 	f.time = find("time", "msec", "time_iso8601", "time_local")
-	f.address = find("ip", "remote_addr")
+	f.address = find("ip", "remote_addr", "proxy_add_x_forwarded_for")
 	f.status = find("status", "status")
 	f.method = find("method", "request_method", "request")
 	f.host = find("host", "host", "http_host", "server_name")

@@ -60,6 +60,10 @@ var writers = []struct {
 		format: `$time_iso8601|$http_user_agent|$remote_addr|${status}|$remote_user|$request_method $host$request_uri`,
 		line:   `2030-06-01T10:00:00Z|AGENT|192.0.2.1|404|USER|GET h/a?QUERY`, escape: nginxEscapes, mayReject: true,
 	},
+	{
+		format: `"$proxy_add_x_forwarded_for" $msec "$request" $status "$http_user_agent"`,
+		line:   `"HOPS, 192.0.2.1, 10.9.0.1" 1906538400.000 "GET /a?QUERY HTTP/1.1" 404 "AGENT"`, escape: nginxEscapes,
+	},
 }
 
 func parseWritten(t *testing.T, writer int, user, query, agent, hops string) (string, Entry, error) {

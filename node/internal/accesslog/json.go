@@ -8,6 +8,7 @@ import (
 
 // jsonFormat lists the JSON paths at which a server logs each attribute. The first path that has a value is used.
 type jsonFormat struct {
+	name                               string
 	markers                            []path // a line has this format if it has one of these
 	time, ip, method, host, uri, users []path
 	status                             []path
@@ -18,6 +19,7 @@ type jsonFormat struct {
 var jsonFormats = []*jsonFormat{caddy, traefik, envoy, nginx}
 
 var caddy = &jsonFormat{
+	name:    "Caddy JSON",
 	markers: paths("request.remote_ip", "request.remote_addr", "request.uri"),
 	time:    paths("ts"),
 	ip:      paths("request.client_ip", "request.remote_ip", "request.remote_addr"),
@@ -36,6 +38,7 @@ var caddy = &jsonFormat{
 }
 
 var traefik = &jsonFormat{
+	name:    "Traefik JSON",
 	markers: paths("RequestMethod", "ClientHost", "StartUTC"),
 	time:    paths("StartUTC", "StartLocal", "time"),
 	ip:      paths("ClientHost", "ClientAddr"),
@@ -48,6 +51,7 @@ var traefik = &jsonFormat{
 }
 
 var envoy = &jsonFormat{
+	name:    "Envoy Gateway or Istio JSON",
 	markers: paths("start_time"),
 	time:    paths("start_time"),
 	ip:      paths("downstream_remote_address"),
@@ -65,6 +69,7 @@ var envoy = &jsonFormat{
 }
 
 var nginx = &jsonFormat{
+	name:   "nginx or other JSON",
 	time:   paths("msec", "time_iso8601", "time_local"),
 	ip:     paths("remote_addr"),
 	method: paths("request_method", "request"),

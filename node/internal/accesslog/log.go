@@ -33,7 +33,7 @@ type Log struct {
 	FirstLateBy time.Duration // how much older that line is than the newest line before it
 	FirstAhead  int           // the number of that newest line, whose timestamp may be the wrong one
 
-	stream *Stream
+	Stream *Stream // for its formats and warnings; only Log reads from it
 	ended  bool
 
 	newest     int64 // the latest time so far
@@ -62,7 +62,7 @@ func Open(name string, r io.Reader, cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return &Log{Name: name, stream: &Stream{lines: lines, parser: p}, maxSize: maxWaiting}, nil
+	return &Log{Name: name, Stream: &Stream{lines: lines, parser: p}, maxSize: maxWaiting}, nil
 }
 
 // fill reads lines until l.ready is not empty, or the log has ended.
@@ -105,8 +105,8 @@ func (l *Log) release() {
 }
 
 func (l *Log) readLine() error {
-	e, err := l.stream.Next()
-	l.Lines = l.stream.number
+	e, err := l.Stream.Next()
+	l.Lines = l.Stream.number
 	if err == nil {
 		l.add(e)
 		return nil

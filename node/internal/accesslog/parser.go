@@ -1,18 +1,20 @@
 // Package accesslog reads the requests in the access logs of web servers and proxies, in the order of their times.
 //
-//	lines.go   a file's compression, encoding and lines
-//	parser.go  a line's request, in any format
-//	text.go    the common and combined formats
-//	haproxy.go HAProxy's format
-//	envoy.go   the text formats of Envoy and Istio
-//	format.go  a log_format of nginx
-//	words.go   the parts of text lines
-//	json.go    the JSON formats
-//	object.go  paths in a JSON object
-//	time.go    the notations of a time
-//	stream.go  one log, line by line
-//	log.go     one log, sorted within five minutes
-//	merge.go   several logs as one
+//	lines.go      a file's compression, encoding and lines
+//	parser.go     a line's request, in any format
+//	text.go       the common and combined formats
+//	guess.go      the client, if such a line has two readings
+//	haproxy.go    HAProxy's format
+//	envoy.go      the text formats of Envoy and Istio
+//	format.go     a log_format of nginx
+//	words.go      the parts of text lines
+//	json.go       the JSON formats
+//	object.go     paths in a JSON object
+//	time.go       the notations of a time
+//	stream.go     one log, line by line
+//	detection.go  the detected formats, and warnings about them
+//	log.go        one log, sorted within five minutes
+//	merge.go      several logs as one
 //
 // The format is detected for each line. What a line does not state is unknown, and is never filled in.
 package accesslog
@@ -46,7 +48,7 @@ var (
 	errCR        = errors.New("it contains a carriage return; convert the line endings to LF or CRLF")
 	errArray     = errors.New("the log is a JSON array, but must have one object on each line; convert it with jq -c '.[]'")
 	errMismatch  = errors.New("it does not match --format")
-	errAmbiguous = errors.New("a field imitates the format's separators, so the line has several readings; quote and escape each field, or log JSON")
+	errAmbiguous = errors.New("a field imitates the format's separators, so the line has several readings; log JSON, or quote and escape each field and use --format")
 	errTooLong   = errors.New("longer than 1 MB")
 )
 
@@ -111,6 +113,9 @@ type parser struct {
 	haproxy haproxyRecord
 	envoy   envoyRecord
 	custom  *formatRecord // nil without Config.Format
+
+	detected   []detection
+	hasGuessed bool // see textRecord.isGuess
 }
 
 func newParser(cfg Config) (*parser, error) {
@@ -138,6 +143,7 @@ func (p *parser) parse(line string) (Entry, error) {
 	}
 	e := Entry{Time: r.time}
 	p.setAddresses(&e, r.address, rec)
+	p.noteFormat(rec)
 	if p.cfg.Status {
 		e.Status = parseStatus(r.status)
 	}
@@ -229,7 +235,7 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	isProxy := forwarded.Trusts(p.cfg.Trusted, peer)
 	var hops []string
 	if isProxy || p.cfg.ForwardedFor {
-		hops = forwardedFor(address, rec)
+		hops = p.forwardedFor(address, rec)
 	}
 	e.Client = peer
 	if isProxy {
@@ -244,11 +250,14 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	}
 }
 
-// forwardedFor returns the hops before the peer. If the address is a list, the header is still preferred, because a Host that ends with a comma also
-// looks like the start of a list.
-func forwardedFor(address string, rec record) []string {
+// forwardedFor returns the hops before the peer. They come from the header, or else from the address if that is a list.
+func (p *parser) forwardedFor(address string, rec record) []string {
 	hops := rec.header("X-Forwarded-For").Values
-	if len(hops) > 0 && hops[0] != address {
+	hasHeader := len(hops) > 0 && hops[0] != address
+	if text, ok := rec.(*textRecord); ok && hasHeader {
+		hasHeader = text.isForwardedFor(hops[0], p.cfg.Trusted)
+	}
+	if hasHeader {
 		return hops
 	}
 	if comma := strings.LastIndexByte(address, ','); comma >= 0 {

@@ -93,6 +93,11 @@ var textCases = []lineCase{
 	{line: `10.9.0.1 - - ` + get + ` "-" "x" "192.0.2.66" 7 "router" "http://10.0.0.1" 1ms`, want: "0s 10.9.0.1 GET ? /a [x] ?"},
 	{line: `192.0.2.66, 10.9.0.1 - - ` + get + ` "-" "-" "192.0.2.1"`, want: "0s 192.0.2.1 GET ? /a [] ?"},
 	{line: `2030/06/01 [error] open() "/x 192.0.2.66 - - ` + get, want: "unknown format"},
+	{line: `2030/06/01 [error] open() "/x" 192.0.2.66 - - ` + get, want: "unknown format"},
+	{line: `"x\" 192.0.2.66 - x" 192.0.2.1 - - ` + get, want: "unknown format"},
+	{line: `"a.example" 192.0.2.1 - - ` + get, want: "0s 192.0.2.1 GET a.example /a ? ?"},
+	{line: `10.1.0.1 50000 172.16.0.9 - - ` + get, want: "0s 10.1.0.1 GET ? /a ? ?"},
+	{line: `10.1.0.1 unknown 192.0.2.66 - - ` + get, want: "0s 10.1.0.1 GET ? /a ? ?"},
 	{line: `[{"msec":1906538400}]`, want: errArray.Error()},
 }
 

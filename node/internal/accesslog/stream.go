@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// Stream reads the requests of a live log in the order of its lines. It never waits for input beyond the current line, and keeps nothing of earlier
-// lines. The log must be plain UTF-8.
+// Stream reads the requests of a live log in the order of its lines. It never waits for input beyond the current line, and can continue after io.EOF.
+// The log must be plain UTF-8.
 type Stream struct {
 	lines  *lineReader
 	parser *parser

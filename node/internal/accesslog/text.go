@@ -22,6 +22,7 @@ type textRecord struct {
 	rest                      string // the rest of the line, starting at the quote that opens the request
 	tail                      string // what follows the request; set by the method request
 	userAt                    int    // an index in the line from which a client may control the text
+	isGuess                   bool   // two fields could hold the client's address
 
 	traefikKeeps [2]bool // a line of Traefik has had a Referer, a User-Agent
 }
@@ -30,6 +31,12 @@ type textRecord struct {
 var (
 	traefikEnd = regexp.MustCompile(`^" \d+ "[^"]*" "[^"]*" \d+ms$`)
 	requestEnd = regexp.MustCompile(` HTTP/[\d.]+" (\d+|-) (\d+|-) "`)
+)
+
+var (
+	combinedEnd  = regexp.MustCompile(`^ \d+ (\d+|-) "[^"]*" "`)
+	closedQuotes = regexp.MustCompile(`^([^"]|"([^"\\]|\\.)*")*$`)
+	errorLevel   = regexp.MustCompile(`\[(\w*:)?(emerg|alert|crit|error|warn|notice|info|debug|trace)\w*\]`)
 )
 
 // set splits a line, and reports whether it has this format.
@@ -61,20 +68,25 @@ func (t *textRecord) setClient(text string) bool {
 	if ident == 0 || dashIsUser {
 		ident = len(words) - 2
 	}
-	if ident > 1 && isIdent(words[1]) && isAddress(words[0]) { // the rest is the user, whatever it looks like
-		ident = 1
+	user := ident + 1
+	t.isGuess = false
+	if ident > 1 && isIdent(words[1]) && isAddress(words[0]) {
+		t.isGuess = endsWithAddress(words[ident-1])
+		further := strings.Join(words[listStart(words[:ident]):ident], "")
+		if !t.isGuess || !startsWithServer(words[0], words[1], further) {
+			ident = 1
+		}
+	}
+	if words[user-1] != "-" {
+		user = ident + 1
 	}
 	if ident == 0 {
 		return false
 	}
-	first := ident - 1
-	for first > 0 && strings.HasSuffix(words[first-1], ",") {
-		first--
-	}
-	t.host = ""
+	first := listStart(words[:ident])
 	t.address = strings.Join(words[first:ident], "")
-	t.user = strings.Join(words[ident+1:], " ")
-	if slices.ContainsFunc(words[:first], func(word string) bool { return strings.Contains(word, `"`) }) { // quoted in another kind of line
+	t.user = strings.Join(words[user:], " ")
+	if isQuotation(strings.Join(words[:first], " ")) {
 		return false
 	}
 	t.host = virtualHost(words[:first])
@@ -88,15 +100,35 @@ func (t *textRecord) setClient(text string) bool {
 	return true
 }
 
+// listStart returns the index at which the comma-separated list at the end of words begins.
+func listStart(words []string) int {
+	first := len(words) - 1
+	for first > 0 && strings.HasSuffix(words[first-1], ",") {
+		first--
+	}
+	return first
+}
+
+// isQuotation reports whether the text after a prefix is quoted in another kind of line. An error log escapes nothing, so there a client may have
+// closed the quote itself.
+func isQuotation(prefix string) bool {
+	unquoted, _, hasQuote := strings.Cut(prefix, `"`)
+	return hasQuote && (!closedQuotes.MatchString(prefix) || errorLevel.MatchString(unquoted))
+}
+
 // isIdent reports whether the word after an address is IDENT, and not a further address or the end of a prefix.
 func isIdent(word string) bool { return !strings.ContainsAny(word, ".,:|") }
 
 // virtualHost returns the host among the words before the address, or "" if they are only a prefix.
 func virtualHost(words []string) string {
-	if len(words) == 0 || !isHost(words[len(words)-1]) {
+	if len(words) == 0 {
 		return ""
 	}
-	host := stated(words[len(words)-1])
+	last := words[len(words)-1]
+	host := stated(strings.Trim(last, `"`))
+	if !isHost(host) {
+		return ""
+	}
 	if len(words) == 1 {
 		return host
 	}
@@ -107,7 +139,7 @@ func virtualHost(words []string) string {
 	for more := true; more; {
 		rest, more = cutPrefix(rest)
 	}
-	if rest != host {
+	if rest != last {
 		return ""
 	}
 	return host
@@ -147,6 +179,8 @@ func (t *textRecord) cutRequest() (line string, err error) {
 	ends := requestEnd.FindAllStringIndex(t.tail, 2)
 	switch {
 	case ends == nil:
+		return line, nil
+	case combinedEnd.MatchString(t.tail[:ends[0][0]]) && !t.isTraefik(): // an extra field holds a request line
 		return line, nil
 	case len(ends) > 1 || strings.Contains(t.tail[:ends[0][0]], " "):
 		return "", errAmbiguous

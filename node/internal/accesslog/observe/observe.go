@@ -45,14 +45,17 @@ type Options struct {
 	// Post sends a body to the node's /v1/observe/{limit}, and returns that of the response. isFatal says that err ends Run, as a wrong token does.
 	Post func(body []byte) (response []byte, isFatal bool, err error)
 
-	Warn func(message string)
+	Warn     func(message string)
+	Detected func(format string) // optional; called once for each format that is detected
 }
 
 // observer is the state of Run. Only the backlog is shared with another goroutine.
 type observer struct {
 	Options
 	backlog  *backlog
+	lines    bytes.Reader // of the current pass
 	warnings warnings
+	said     map[string]bool // the formats and warnings of the streams that have been printed
 
 	selection *selection // nil until the node has responded
 	askedAt   time.Time  // when the last request ended
@@ -72,7 +75,7 @@ func Run(ctx context.Context, o Options) error {
 	if _, err := accesslog.NewStream(strings.NewReader(""), accesslog.Config{Fields: o.Fields, Format: o.Format}); err != nil {
 		return err
 	}
-	ob := &observer{Options: o, backlog: newBacklog(), warnings: warnings{print: o.Warn}, batch: []observed.Response{}}
+	ob := &observer{Options: o, backlog: newBacklog(), warnings: warnings{print: o.Warn}, said: map[string]bool{}, batch: []observed.Response{}}
 	defer ob.warnings.flush()
 	reading, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -132,20 +135,22 @@ func (o *observer) pass() (err error) {
 }
 
 // report parses lines, and sends those that a limit may count. After a failed request, it drops the rest.
-func (o *observer) report(lines []byte) error {
+func (o *observer) report(lines []byte) (err error) {
 	s := o.selection // a response may replace it, but the entries are read for this one
 	if len(lines) == 0 || len(s.limits) == 0 {
 		return nil
 	}
-	config := s.config
-	config.Format = o.Format
-	stream, err := accesslog.NewStream(bytes.NewReader(lines), config)
-	if err != nil {
-		return err
+	if s.stream == nil {
+		s.config.Format = o.Format
+		if s.stream, err = accesslog.NewStream(&o.lines, s.config); err != nil {
+			return err
+		}
 	}
+	o.lines.Reset(lines)
+	defer o.lines.Reset(nil)
 	now := time.Now()
 	for {
-		e, err := stream.Next()
+		e, err := s.stream.Next()
 		if err == nil {
 			o.consider(s, &e, now)
 			continue
@@ -158,8 +163,19 @@ func (o *observer) report(lines []byte) error {
 			o.warnings.add("skipped lines without a request", skipped.Reason, 1)
 		}
 	}
+	o.sayOnce(o.Detected, s.stream.Formats())
+	o.sayOnce(o.Warn, s.stream.Warnings())
 	o.flush()
 	return nil
+}
+
+func (o *observer) sayOnce(say func(string), texts []string) {
+	for _, text := range texts {
+		if say != nil && !o.said[text] {
+			o.said[text] = true
+			say(text)
+		}
+	}
 }
 
 // consider adds a response to the batch if a limit may count it.

@@ -161,6 +161,28 @@ func TestLinesAreSentPromptlyAndFollowReloads(t *testing.T) {
 	})
 }
 
+func TestWhatALogShowsOutlastsAPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake([]string{"path"}, "header.user-agent")
+		r, w := io.Pipe()
+		go func() {
+			defer w.Close()
+			for _, agent := range []string{"curl", "-"} {
+				io.WriteString(w, strings.Replace(line("/", 404), `curl"`, agent+`" 7 "router" "http://b" 1ms`, 1))
+				time.Sleep(time.Second)
+			}
+		}()
+		o := f.options(r)
+		o.Fields = map[string]string{"ip": "client"}
+		o.Detected = o.Warn
+		if err := Run(t.Context(), o); err != nil {
+			t.Fatal(err)
+		}
+		f.want(t, "404 header.user-agent=curl&path=%2F", "404 header.user-agent=&path=%2F")
+		f.wantWarnings(t, "common or combined\n", "--field ip=client")
+	})
+}
+
 func TestOutageDropsLinesAndRetriesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake([]string{"path"})

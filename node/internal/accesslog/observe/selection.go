@@ -18,7 +18,8 @@ const forwardedFor = api.AttrHeader + "x-forwarded-for"
 type selection struct {
 	limits   []observed.Limit
 	config   accesslog.Config
-	byStatus map[int][]need // has only the statuses that count
+	stream   *accesslog.Stream // reads observer.lines with config; nil before the first line
+	byStatus map[int][]need    // has only the statuses that count
 }
 
 // need is an attribute that is described.

@@ -19,6 +19,7 @@ type Report struct {
 	Limits  []LimitReport `json:"limits"`
 	Group   *GroupReport  `json:"group,omitempty"` // nil unless Options.Limit names a group
 
+	Formats      []string `json:"-"` // the formats that were detected, each after the name of its log
 	SkippedLines []string `json:"-"` // the first three skipped lines, with file name and line number, redacted for printing
 	Warnings     []string `json:"-"`
 }
@@ -74,6 +75,9 @@ func newReport(logs []*accesslog.Log, secrets redactor) *Report {
 		r.Lines += log.Lines
 		r.Skipped += log.Skipped
 		r.Late += log.Late
+		for _, format := range log.Stream.Formats() {
+			r.Formats = append(r.Formats, log.Name+": "+format)
+		}
 		for _, s := range log.Samples {
 			line := fmt.Sprintf("%s:%d: %s", log.Name, s.Number, s.Reason)
 			if text := secrets.redact(s.Text); text != "" {

@@ -23,6 +23,9 @@ func warnings(logs []*accesslog.Log, p *player, r *Report) (all []string) {
 		if log.Lines > 0 && log.Skipped == log.Lines {
 			all = append(all, fmt.Sprintf("no line of %s has a request; %s", log.Name, formatAdvice))
 		}
+		for _, warning := range log.Stream.Warnings() {
+			all = append(all, log.Name+": "+warning)
+		}
 		if log.Late > 0 {
 			all = append(all, fmt.Sprintf("%s: late lines were not played (%d); the first is line %d, which is %v behind line %d; "+
 				"remove that line if its time is wrong, pass each log as a file of its own, or sort it", log.Name, log.Late, log.FirstLate, log.FirstLateBy, log.FirstAhead))
