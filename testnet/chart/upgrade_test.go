@@ -51,6 +51,27 @@ pod:
 	}
 }
 
+func TestTheCheckNamesOnlyObjectsThatThePodsAlreadyUse(t *testing.T) {
+	const values = "pod: {serviceAccountName: NAME, serviceAccount: NAME, priorityClassName: NAME, runtimeClassName: NAME, schedulerName: NAME, resourceClaims: [{name: NAME}]}"
+	using := func(name string, before objects) objects {
+		return install(t, read(t, strings.ReplaceAll(values, "NAME", name)), before)
+	}
+	for name, c := range map[string]struct {
+		before objects
+		want   int
+	}{
+		"first sync": {nil, 0},
+		"added":      {install(t, read(t, ""), nil), 0},
+		"renamed":    {using("other", nil), 0},
+		"unchanged":  {using("limiter", nil), 5},
+	} {
+		pod := using("limiter", c.before).job().Spec.Template.Spec
+		if got := strings.Count(pod.String(), "limiter"); got != c.want {
+			t.Errorf("%s: the check names %d objects, want %d", name, got, c.want)
+		}
+	}
+}
+
 // kubectl apply fails on a Job that has changed, and does not run one again that has not.
 func TestEachCheckHasItsOwnName(t *testing.T) {
 	names := map[string]bool{}

@@ -43,6 +43,15 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- /* checkPod is a node's pod without its data, its sidecars, and the rules that keep it away from other nodes. */}}
 {{- define "openclaw-edge.internal.checkPod" -}}
 {{- $nodes := (include "openclaw-edge.internal.template" . | fromYaml).spec }}
+{{- /*
+The release may create what these fields name only after its hooks, so keep just those that the running pods use. A ServiceAccount can hold
+the pull secrets, so it is not always dropped. Kubernetes derives priority, preemptionPolicy and overhead from the classes.
+*/}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "openclaw-edge.internal.name" .) | dig "spec" "template" "spec" dict }}
+{{- range list "serviceAccountName" "serviceAccount" "priorityClassName" "runtimeClassName" "schedulerName" }}
+{{- if not (deepEqual (get $nodes .) (get $running .)) }}{{ $nodes = omit $nodes . }}{{ end }}
+{{- end }}
+{{- $nodes = omit $nodes "priority" "preemptionPolicy" "overhead" "resourceClaims" }}
 {{- $container := first $nodes.containers }}
 {{- $volume := first $nodes.volumes }}
 {{- $_ := set (first $volume.projected.sources).configMap "name" (printf "%s-check" (include "openclaw-edge.internal.name" .)) -}}
