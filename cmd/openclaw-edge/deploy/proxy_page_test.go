@@ -7,7 +7,10 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 const slowDown = "Please slow down"
@@ -23,9 +26,12 @@ func (w *proxiedAPI) manualBlocks(language string) []string {
 // pageRecipes returns the manual's recipes for HTML and for JSON, each as the edit that installs it.
 func (w *proxiedAPI) pageRecipes() (edits [][]string) {
 	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[w.program]
-	before := map[string]string{"nginx": "    auth_request /openclaw_check;", "caddy": "\t\t@undecided vars openclaw undecided", "haproxy": "    default_backend api"}[w.program]
+	line := map[string]string{"nginx": "    auth_request /openclaw_check;", "caddy": "\trespond 429", "haproxy": "    default_backend api"}[w.program]
 	for _, recipe := range w.manualBlocks(language) {
-		edits = append(edits, []string{before, strings.ReplaceAll(recipe, "/var/www/errors", w.dir) + before})
+		if w.program != "caddy" { // Caddy's recipe replaces the line
+			recipe += line
+		}
+		edits = append(edits, []string{line, strings.ReplaceAll(recipe, "/var/www/errors", w.dir)})
 	}
 	if len(edits) != 2 {
 		w.Fatalf("the manual has %d recipes, want 2", len(edits))
@@ -76,6 +82,60 @@ func TestProxiesShowTheSitesOwn429Page(t *testing.T) {
 	})
 }
 
+func TestCaddyKeepsDenialsFromTheSitesErrorHandlers(t *testing.T) {
+	w := newProxied(t, &proxied[2], tier.Tool(t, "caddy"))
+	standby := "reverse_proxy " + w.api.Listener.Addr().String()
+	const block = "\thandle_errors {\n"
+	failClosed, _, _ := strings.Cut(w.shipped, block)
+	for i, variant := range []string{w.shipped, strictVariant(w.shipped), failClosed + block + "}\n}\n"} {
+		w.shipped = variant
+		// Caddy sorts directives, so these run before and after those of the file.
+		for j, handler := range []string{"redir * /sorry", "handle {\n" + standby + "\n}", `respond "Back soon" 503`, standby} {
+			w.with(append([]string{block, block + handler + "\n"}, longTimeouts...)...)
+			for k := range 4 {
+				w.stands(w.call(from(fmt.Sprintf("127.5.%d.%d", i, j+1)), "GET", "/", ""), "per-ip", k)
+			}
+		}
+	}
+
+	// With the manual's matcher, the standby replaces an API that is down, but not a check that failed.
+	w.with(append([]string{standby, "reverse_proxy " + w.inner, block, block + "@allowed vars openclaw allowed\nhandle @allowed {\n" + standby + "\n}\n"}, longTimeouts...)...)
+	w.expect(200, "per-ip", "127.0.0.2", "GET /")
+	w.stopNode()
+	if r := w.call(from("127.0.0.2"), "GET", "/", ""); r.status != 502 {
+		t.Errorf("failing closed: %+v, want 502", r)
+	}
+}
+
+func TestNginxDoesNotRepeatAnErrorPageThatFails(t *testing.T) {
+	binary := tier.Tool(t, "nginx")
+	var requests atomic.Int32
+	api := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		http.NotFound(rw, r)
+	}))
+	defer api.Close()
+	for _, file := range []string{"nginx.conf", "nginx-basic.conf"} {
+		nginx := proxied[0]
+		nginx.file = file
+		w := newProxied(t, &nginx, binary)
+		recipe := w.pageRecipes()[0]
+		check, checkWithPage := recipe[0], recipe[1]
+		for _, lines := range []string{
+			check + "error_page 404 /errors/404;",
+			check + "error_page 404 = @app; location @app { proxy_pass http://api; }",
+			check + "error_page 404 /missing.html; location = /missing.html { auth_request off; }",
+			checkWithPage + "error_page 404 /errors/404; location /errors/ { recursive_error_pages off; proxy_intercept_errors off; proxy_pass http://api; }",
+		} {
+			w.with(check, lines+"proxy_intercept_errors on;", "per-ip", "open", w.api.Listener.Addr().String(), api.Listener.Addr().String())
+			r := w.call(from("127.0.0.2"), "GET", "/gone", "")
+			if n := requests.Swap(0); r.status != 404 || n > 2 {
+				t.Errorf("%s with %s: %d after %d requests to the API, want 404 after at most 2", file, lines, r.status, n)
+			}
+		}
+	}
+}
+
 // showsPage uses up a client's limit, and checks the denials that follow.
 func (w *proxiedAPI) showsPage(client, contentType string) {
 	w.Helper()
@@ -94,7 +154,7 @@ func (w *proxiedAPI) showsPageWithTheBasicFile() {
 	basic := *w.proxy
 	basic.file = "nginx-basic.conf"
 	w = newProxied(w.T, &basic, w.binary)
-	additions := strings.NewReplacer("error_page 429", "recursive_error_pages on; error_page 429", " { ", " { add_header Retry-After $openclaw_retry always; ")
+	additions := strings.NewReplacer(" { ", " { add_header Retry-After $openclaw_retry always; ")
 	for i, recipe := range w.pageRecipes() {
 		w.with(append([]string{recipe[0], additions.Replace(recipe[1])}, longTimeouts...)...)
 		for j, want := range []int{200, 200, 200, 429} {
