@@ -17,3 +17,16 @@ func (f *InForce) AppendChain(chain []*Limit, l *Limit) []*Limit {
 	}
 	return chain
 }
+
+// Preceding returns the names of the quotas whose setting `then` names l. It is for use within this module.
+func Preceding(l *Limit) []string { return l.preceding }
+
+func precedingByName(set *crdt.Set) map[string][]string {
+	preceding := map[string][]string{}
+	for i := range set.Limits {
+		if d := &set.Limits[i]; d.Then != "" {
+			preceding[d.Then] = append(preceding[d.Then], d.Name)
+		}
+	}
+	return preceding
+}

@@ -66,7 +66,8 @@ type Limit struct {
 	Offered crdt.Milli   // for statistics: the most refill that a bucket could have received on this node up to the reading in Since
 	Since   crdt.Instant // the refill-clock reading at which this Limit was created
 
-	derived *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands
+	preceding []string       // see Preceding
+	derived   *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands
 }
 
 // Counts holds the counters of one bucket series that are updated atomically instead of under a shard's lock. It is padded to fill a cache line.
@@ -82,7 +83,7 @@ func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
 // Plain reports whether a take of this cost can use the fast path, because it depends only on its bucket and the customer's account. That requires a
 // cost from 1 up to the capacity, and a limit without any setting for which NeedsFullDecision is true, such as exemptions, a lockout or
-// caller-supplied sizes.
+// caller-supplied sizes. The limit must not follow another in a spending chain either.
 func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
 
 // setCapacity sets the capacity, which may be crdt.Unlimited. It also sets the fields that depend on the capacity: Unlimited, the rate of a sliding

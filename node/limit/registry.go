@@ -31,9 +31,10 @@ type Registry struct {
 	// otherwise nil. SeriesOf may be nil, and is for use within this module.
 	SeriesOf func(l, owner *Limit) (uint32, *Counts)
 
-	now     time.Time      // read once for each set, so that all plans of a limit are in one window
-	indices map[string]int // Limit.Index by limit name
-	steps   map[stepKey]*stepClock
+	preceding map[string][]string // see Preceding; of the set that is being built
+	now       time.Time           // read once for each set, so that all plans of a limit are in one window
+	indices   map[string]int      // Limit.Index by limit name
+	steps     map[stepKey]*stepClock
 
 	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran at full speed, in Unix nanoseconds; 0 if it has not yet
 }
@@ -89,6 +90,7 @@ func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool) (_ *InForce, err error) {
 	var limits []*Limit
 	g.now = g.Time.Now()
+	g.preceding = precedingByName(set)
 	tick, clients := tickOf(set), clientSizes(set)
 	for _, d := range set.Limits {
 		if _, _, ofPlan := d.OfPlan(); ofPlan {
@@ -169,7 +171,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}
-	if !l.NeedsFullDecision() {
+	l.preceding = g.preceding[d.Name]
+	if !l.NeedsFullDecision() && l.preceding == nil {
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.Since = l.Reading()

@@ -35,94 +35,14 @@ type Chain struct {
 // IsChain reports whether an ask follows a spending chain.
 func (a *Ask) IsChain() bool { return a.Limit.Then != "" && !a.Exempt }
 
-func hasChain(asks []Ask) bool {
+// involvesChain reports whether an ask starts a spending chain, or names the last quota of one that has open estimates.
+func (n *Limiter) involvesChain(asks []Ask) bool {
 	for i := range asks {
-		if asks[i].Limit.Then != "" {
+		if a := &asks[i]; a.Limit.Then != "" || n.earlierMayHold(a.Limit, a.Key) {
 			return true
 		}
 	}
 	return false
-}
-
-// balances holds the levels of one key in all quotas of a chain. n is the number of quotas.
-type balances struct {
-	n      int
-	limits [crdt.MaxChain]*Limit // each quota, with the plan or override of the key's customer applied
-	levels [crdt.MaxChain]crdt.Milli
-	held   [crdt.MaxChain]crdt.Milli // the open estimates that the levels lack; see readEstimates
-}
-
-func (n *Limiter) balancesOf(a *Ask) (c balances) {
-	c.n = len(n.store.InForce().AppendChain(c.limits[:0], a.Limit))
-	n.store.ReadChain(c.limits[:c.n], c.levels[:], a.Key)
-	return c
-}
-
-// spendableBalances is balancesOf for an ask that is about to be paid. If an overflow bucket will pay for a quota, that bucket's level counts.
-// The asks in earlier belong to the same request, and are paid first.
-func (n *Limiter) spendableBalances(a *Ask, earlier []Ask) balances {
-	c := n.balancesOf(a)
-	rest := max(1, a.Cost)
-	for i := range earlier {
-		if earlier[i].Key == a.Key {
-			rest += earlier[i].Cost
-		}
-	}
-	for i := 0; i < c.n && rest > 0; i++ { // stop early, so that no bucket is evicted for a quota that pays nothing
-		if level, overflows := n.store.OverflowLevel(c.limits[i], a.Key); overflows {
-			c.levels[i] = level
-		}
-		rest -= c.left(i)
-	}
-	return c
-}
-
-// left returns the whole tokens left in quota i, including those that a partition withholds. It returns 0 for a quota in debt.
-func (c *balances) left(i int) int64 {
-	if c.limits[i].Unlimited {
-		return crdt.MaxUsed + 1
-	}
-	return max(0, c.levels[i]+c.limits[i].Withheld).Whole()
-}
-
-// split divides a cost among the quotas in order, and assigns whatever does not fit to the last one. It also reports whether it reached a strict
-// quota. A share can include tokens that a partition withholds, so that the take is denied instead of being paid for by a later quota.
-func (c *balances) split(cost int64) (shares [crdt.MaxChain]int64, strict bool) {
-	for i := 0; i < c.n && cost > 0; i++ {
-		shares[i] = min(cost, c.left(i))
-		if i == c.n-1 {
-			shares[i] = cost
-		}
-		cost -= shares[i]
-		strict = strict || c.limits[i].Strict
-	}
-	return shares, strict
-}
-
-// covers reports whether every quota can pay its share now.
-func (c *balances) covers(shares *[crdt.MaxChain]int64) bool {
-	for i, l := range c.limits[:c.n] {
-		if shares[i] > 0 && !l.Unlimited && shares[i] > c.levels[i].Whole() {
-			return false
-		}
-	}
-	return true
-}
-
-// deduct lowers the levels by what the other asks of the same request will take from the same buckets. It ignores an ask whose cost does not fit,
-// because that ask takes nothing.
-func (c *balances) deduct(key string, others []Ask) {
-	for i := range others {
-		other := &others[i]
-		if other.Key != key || other.Exempt {
-			continue
-		}
-		for k := range c.n {
-			if c.limits[k].Series == other.Limit.Series && other.Cost <= (c.levels[k]+other.overdraft).Whole() {
-				c.levels[k] -= crdt.Milli(other.Cost) * crdt.Token
-			}
-		}
-	}
 }
 
 // exceedsChain reports whether an ask's cost exceeds the total capacity of its chain, and if so, fills in the ask's result. It is always false if the
@@ -176,6 +96,7 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 		for i := range asks {
 			if asks[i].Limit.Then == "" {
 				asks[i] = plain[0]
+				asks[i].reportHeldRoom()
 				plain = plain[1:]
 			}
 		}
@@ -194,8 +115,8 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 // describes each chain in the slice chains. It returns nil slices if the request has to go to the leader of strict limits.
 func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []drawnChain) {
 	for i := range asks {
-		if asks[i].Limit.Then == "" {
-			parts = append(parts, asks[i])
+		if a := &asks[i]; a.Limit.Then == "" {
+			parts = append(parts, a.leaving(n.heldRoom(a.Limit, a.Key)))
 		}
 	}
 	for i := range asks {
@@ -213,7 +134,7 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 			c.balances = n.spendableBalances(a, parts)
 		}
 		c.deduct(a.Key, parts)
-		n.readEstimates(&c.balances, a)
+		n.readEstimates(&c.balances, a, parts)
 		shares, fits, strict := c.decide(max(1, a.Cost), a.Chain.IsEstimate)
 		switch {
 		case takesNothing:
@@ -222,7 +143,7 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 			a.Chain.ReachesStrict = true
 			return nil, nil
 		case !fits: // ask the first quota for the whole cost, so that it denies and counts the request
-			parts = append(parts, *a)
+			parts = append(parts, a.leaving(c.heldInFirst))
 		default:
 			for k, share := range shares[:c.n] {
 				c.shares[k] = share
@@ -238,7 +159,7 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 
 // lostRace reports whether a draw was denied only because buckets have lost tokens since they were read.
 func lostRace(parts []Ask, chains []drawnChain) bool {
-	if slices.ContainsFunc(parts[:chains[0].from], func(a Ask) bool { return !a.Allowed }) {
+	if len(chains) == 0 || slices.ContainsFunc(parts[:chains[0].from], func(a Ask) bool { return !a.Allowed }) {
 		return false
 	}
 	for i := range chains {
@@ -291,7 +212,7 @@ func (n *Limiter) readBalances(a *Ask) balances {
 		n = n.locked
 	}
 	c := n.balancesOf(a)
-	n.readEstimates(&c, a)
+	n.readEstimates(&c, a, nil)
 	return c
 }
 
@@ -361,7 +282,7 @@ func ChargeChain(n *Limiter, a *Ask) {
 	n.charging.Lock()
 	defer n.charging.Unlock()
 	c := n.spendableBalances(a, nil)
-	n.readEstimates(&c, a)
+	n.readEstimates(&c, a, nil)
 	_, strict := c.split(a.Cost)
 	payers := c.confirmed()
 	shares, _ := payers.split(a.Cost)

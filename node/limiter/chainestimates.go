@@ -46,20 +46,27 @@ func (n *Limiter) passedOn(limits []*Limit) map[uint32]map[string]crdt.Milli {
 
 // needsLock reports whether the caller must lock n.estimates and continue with n.locked, so that an ask's buckets and estimates match.
 func (n *Limiter) needsLock(a *Ask) bool {
-	return n.locked != nil && a.IsChain() && n.estimates.MayHold(a.Limit, a.Key)
+	if n.locked == nil || a.Exempt {
+		return false
+	}
+	chain := n.InForce().AppendChain(make([]*Limit, 0, crdt.MaxChain), a.Limit)
+	return a.IsChain() && n.estimates.MayHold(a.Limit, a.Key) || n.earlierMayHold(chain[len(chain)-1], a.Key)
 }
 
-// readEstimates fills in c.held. It skips quotas that cover the cost anyway, because the work grows with the number of open reservations.
-func (n *Limiter) readEstimates(c *balances, a *Ask) {
-	isLocked := n.estimates != nil && n.locked == nil
-	if !isLocked || !n.estimates.MayHold(a.Limit, a.Key) {
+// readEstimates adds the open estimates to the balances. Those in a quota that covers the cost anyway do not matter. The asks in paid belong to the
+// same request, and are paid first.
+func (n *Limiter) readEstimates(c *balances, a *Ask, paid []Ask) {
+	if isLocked := n.estimates != nil && n.locked == nil; !isLocked {
 		return
 	}
-	for i, l := range c.limits[:c.n] {
-		if c.levels[i].Whole() < max(1, a.Cost) || l.Expires() {
-			c.held[i] = n.estimates.Held(l, a.Key)
+	if n.estimates.MayHold(a.Limit, a.Key) {
+		for i, l := range c.limits[:c.n] {
+			if c.levels[i].Whole() < max(1, a.Cost) || l.Expires() {
+				c.held[i] = n.estimates.Held(l, a.Key)
+			}
 		}
 	}
+	n.readHeldRoom(c, a.Key, paid)
 }
 
 // confirmed returns the balances as they would be without open estimates.
@@ -76,6 +83,7 @@ func (c *balances) overdrawn(i int) crdt.Milli { return min(c.held[i], max(0, -c
 
 // remaining returns what confirmed usage has left of all quotas, minus all estimates, and how much of that is overdrawn.
 func (c *balances) remaining() (left, overdrawn crdt.Milli) {
+	overdrawn = c.heldOutside
 	for i := range c.n {
 		left += max(0, c.levels[i])
 		overdrawn += c.overdrawn(i)
@@ -86,10 +94,12 @@ func (c *balances) remaining() (left, overdrawn crdt.Milli) {
 // decide splits a cost, and reports whether the chain allows it, and whether only the leader of strict limits can tell. An estimate is placed
 // where tokens are left, and usage where confirmed usage has left some.
 func (c *balances) decide(cost int64, isEstimate bool) (shares [crdt.MaxChain]int64, fits, strict bool) {
-	shares, strict = c.split(cost)
+	shares, _ = c.split(cost)
+	_, strict = c.split(cost + c.heldInFirst.Whole())
 	left, overdrawn := c.remaining()
 	isUnlimited := slices.ContainsFunc(c.limits[:c.n], func(l *Limit) bool { return l.Unlimited })
-	if c.held != [crdt.MaxChain]crdt.Milli{} && left.Whole() < cost && !isUnlimited {
+	hasEstimates := c.held != [crdt.MaxChain]crdt.Milli{} || c.heldOutside > 0
+	if hasEstimates && left.Whole() < cost && !isUnlimited {
 		_, strict = c.split(cost + overdrawn.Whole())
 		return shares, false, strict
 	}

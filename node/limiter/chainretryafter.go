@@ -15,7 +15,7 @@ func (n *Limiter) waitForChain(a *Ask, c *balances) {
 			a.ResetAfter, a.RetryAfter = wait, wait+spread
 		}
 	}
-	if missing := c.missingAt(time.Time{}, a); missing <= 0 { // the tokens exist, but a partition withholds them
+	if missing := c.missingAt(time.Time{}, a); missing <= 0 { // the tokens exist, but a partition or the estimates in another quota hold them
 		consider(n.cfg.Lease, 0)
 	} else if at, ok := n.freedInChain(c, a.Key, missing); ok {
 		consider(max(0, at.Sub(n.Now()))+limit.TwoTicks, 0)

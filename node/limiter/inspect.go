@@ -76,7 +76,7 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	case l.CountWhen != nil:
 		a.Allowed = hasToken(l, a.Level)
 	default:
-		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupActive(l) && n.store.BackupLevel(l, key) >= crdt.Token
+		a.Allowed = a.Level+l.Early-n.heldRoom(l, key) >= crdt.Token || n.backupActive(l) && n.store.BackupLevel(l, key) >= crdt.Token
 	}
 	if !a.Allowed {
 		n.waitFor(&a.Decision, key)

@@ -61,7 +61,7 @@ func (n *Limiter) Waits(d *Decision) {
 		d.ResetAfter = n.untilSteps(d)
 	case l.Window == crdt.NoWindow:
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
-	case !d.Allowed && d.want() <= d.Level+l.Withheld: // only a partition withholds the tokens, and it may end long before the window
+	case !d.Allowed && d.want() <= d.Level+l.Withheld: // a partition or an earlier quota's estimate holds the tokens, and may end long before the window
 		d.ResetAfter = min(n.cfg.Lease, n.untilReset(l))
 	case l.Window == crdt.Lifetime || l.Base() == 0 || !d.Allowed && d.want() > l.Base(): // no later window has enough tokens, as top-ups expire
 		d.ResetAfter = api.Never

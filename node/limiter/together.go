@@ -63,7 +63,7 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 // DrawHere is Draw from this node's buckets. If a spending chain turns out to reach a strict quota, it returns false, having done nothing but
 // make NeedsCoordinator true.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
-	if hasChain(asks) {
+	if n.involvesChain(asks) {
 		return n.drawChains(asks)
 	}
 	if len(asks) == 1 {

@@ -1,7 +1,6 @@
 package reserve
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -42,8 +41,16 @@ func (e estimates) MayHold(first *limiter.Limit, key string) bool {
 	return slices.ContainsFunc(chain, holds) && r.splitsByConfirmed(first)
 }
 
+func (e estimates) MayPassOn(l *limiter.Limit, key string) bool {
+	r, base := e.r, e.r.committed()
+	if r.held.Load()+base.held.Load() == 0 {
+		return false
+	}
+	return r.shares.held(l.Name, key)+base.shares.held(l.Name, key) > 0 && r.splitsByConfirmed(l)
+}
+
 func (e estimates) Held(l *limiter.Limit, key string) crdt.Milli {
-	return e.r.estimated(l, key, Part{})
+	return e.r.estimated(l, key, nil)
 }
 
 func (e estimates) Reserved(l *limiter.Limit, key string) crdt.Milli {
@@ -51,24 +58,6 @@ func (e estimates) Reserved(l *limiter.Limit, key string) crdt.Milli {
 }
 
 func (e estimates) Keys(l *limiter.Limit) []string { return e.r.shares.appendKeys(nil, l.Name) }
-
-// estimated returns the tokens in a key's bucket that are not confirmed usage of that quota, leaving out one record. The usage of a settlement is
-// confirmed only once it has been divided.
-func (r *Reservations) estimated(l *limiter.Limit, key string, except Part) crdt.Milli {
-	var tokens int64
-	own, resetAt := l.For(key), r.Takes.ResetAt(l, key)
-	for rec := range r.unsettled(l.Name, key) {
-		isCounted := r.isInWindow(own, rec.made(), rec.source()) && rec.TakenAt() > resetAt && !r.isSetAside(l, rec.source())
-		switch {
-		case rec.ID == except || rec.inOverflow() || !isCounted:
-		case rec.AwaitsSplit():
-			tokens += max(0, rec.Net())
-		default:
-			tokens += max(0, rec.Net()-rec.Target(math.MaxInt64))
-		}
-	}
-	return crdt.Milli(tokens) * crdt.Token
-}
 
 // endedWindow returns the window of a portion's quota in which a reservation was made, if that has ended since and is still kept, or else nil.
 func (r *Reservations) endedWindow(head *reservation, p *portion) *limiter.Limit {
@@ -93,7 +82,7 @@ func (r *Reservations) roomIn(ended *limiter.Limit, head *reservation, p *portio
 		return crdt.MaxUsed
 	}
 	b := r.Takes.LookAt(ended, head.Key)
-	room := numbers.Base() + b.ToppedUp - b.Used + r.estimated(ended, head.Key, shareID(head, p.Limit))
+	room := numbers.Base() + b.ToppedUp - b.Used + r.estimated(ended, head.Key, r.peek(shareID(head, p.Limit)))
 	if p.past > 0 {
 		room += crdt.Milli(max(0, r.shareRecord(head, p.Limit).Net())) * crdt.Token
 	}

@@ -14,15 +14,7 @@ import (
 func TestSplitsByConfirmedUsageWaitForAllMembers(t *testing.T) {
 	for version, wantCredits := range map[int]crdt.Milli{peerapi.ConfirmedSplitsSince - 1: 50, peerapi.ConfirmedSplitsSince: 0} {
 		synctest.Test(t, func(t *testing.T) {
-			n := quietNode(t, 1, "1/h", 10, func(c *limiter.Config) {
-				c.Limits = []crdt.Definition{
-					{Name: "bench", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10, Then: "credits"},
-					{Name: "credits", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10},
-				}
-			})
-			n.Begin()
-			n.clock.Tick(time.Now(), &gossip.View{Self: "edge-1", Roster: 1, Members: []gossip.Member{{Node: "edge-1"}}}) // gives it a majority
-			n.Limiter.Tick(true)
+			n := chainNode(t)
 			n.Reservations.View = func() *gossip.View {
 				return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: version}}}
 			}
@@ -33,4 +25,43 @@ func TestSplitsByConfirmedUsageWaitForAllMembers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// chainNode returns a node on which the quota bench is followed by credits.
+func chainNode(t *testing.T) *node {
+	n := quietNode(t, 1, "1/h", 10, func(c *limiter.Config) {
+		c.Limits = []crdt.Definition{
+			{Name: "bench", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10, Then: "credits"},
+			{Name: "credits", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10},
+		}
+	})
+	n.Begin()
+	n.clock.Tick(time.Now(), &gossip.View{Self: "edge-1", Roster: 1, Members: []gossip.Member{{Node: "edge-1"}}}) // gives it a majority
+	n.Limiter.Tick(true)
+	return n
+}
+
+func TestATakeDoesNotReadEachOpenEstimate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := chainNode(t)
+		n.Reservations.View = func() *gossip.View { return &gossip.View{Self: "edge-1"} }
+		reads := 0 // the history of edits is consulted for each record that is read
+		n.Reservations.TookOver = func(string, int64, time.Time) (bool, bool) { return false, false }
+		n.Reservations.EditedAt = func() int64 { reads++; return 0 }
+		const open = 150
+		for range open {
+			mustReserve(t, n, "ann", 1, time.Minute)
+		}
+		for i, quota := range []string{"bench", "bench", "credits"} { // the first take may add them up
+			reads = 0
+			id := mustReserve(t, n, "ann", 1, time.Minute).ID
+			if d, err := n.Take(quota, "ann", 1); err != nil || !d.Allowed {
+				t.Fatal(d, err)
+			}
+			mustSettle(t, n, id, 1)
+			if i > 0 && reads > open/2 {
+				t.Errorf("a call and a take from %s have read %d records", quota, reads)
+			}
+		}
+	})
 }

@@ -244,12 +244,17 @@ func (r *Reservations) room(head *reservation, p *portion) int64 {
 	if !overflows {
 		level = b.Level
 	}
-	if overflows || !r.splitsByConfirmed(r.Takes.Find(head.Limit)) {
-		return max((crdt.Milli(p.held)*crdt.Token + level + b.Limit.Withheld).Whole(), min(p.held, p.Reserved))
+	unconfirmed := max((crdt.Milli(p.held)*crdt.Token + level + b.Limit.Withheld).Whole(), min(p.held, p.Reserved))
+	byConfirmed := r.splitsByConfirmed(r.Takes.Find(head.Limit))
+	if overflows || !byConfirmed && !r.splitsByConfirmed(p.limit) {
+		return unconfirmed
 	}
 	room := crdt.Milli(p.held)*crdt.Token + b.Limit.Base() + b.ToppedUp - b.Used
-	if used, _ := head.Used(); room.Whole() < used { // otherwise the other estimates do not matter, and summing them takes time
-		room += r.estimated(p.limit, head.Key, shareID(head, p.Limit))
+	if used, _ := head.Used(); room.Whole() < used { // otherwise the other estimates do not matter
+		room += r.estimated(p.limit, head.Key, r.peek(shareID(head, p.Limit)))
+	}
+	if !byConfirmed { // requests that name this quota are split by confirmed usage, and may have used what was reserved
+		return min(unconfirmed, room.Whole())
 	}
 	return room.Whole()
 }

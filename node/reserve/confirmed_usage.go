@@ -49,11 +49,15 @@ func (s *shares) firstUnsettled(limit, key string) *reservation {
 	return nil
 }
 
+func (rec *reservation) isListed() bool {
+	return rec.share != nil && (rec.share.unsettled == rec || rec.prevUnsettled != nil)
+}
+
 // listUnsettled adds a reservation to its key's list of records that are not final. If the parameter listed is false, it removes the reservation instead.
 // Caller holds Reservations.mu.
 func (rec *reservation) listUnsettled(listed bool) {
 	k := rec.share
-	if k == nil || listed == (k.unsettled == rec || rec.prevUnsettled != nil) {
+	if k == nil || listed == rec.isListed() {
 		return
 	}
 	if listed {
@@ -63,6 +67,9 @@ func (rec *reservation) listUnsettled(listed bool) {
 		}
 		k.unsettled = rec
 		return
+	}
+	for window := range summedWindows {
+		rec.setSummed(window, 0)
 	}
 	prev, next := rec.prevUnsettled, rec.nextUnsettled
 	if prev == nil {

@@ -115,7 +115,8 @@ type reservation struct {
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
 
-	prevUnsettled, nextUnsettled *reservation // see listUnsettled
+	prevUnsettled, nextUnsettled *reservation         // see listUnsettled
+	summed                       [summedWindows]int64 // what it has added to keyShare.sums
 
 	keptUntil int64 // though its end has come, in Unix seconds; see lateFor
 	changed   int64 // Refill.Local at the last change
@@ -321,6 +322,7 @@ func (r *Reservations) touch(rec *reservation, charged bool) {
 // note follows a change of any origin.
 func (r *Reservations) note(rec *reservation, local int64) {
 	rec.changed = local
+	r.updateSums(rec)
 	r.resave(&rec.Reservation)
 	r.enqueue(rec)
 }
@@ -342,6 +344,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 	} else if rec.Known() {
 		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
 		rec.listUnsettled(!rec.isFinal())
+		r.updateSums(rec)
 	}
 	if rec.Known() && !rec.linked {
 		r.link(rec, now)

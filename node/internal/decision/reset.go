@@ -76,8 +76,7 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	var cleared, unlocked []limiter.Ask
 	for _, a := range res.Asks() {
 		b := s.Limiter.LookAt(a.Limit, a.Key)
-		prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0
-		if !prepaid || a.Limit.Name == req.Name {
+		if !isPrepaid(&b) || a.Limit.Name == req.Name {
 			if err := s.checkReset(req, a, &b); err != nil {
 				return err
 			}
@@ -107,14 +106,18 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	return s.reset(&unlock, unlocked)
 }
 
+// isPrepaid reports whether a bucket is a prepaid balance: a lifetime quota with top-ups and no allowance. A capacity of unlimited is no allowance.
+func isPrepaid(b *limiter.Bucket) bool {
+	hasAllowance := b.Limit.Base() > 0 && !b.Limit.Unlimited
+	return b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance
+}
+
 // checkReset returns an error if the compatibility level forbids clearing the usage of an ask.
 func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) error {
-	hasAllowance := b.Limit.Base() > 0 && !b.Limit.Unlimited
-	prepaid := b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance && a.Limit.Name == req.Name
 	switch {
 	case a.Limit.Window == crdt.NoWindow || !private.RejectsMistakes(s.Limiter):
 		return nil
-	case prepaid && !s.isRepeatedReset(req, a):
+	case isPrepaid(b) && !s.isRepeatedReset(req, a):
 		return api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
 			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name)
 	case req.HasHeaderKey && req.IdempotencyKey == "":

@@ -107,7 +107,7 @@ type Draw struct {
 	Shared  bool    // set by OpenAll if Key is that of an overflow bucket
 	Outcome Outcome // what CloseAll counts
 
-	Overdraft crdt.Milli // how far below zero the take may bring the bucket
+	Overdraft crdt.Milli // how far below zero the take may bring the bucket; if negative, how much it must leave
 
 	changed dirty
 	hash    uint64
@@ -202,7 +202,7 @@ func (d *Draw) Level() crdt.Milli { return d.row.LevelAt(&d.Limit.Definition, d.
 func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli) {
 	d.before = d.row.BeforeTake()
 	l := d.Limit
-	if d.Overdraft > 0 {
+	if d.Overdraft != 0 {
 		l = new(*l)
 		l.Early += d.Overdraft
 	}

@@ -67,7 +67,7 @@ func (c chain) why() string {
 	switch {
 	case first.Next.Undecided:
 		return fmt.Sprintf("The balance of %s needs a strict quota, and this node reaches no leader", name)
-	case !isOverdrawn && slices.ContainsFunc(c, func(k *Key) bool { return left(k) >= 1 }):
+	case !isOverdrawn && slices.ContainsFunc(c, func(k *Key) bool { return left(k) >= 1 && k.Numbers.Withheld > 0 }):
 		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although a balance is left", name)
 	case slices.ContainsFunc(c, func(k *Key) bool { return left(k)+k.Reserved >= 1 }):
 		return fmt.Sprintf("Open reservations hold the rest of %s; requests are allowed when enough of them are settled or expire", name)

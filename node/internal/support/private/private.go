@@ -54,6 +54,8 @@ type Estimates interface {
 	sync.Locker
 	// MayHold reports whether a key has estimates in the chain that starts at first, and that chain is split by confirmed usage. It needs no lock.
 	MayHold(first *store.Limit, key string) bool
+	// MayPassOn reports whether a key has estimates in the quota l that later quotas pay for if they no longer fit. It needs no lock.
+	MayPassOn(l *store.Limit, key string) bool
 	// Held returns the estimates in one quota. The caller holds the lock.
 	Held(l *store.Limit, key string) crdt.Milli
 	// Reserved returns the estimates of the open reservations on a bucket, and Keys the keys that may have some. Neither needs the lock.

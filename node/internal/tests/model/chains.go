@@ -80,6 +80,7 @@ func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict 
 	case need*Token > v.Level:
 		v.Outcome = RateLimited
 	}
+	v = m.holdRoom(v, r.Keys, earlier)
 	for i, share := range split(v.Cost, balances) {
 		v.Shares[i].Cost, v.Shares[i].Outcome = share, v.Outcome
 	}
@@ -166,6 +167,8 @@ func (m *Model) divide(parts []Part, expired bool, used int64) (usage, before []
 		balances[i] = m.balance(m.bucketOf(p.own())) + held
 		if splitsByConfirmed(chain) {
 			balances[i] = m.confirmedBalance(chain, m.bucketOf(p.own()), held)
+		} else if rest := chain[min(i, len(chain)):]; splitsByConfirmed(rest) {
+			balances[i] = min(balances[i], m.confirmedBalance(rest, m.bucketOf(p.own()), held))
 		}
 		switch {
 		case hasEnded(p):
@@ -201,14 +204,7 @@ func (m *Model) isInPrevious(p Part) bool {
 func (m *Model) previousBalance(p Part, expired bool) int64 {
 	b := m.bucketOf(p)
 	balance := m.SizeOf(b).Capacity + m.ToppedUpBefore(b) - b.Previous/Token
-	for _, res := range append([]Reservation{{Parts: []Part{p}, Expired: expired}}, m.Reservations...) {
-		for _, other := range res.Parts {
-			isHeld := !res.Expired && other.taken && !other.Erased
-			if isHeld && other.Bucket == p.Bucket && m.isInPrevious(other) {
-				balance += other.Estimate
-			}
-		}
-	}
+	balance += m.estimatedBefore(p.Bucket, append([]Reservation{{Parts: []Part{p}, Expired: expired}}, m.Reservations...))
 	return max(0, balance)
 }
 

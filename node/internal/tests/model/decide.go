@@ -66,6 +66,7 @@ type Verdict struct {
 	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp and Level are then sums.
 	Shares []Verdict
 
+	held     int64 // what Level lacks for the estimates in other quotas; see holdRoom
 	request  Request
 	position int // of the request, among those of the decision
 }
@@ -127,6 +128,7 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 				if l.Then != "" {
 					chains[len(d.Verdicts)] = r
 				} else {
+					v = m.holdRoom(v, r.Keys, nil)
 					earlier = append(earlier, v)
 				}
 				d.Verdicts = append(d.Verdicts, v)

@@ -46,7 +46,8 @@ func (m *Model) Reset(r Request) {
 // keepsPurchase reports whether the reset of a group leaves a quota's usage alone. It does so for a lifetime quota whose only tokens are top-ups.
 func (m *Model) keepsPurchase(r Request, l Limit) bool {
 	b := m.Lookup(l, r.Keys)
-	return l.Name != r.Target && l.Window == "lifetime" && m.SizeOf(b).Capacity == 0 && m.ToppedUp(b) > 0
+	hasAllowance := m.SizeOf(b).Capacity != 0 && m.SizeOf(b).Capacity != Unlimited
+	return l.Name != r.Target && l.Window == "lifetime" && !hasAllowance && m.ToppedUp(b) > 0
 }
 
 // EndLockout is a reset that keeps the usage, and the count of earlier lockouts.

@@ -120,6 +120,7 @@ var mutations = []mutation{
 	{"fill the reserved shares of a chain first", "reserve/chain_split.go", "return p.past > 0", "return false"},
 	{"split the takes of a chain by confirmed usage", "limiter/chainestimates.go", "c.levels[i] + c.held[i]", "c.levels[i]"},
 	{"split the settlements of a chain by confirmed usage", "reserve/chain_split.go", "room.Whole() < used {", "used < 0 {"},
+	{"hold room in the later quotas of a chain", "limit/chain.go", "return l.preceding", "return nil"},
 	{"wait for an override in a chain", "limiter/chainretryafter.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
 	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
 	// The prefix of these names makes playUntilFailure run TestBansMatchModel.

@@ -52,6 +52,10 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 
 // waitForTokens returns bounds on the time until the cost of a denied request fits.
 func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
+	v.Level += v.held
+	if v.held > 0 && v.Level >= max(1, v.Cost)*Token {
+		return 0, roomWait
+	}
 	if v.Shares != nil {
 		return m.waitForChain(v)
 	}

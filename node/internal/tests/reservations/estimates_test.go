@@ -32,6 +32,14 @@ var estimateStories = map[string][][2]string{
 	"an estimate holds room in the whole chain": {
 		{"reserve/plan/ann?cost=90"}, {"take/plan/ann?cost=60"}, {"take/plan/ann?cost=31", "^429"}, {"reserve/plan/ann?cost=31", "^429"},
 		{"take/plan/ann?cost=30"}, {"settle/A1?used=90"}, {"used", "100 50 30"}},
+	"an estimate holds room in the later quotas that a request names": {
+		{"reserve/plan/ann?cost=100"}, {"take/plan/ann?cost=60"}, {"take/credits/ann?cost=21", "^429"}, {"take/overage/ann?cost=21", "^429"},
+		{"reserve/overage/ann?cost=21", "^429"}, {"take/overage/ann?cost=15", `"remaining":5,`}, {"take/credits/ann?cost=5", `"remaining":0,`},
+		{"GET buckets/overage/ann", `"allowed":false`}, {"settle/A1?used=100"}, {"used", "100 50 30"}},
+	"an estimate holds room after the end of its window": {
+		{"stop 23h57m"}, {"reserve/plan/ann?cost=70&ttl=10m"}, {"take/plan/ann?cost=100"}, {"wait 3m"},
+		{"take/credits/ann?cost=11", "^429"}, {"take/plan/ann?cost=111", "^429"}, {"take/plan/ann?cost=110"},
+		{"settle/A1?used=70"}, {"used", "100 50 30"}},
 	"the ended window pays for what fits": {
 		{"stop 23h57m"}, {"reserve/plan/ann?cost=80&ttl=10m"}, {"reserve/plan/ann?cost=80&ttl=10m"}, {"wait 3m"},
 		{"settle/A2?used=70"}, {"settle/A1?used=50"}, {"used", "0 20 0"}, {"GET usage?org=ann&window=previous", `"used":100,`}},
