@@ -78,11 +78,13 @@ test_unit() { OPENCLAW_TIER=unit go_test unit -count=1 ./...; }
 # deferred FIELD PATTERN lists the packages or the names of the tests that test_unit has left to this script.
 deferred() { grep 'runs with bash testnet/test.sh,' "$log/unit.json" | sed -E "s|.*\"$1\":\"($2).*|\1|" | sort -u; }
 
-# run_in_real_time is for tests with deadlines on the real clock, so nothing else runs or compiles beside a package. Its parallel
-# tests mostly wait, so more of them run at once than there are cores.
-run_in_real_time() { run "$1" -p 1 -parallel 4 "${@:2}"; }
-
-test_integration() { run_in_real_time integration -run "$(any_of $(deferred Test '[^"/]+'))" $(deferred Package '[^"]+'); }
+# Many of these tests have deadlines on the real clock. Their packages are compiled by now, and they mostly wait, so a few run at once.
+test_integration() {
+	local tests
+	tests=$(any_of $(deferred Test '[^"/]+'))
+	run integration -p 3 -run "$tests" -skip '^TestDrill$' $(deferred Package '[^"]+' | grep -Ev '/testnet/(process|release|internal/released)$')
+	test_processes -run "$tests"
+}
 
 test_clients() {
 	if has_javascript_tools; then npm --prefix node/client/js test --silent || fail javascript; fi # lint.sh reports missing tools
@@ -109,14 +111,16 @@ test_lint() {
 
 test_packages() {
 	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/page|testnet/internal/(clients|frameworks))$'
-	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
+	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/released|sim)$')
 	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
-	run_in_real_time real-time -skip '^TestDrill$' $(grep -E "$real_time" <<<"$packages")
+	# These have deadlines on the real clock, and some of their tests compile a release. So they run one at a time.
+	run real-time -p 1 -skip '^TestDrill$' $(grep -E "$real_time" <<<"$packages")
 }
 
 test_processes() {
-	run_in_real_time processes ./testnet/release ./testnet/process
-	run_in_real_time drill -run '^TestDrill$' ./alerts
+	run last-release ./testnet/internal/released # compiles it, so that the next tests need not
+	run processes -p 2 -parallel 4 ${1+"$@"} ./testnet/release ./testnet/process
+	run drill -run '^TestDrill$' ./alerts # its scrapes time out after 500 ms, so it runs alone
 }
 
 test_simulator() { run simulator ./testnet/sim; }
@@ -138,6 +142,8 @@ test_race() {
 	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
 	# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
+	# The stories of these packages take minutes under the race detector.
+	[[ $OPENCLAW_TIER == full ]] || packages=$(grep -Ev '/node/internal/tests/(billing|reservations|sliding)$' <<<"$packages")
 	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
 	# These slow tests only read the repository's files, or use one goroutine.
