@@ -296,3 +296,10 @@ func TestLogThatCouldNotBeSentIsAnError(t *testing.T) {
 		t.Errorf("got %v, want the node's error", err)
 	}
 }
+
+func TestAMisspelledFieldNameGetsAWarning(t *testing.T) {
+	got := newSelection(newFake(byAddress).limits, map[string]string{"Ipp": "real", "ip": "real"}).warnings()
+	if len(got) != 1 || !strings.Contains(got[0], "--field Ipp has no effect") {
+		t.Errorf("got the warnings %q", got)
+	}
+}

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"maps"
 	"net/textproto"
 	"slices"
 	"strings"
@@ -101,7 +102,7 @@ func (s *selection) newNeed(attribute string, limits []observed.Limit) need {
 	}
 	if names != nil {
 		n.lacking = fmt.Sprintf("%s cannot count lines that lack %s", strings.Join(names, " and "), attribute)
-		n.advice = "if a field has it, add --field " + field + "=FIELD"
+		n.advice = "if a field has it, add --field " + field + "=FIELD, or --format for a text log"
 	}
 	return n
 }
@@ -121,6 +122,12 @@ func headerOf(attribute string) string {
 func (s *selection) warnings() (all []string) {
 	if len(s.limits) == 0 {
 		return []string{"no limit of this name or group has a status in count_when, so nothing is reported until one does"}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.config.Fields)) {
+		isHeader := name != strings.ToLower(name)
+		if isHeader && name != "X-Forwarded-For" && !slices.Contains(s.config.Headers, name) {
+			all = append(all, "--field "+name+" has no effect, as no limit reads that header; the other names are time, ip, method, host, uri and status")
+		}
 	}
 	for _, l := range s.limits {
 		if len(l.Key) == 0 {

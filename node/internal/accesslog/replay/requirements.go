@@ -122,5 +122,5 @@ func headerNeed(name string, wanted *accesslog.Config) need {
 func never(reason string) need { return need{func(*accesslog.Entry) bool { return false }, reason} }
 
 func lacks(what, name string) string {
-	return "the log lacks " + what + "; if a field has it, add --field " + name + "=FIELD"
+	return "the log lacks " + what + "; if a field has it, add --field " + name + "=FIELD, or --format for a text log"
 }
