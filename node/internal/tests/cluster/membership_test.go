@@ -58,6 +58,24 @@ func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 	}
 }
 
+func TestAPartitionShowsInTheRefillRateMetric(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: api, capacity: 100, refill_rate: 10}]", func(net *memnet.Network, nodes []*harness.Operator) {
+		wantRates := func(rates ...string) {
+			time.Sleep(20 * time.Second)
+			for i, want := range rates {
+				_, rest, _ := strings.Cut(nodes[i].Server().Page(), "\nopenclaw_token_bucket_refill_rate{bucket=\"api\"} ")
+				if got, _, _ := strings.Cut(rest, "\n"); got != want {
+					t.Errorf("node %d has the refill rate %q, want %s", i, got, want)
+				}
+			}
+		}
+		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		wantRates("0", "10", "10")
+		harness.Partition(net, false, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		wantRates("10", "10", "10")
+	})
+}
+
 // Quotas have no refill rate whose metric would reveal the lost majority, so the ready metric has to.
 func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 1000, window: month}]", func(net *memnet.Network, nodes []*harness.Operator) {
