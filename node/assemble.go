@@ -46,6 +46,7 @@ import (
 //	reservations    estimates, which take from limits
 //	committer       the journal for all of the above
 //	services        decisions and accounts, which the front ends call
+//	storage         snapshots of the data
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
@@ -62,7 +63,9 @@ func New(cfg config.Config) (*Node, error) {
 	}
 	n.strict = strict.New(strict.Config{
 		Node: cfg.Node, Writer: uint64(n.writer), NonVoter: cfg.NoVote, Isolated: n.isolated(), Peers: n.gossip, Refill: n.refill,
-		Round: n.cfg.RoundRegion, Log: n.log, Unread: n.unreadStores, SnapshotIntact: n.snapshotIntact,
+		Round: n.cfg.RoundRegion, Log: n.log,
+		Unread:         func(local bool) []string { return n.storage.Unread(local) }, // the storage is created later
+		SnapshotIntact: func() bool { return n.storage.SnapshotIntact() },
 	})
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
@@ -83,6 +86,7 @@ func New(cfg config.Config) (*Node, error) {
 	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
 	account.UseLog(n.accounts, accountLog)
 	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
+	n.storage = n.newStorage()
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
@@ -113,7 +117,7 @@ func withDefaults(cfg config.Config) config.Config {
 
 // newNode returns a node with the parts that depend only on the configuration.
 func newNode(cfg config.Config) *Node {
-	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg), stores: newStoreMetrics()}
+	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg)}
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.setVoters(cfg.Voters)
@@ -231,7 +235,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer
 	all[peerapi.MethodWait] = n.waits.Receive
 	all[peerapi.MethodDenials] = n.denials.Answer
-	all[peerapi.MethodWillSave] = n.answerWillSave
+	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave
 	return all
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
@@ -84,7 +85,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 		for i := range segments {
 			segments[i] = i
 		}
-		if buckets := bucketsOf(kind); buckets != nil {
+		if buckets := storage.BucketsOf(kind); buckets != nil {
 			buckets.Cut = cut
 		}
 		if err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error { return add(kind.ID, batch) }); err != nil {
@@ -122,7 +123,7 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 		accountlog.CommitGrants(ctx, n.strict, n.customers)
 	}
 	done.Dropped = int(n.dropped.Total() - before)
-	if done.Stored = n.keeper.Load() != nil; done.Stored {
+	if done.Stored = n.storage.Enabled(); done.Stored {
 		if err := n.Snapshot(ctx); err != nil {
 			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error()}
 		}
@@ -156,7 +157,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	kinds, buckets := n.replicated().Kinds, n.Limiter.Buckets()
 	var recorded [][]byte
 	for _, b := range batches {
-		if isRecorded(b.Kind) {
+		if storage.IsRecorded(b.Kind) {
 			recorded = append(recorded, b.Data)
 		}
 	}
@@ -169,7 +170,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == id })]
 		for _, b := range batches {
 			switch {
-			case b.Kind != id || isRecorded(id):
+			case b.Kind != id || storage.IsRecorded(id):
 			case id == recordsKind:
 				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
 			case id == bucketsKind, id == slidingKind:
@@ -185,6 +186,3 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	records.Merge()
 	return nil
 }
-
-// isRecorded reports whether a kind holds records of package reserve: reservations or idempotency keys.
-func isRecorded(kind uint8) bool { return kind == reservationsKind || kind == account.KeysKind }

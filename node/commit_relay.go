@@ -59,7 +59,7 @@ func (n *Node) answerRelayCommit(request []byte) ([]byte, error) {
 	if len(request) < 8 {
 		return nil, errNoRelay
 	}
-	to, listed := memberByWriter(n.gossip.View(), binary.BigEndian.Uint64(request))
+	to, listed := peerapi.MemberByWriter(n.gossip.View(), binary.BigEndian.Uint64(request))
 	if !listed || !n.refill.State.Load().Reaches(to.Node) {
 		return nil, errNoRelay
 	}

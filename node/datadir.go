@@ -2,27 +2,15 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/gofrs/flock"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/persist/datafile"
 )
-
-// noDisk tells that a file cannot be written because its disk is full or read-only. A node starts all the
-// same, and serves from memory. What a person has to set right, as rights or the path, still ends the start.
-func noDisk(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
-}
 
 // lockDataDir makes dir this process's own, until unlock or its death. "" is nobody's.
 func lockDataDir(dir string) (unlock func(), err error) {
@@ -59,64 +47,4 @@ func writeAddresses(dir string, a config.Addresses) (forget func(), err error) {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	return func() { awaitDisk(inBackground(func() { os.Remove(path) })) }, nil
-}
-
-// DATA_DIR/aside keeps what was found in a store and could not be used, for a person to look
-// at: the store's key with its colons as underscores, and a hash of the content, so that the
-// next start does not keep it again. Beyond the bounds things are only logged.
-const (
-	asideDir   = "aside"
-	maxAside   = 64
-	asideBytes = 64 << 20
-)
-
-// keepAside keeps one value; persist has logged why it is of no use.
-func (n *Node) keepAside(key string, data []byte, why error) {
-	n.dropped.Record(dropped.SegmentInvalid, "key", key)
-	dir := n.cfg.DataFile(asideDir)
-	if dir == "" {
-		return
-	}
-	name := filepath.Join(dir, fmt.Sprintf("%s-%016x", asideName(key), xxhash.Sum64(data)))
-	switch err := writeAside(dir, name, data); {
-	case errors.Is(err, fs.ErrExist): // kept at an earlier start
-	case err != nil:
-		n.log.Warn("skipped an unusable snapshot value and could not save a copy of it", "key", key, "why", why, "err", err)
-	default:
-		n.log.Warn("skipped an unusable snapshot value and saved a copy of it", "key", key, "why", why, "kept", name)
-	}
-}
-
-// asideName is a key as a file's name: keys come from a store that others write to.
-func asideName(key string) string {
-	clean := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r) {
-			return r
-		}
-		return '_'
-	}, key)
-	return strings.TrimLeft(clean[:min(len(clean), 180)], ".")
-}
-
-func writeAside(dir, name string, data []byte) error {
-	if _, err := os.Stat(name); err == nil {
-		return fs.ErrExist
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	held, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	size := int64(len(data))
-	for _, e := range held {
-		if info, err := e.Info(); err == nil {
-			size += info.Size()
-		}
-	}
-	if len(held) >= maxAside || size > asideBytes {
-		return fmt.Errorf("%s has %d files and would grow to %d bytes (maximum %d files and %d bytes); inspect the files, then delete them", dir, len(held), size, maxAside, asideBytes)
-	}
-	return os.WriteFile(name, data, 0o600)
 }

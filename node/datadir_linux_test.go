@@ -57,7 +57,7 @@ func serveWithSpoiledDisk(t *testing.T, ranBefore bool, spoil func(t *testing.T,
 		if d, err := n.Take("per-user", "alice", 1); err != nil || !d.Allowed {
 			t.Errorf("%+v %v", d, err)
 		}
-		if err := stop(); n.keeper.Load() != nil && (err == nil || !strings.Contains(err.Error(), incomplete)) {
+		if err := stop(); n.storage.Enabled() && (err == nil || !strings.Contains(err.Error(), "stopped before the final snapshot was complete")) {
 			t.Errorf("the stop says %v", err)
 		}
 		if said := log.String(); !strings.Contains(said, "ERROR") || strings.Contains(said, "damaged") {

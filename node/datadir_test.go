@@ -2,8 +2,6 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/persist/datafile"
@@ -109,45 +108,10 @@ func TestAVoteCountsOnlyOnceItIsSaved(t *testing.T) {
 	}
 }
 
-// What cannot be used is kept once, under a name that leads nowhere else, and not without end.
-func TestWhatIsSetAsideIsKeptOnceAndBounded(t *testing.T) {
-	c := fixture.Config(t)
-	n, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := filepath.Join(c.DataDir, asideDir)
-	files := func() []string {
-		all, _ := filepath.Glob(filepath.Join(dir, "*"))
-		return all
-	}
-	why := errors.New("damaged")
-	for range 3 {
-		n.keepAside("rating_bucket:07:edge-1:00ff", []byte("garbage"), why)
-	}
-	n.keepAside("../../../etc/passwd", []byte("garbage"), why)
-	if all := files(); len(all) != 2 || !strings.Contains(strings.Join(all, " "), "rating_bucket_07_edge-1_00ff-") {
-		t.Errorf("%v", all)
-	}
-	for i := range 100 {
-		n.keepAside("key", fmt.Append(nil, i), why)
-	}
-	if all := files(); len(all) != maxAside {
-		t.Errorf("%d files are kept", len(all))
-	}
-	os.RemoveAll(dir)
-	for i := range 10 {
-		n.keepAside("key", append(make([]byte, 10<<20), byte(i)), why)
-	}
-	if all := files(); len(all) != 6 {
-		t.Errorf("%d files of 10 MiB are kept", len(all))
-	}
-}
-
 // A data directory that cannot be written to ends the start with what to do about it.
 func TestAnUnwritableDataDirectoryEndsTheStart(t *testing.T) {
 	c := fixture.Config(t)
-	path := filepath.Join(c.DataDir, snapshotDir)
+	path := filepath.Join(c.DataDir, storage.SnapshotDir)
 	if err := os.WriteFile(path, nil, 0o600); err != nil { // in a file nobody can make files, not even root
 		t.Fatal(err)
 	}

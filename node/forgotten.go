@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
@@ -20,7 +21,7 @@ func (n *Node) forgotten() error {
 	err := errors.Join(
 		renameAside(file("roster"), file("clock"), file("term"), file(votesFile)),
 		moveAside(file(logDir), raftlog.Files),
-		moveAside(file(snapshotDir), snapshotFiles),
+		moveAside(file(storage.SnapshotDir), snapshotFiles),
 		moveAside(file(journalDir), durable.Files),
 		renameAside(file(logDir+raftlog.ManifestSuffix), file(journalDir+durable.ManifestSuffix)), // last, because Files reads them
 	)

@@ -22,13 +22,13 @@ const (
 
 // withdraw ends this node's part in the cluster once it has stopped serving: it either leaves, or stays a member, as after a crash. Gossip must
 // still be running, unless the cause of the stop is that it has failed.
-func (n *Node) withdraw(ctx context.Context, keep *keeper, cause error) {
+func (n *Node) withdraw(ctx context.Context, cause error) {
 	leaves := false
 	if n.isNeeded(ctx) {
 		n.log.Info("stopping without leaving the cluster, which would otherwise have fewer voters than gossip.voters", "voters", n.voters())
 		n.strict.Stay()
 	} else {
-		leaves = n.tryLeave(ctx, keep, cause)
+		leaves = n.tryLeave(ctx, cause)
 	}
 	n.refill.Stop(leaves)
 	if leaves {
@@ -52,9 +52,9 @@ func (n *Node) isNeeded(ctx context.Context) bool {
 }
 
 // tryLeave gives up this node's votes unless the others need them for a majority, and reports whether it has.
-func (n *Node) tryLeave(ctx context.Context, keep *keeper, cause error) bool {
+func (n *Node) tryLeave(ctx context.Context, cause error) bool {
 	n.strict.Leave(n.refill.State.Load().CanLeave())
-	keep.handOver(ctx)
+	n.storage.HandOver(ctx)
 	spared := n.canBeSpared(ctx)
 	if !spared && !errors.Is(cause, gossip.ErrForgotten) {
 		logStaying(n.log, n.refill.State.Load().Reachable)
@@ -91,7 +91,7 @@ func (n *Node) askVoters(ctx context.Context) (int, int) {
 		default:
 			asking.Go(func() {
 				response, err := n.gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
-				if _, listed := memberByWriter(n.gossip.View(), m.Writer); err != nil && listed {
+				if _, listed := peerapi.MemberByWriter(n.gossip.View(), m.Writer); err != nil && listed {
 					silent.Add(1)
 				} else if err == nil && len(response) == 0 {
 					running.Add(1)

@@ -76,7 +76,8 @@ func newCounts(n *Node) *prometheus.Registry {
 	})
 	n.mistakes.Set(float64(len(n.cfg.Mistakes)))
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
+	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
+	counts.MustRegister(n.storage.Metrics()...)
 	counts.MustRegister(n.webhooks.Metrics()...)
 	if n.journal != nil {
 		counts.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

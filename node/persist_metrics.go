@@ -1,59 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/persist"
 )
-
-// storeMetrics counts calls of stores.
-type storeMetrics struct {
-	operations *prometheus.CounterVec
-	took       *prometheus.HistogramVec
-}
-
-var (
-	storeOps     = []string{"put", "get", "list", "delete"}
-	storeResults = []string{"ok", "partial", persist.Failed.String(), persist.Unknown.String(), persist.Throttled.String(),
-		persist.Denied.String(), persist.Misconfigured.String(), persist.Rejected.String()}
-)
-
-func newStoreMetrics() storeMetrics {
-	return storeMetrics{
-		operations: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "openclaw_store_operations_total",
-			Help: "Snapshot store operations, by store, operation and result.",
-		}, []string{"store", "op", "result"}),
-		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name:    "openclaw_store_operation_duration_seconds",
-			Help:    "Latency of snapshot store operations, by store and operation.",
-			Buckets: []float64{.001, .005, .02, .1, .25, .5, 1, 2.5, 5, 10, 30, 120},
-		}, []string{"store", "op"}),
-	}
-}
-
-// expect makes the series of the stores begin at 0.
-func (m *storeMetrics) expect(s config.Stores) {
-	for _, store := range []persist.Store{s.Primary, s.Fallback, s.Disk} {
-		if store == nil {
-			continue
-		}
-		for _, op := range storeOps {
-			m.took.WithLabelValues(store.Name(), op)
-			for _, result := range storeResults {
-				m.operations.WithLabelValues(store.Name(), op, result)
-			}
-		}
-	}
-}
-
-func (m *storeMetrics) observe(store, op, result string, took time.Duration) {
-	m.operations.WithLabelValues(store, op, result).Inc()
-	m.took.WithLabelValues(store, op).Observe(took.Seconds())
-}
 
 // StoreStats is the stores' part of Stats.
 type StoreStats struct {
@@ -63,12 +17,10 @@ type StoreStats struct {
 }
 
 func (n *Node) storeStats() StoreStats {
-	s := StoreStats{Fallback: "redis"} // where there is none, the label of what never waits
-	if k := n.keeper.Load(); k != nil {
-		s.Stats, s.SnapshotEvery, s.ReconcileEvery = k.snapshots.Stats(), n.cfg.Persist.SnapshotEvery, n.cfg.Persist.ReconcileEvery
-		if k.stores.Fallback != nil {
-			s.Fallback = k.stores.Fallback.Name()
-		}
+	s := StoreStats{Stats: n.storage.Stats()}
+	s.Fallback = cmp.Or(n.storage.FallbackName(), "redis") // without a fallback, the series of pending segments still needs a label
+	if n.storage.Enabled() {
+		s.SnapshotEvery, s.ReconcileEvery = n.cfg.Persist.SnapshotEvery, n.cfg.Persist.ReconcileEvery
 	}
 	return s
 }

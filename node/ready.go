@@ -27,8 +27,8 @@ func (n *Node) State() (api.State, string) {
 	switch {
 	case n.refill.Stopping():
 		return api.Leaving, "leaving the cluster"
-	case !n.keeper.Load().hasRestored():
-		return api.Restoring, n.keeper.Load().progress()
+	case n.storage.Restoring():
+		return api.Restoring, n.storage.Progress()
 	case v.Phase == gossip.Joining:
 		return api.Joining, "joining: " + cmp.Or(v.PhaseNote, "looking for other nodes")
 	case v.Phase == gossip.Syncing:

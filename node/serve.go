@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/listen"
 	"github.com/openclaw/edge/node/redis"
@@ -182,7 +183,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { return s.serveRedis(ctx, l) })
 	}
 	forget, err := writeAddresses(cfg.DataDir, bound)
-	if noDisk(err) {
+	if storage.IsDiskUnavailable(err) {
 		s.node.log.Error("cannot write addresses.json", "err", err)
 		forget, err = func() {}, nil
 	}

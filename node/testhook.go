@@ -40,7 +40,7 @@ func (p testParts) Replicated() replica.Config       { return p.n.replicated() }
 func (p testParts) Strict() *strict.Service          { return p.n.strict }
 func (p testParts) Writer() crdt.Writer              { return p.n.writer }
 func (p testParts) RestoredAll() bool                { return p.n.restoredAll() }
-func (p testParts) Hears(node string, w uint64) bool { return p.n.hears(node, w) }
+func (p testParts) Hears(node string, w uint64) bool { return p.n.storage.Hears(node, w) }
 
 func (p testParts) SyncedJournal() map[string]int64 { return p.n.journal.Synced() }
 

@@ -89,7 +89,7 @@ func (n *Node) tick(now time.Time) {
 	if n.refill.Tick(now, v) {
 		n.logRefill()
 	}
-	loaded := n.keeper.Load().hasRestored() && n.strict.Replayed()
+	loaded := !n.storage.Restoring() && n.strict.Replayed()
 	restored := n.CaughtUp() || loaded && n.isSynced(v)
 	if restored && !n.CaughtUp() {
 		n.refill.StartSteady(n.Now())
@@ -108,7 +108,7 @@ func (n *Node) tick(now time.Time) {
 		n.history.Begin()
 		n.Begin()
 		n.strict.Wake()
-		n.keeper.Load().begin()
+		n.storage.Begin()
 	}
 	n.followVoteWait(now)
 	n.logNoMajority(now)

@@ -27,7 +27,7 @@ var strictBreakages = []breakage{
 	{name: "a damaged log is trusted", law: "exceeded: ", story: "TestAVoterWithDamagedDataDoesNotCount/a_short_log",
 		file: "node/internal/strict/raftlog/file.go", from: "intact < synced.size", to: "false"},
 	{name: "a log trusts any snapshot", law: "exceeded: ", story: "TestAVoterWithDamagedDataDoesNotCount/no_snapshot",
-		file: "node/commit.go", from: "(restored || needed.Values == 0)", to: "(restored || true)"},
+		file: "node/internal/storage/journal.go", from: "(restored || needed.Values == 0)", to: "(restored || true)"},
 	{name: "a hung disk keeps leading", law: "stuck: ", story: "TestTheOthersDecideBesideAHungDisk",
 		file: "node/internal/strict/raftlog/writer.go", from: "s.writeTime() > hungAfter", to: "false && s.writeTime() > hungAfter"},
 

@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ const (
 )
 
 // awaitLast waits for the final snapshot for as long as it makes progress, and reports that progress to the log and to systemd.
-func (k *keeper) awaitLast(done <-chan error) error {
+func (s *Service) awaitLast(done <-chan error) error {
 	tick := time.NewTicker(lastToldEvery)
 	defer tick.Stop()
 	written, moved := uint64(0), time.Now()
@@ -29,23 +29,23 @@ func (k *keeper) awaitLast(done <-chan error) error {
 			}
 			return nil
 		case now := <-tick.C:
-			s := k.snapshots.Stats()
-			if all := valuesWritten(&s); all != written {
+			stats := s.snapshots.Stats()
+			if all := valuesWritten(&stats); all != written {
 				written, moved = all, now
 			}
 			if now.Sub(moved) >= lastIdle { // the snapshot goroutine may outlive Run, because a write to a hung disk cannot be canceled
-				return fmt.Errorf("%s: %s, with no progress for %v", incomplete, k.lastSoFar(s.Finishing), lastIdle)
+				return fmt.Errorf("%s: %s, with no progress for %v", incomplete, s.lastSoFar(stats.Finishing), lastIdle)
 			}
-			k.n.log.Info("writing the final snapshot: " + k.lastSoFar(s.Finishing))
-			k.n.notifyStillStopping()
+			s.cfg.Logger.Info("writing the final snapshot: " + s.lastSoFar(stats.Finishing))
+			s.cfg.StillStopping()
 		}
 	}
 }
 
 // lastSoFar describes the progress of the final snapshot, for the log and for errors.
-func (k *keeper) lastSoFar(f persist.Finishing) string {
+func (s *Service) lastSoFar(f persist.Finishing) string {
 	where := "in " + f.Store
-	if f.Store == "disk" || !k.stores.Shared { // a local store that stands in for KV also has KV's name, so the name alone is not enough
+	if f.Store == "disk" || !s.stores.Shared { // a local store that stands in for KV also has KV's name, so the name alone is not enough
 		where = "on disk"
 	}
 	if f.Of == 0 {

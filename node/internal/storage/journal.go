@@ -1,0 +1,75 @@
+package storage
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/strict/raftlog"
+)
+
+const earlySnapshotPause = 5 * time.Second // the minimum pause between snapshots that are triggered by a large journal or log
+
+// HasJournal reports whether this run writes the journal and the log of strict limits. If the disk failed at startup, both stay closed.
+func (s *Service) HasJournal() bool {
+	return s.Enabled() && s.cfg.Journal != nil && s.cfg.Settings.DataDir != ""
+}
+
+// boundJournal takes a snapshot whenever the journal or the log is large, until ctx ends.
+func (s *Service) boundJournal(ctx context.Context) {
+	for s.cfg.Journal != nil {
+		select {
+		case <-s.cfg.Journal.Large():
+		case <-s.cfg.LogStore.Large():
+		case <-ctx.Done():
+			return
+		}
+		_ = s.snapshots.Snapshot(ctx) // Snapshot logs the stores that fail
+		select {
+		case <-time.After(earlySnapshotPause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// checkpoint records the current ends of the Raft log and the journal. Call the returned function once this process has stored a snapshot. It discards the
+// entries of both up to those ends.
+func (s *Service) checkpoint() (saved func()) {
+	truncateLog, truncateJournal := s.cfg.LogStore.Checkpoint(), s.cfg.Journal.Checkpoint()
+	writer := s.cfg.Writer
+	return func() {
+		values, ok := s.snapshots.LocalValues(writer)
+		if !ok {
+			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
+		}
+		// The Raft log is truncated first, because its old entries may depend on a copy of the strict limits' state that is stored in the journal.
+		truncateLog(raftlog.Snapshot{Writer: writer, Values: values})
+		truncateJournal()
+	}
+}
+
+// checkSnapshot sets s.intact if the node has found, at startup, the whole snapshot that the journal depends on. The journal's older entries were
+// discarded when that snapshot was saved.
+func (s *Service) checkSnapshot() {
+	_, needed := s.cfg.Committer.Mark()
+	found, ok := s.snapshots.LocalValues(needed.Writer)
+	s.intact.Store(ok && found >= needed.Values)
+}
+
+// loadLog reads the log of strict limits after the restore. The log counts as lost unless the journal and the snapshot that it builds on are complete.
+func (s *Service) loadLog() {
+	isVoid := s.cfg.Strict.IsLogVoid() // asked first, because the log can be discarded as soon as it is loaded
+	clocks, err := s.cfg.LogStore.Load(func(needed raftlog.Snapshot) bool {
+		found, usable := s.snapshots.LocalValues(needed.Writer)
+		restored := usable && found >= needed.Values && len(s.Unread(true)) == 0
+		return s.cfg.Committer.Intact() && (restored || needed.Values == 0)
+	})
+	s.cfg.Copier.RaiseClocks(clocks)
+	if err != nil && !isVoid {
+		s.cfg.Logger.Error("this node's log of strict decisions is incomplete, so the node votes again only as a new member; "+
+			"unless another voter has the rest, strict limits can allow those takes again", "part", "persist", "err", err)
+	}
+}
+
+// SnapshotIntact reports whether the restore has found the whole snapshot that the journal depends on.
+func (s *Service) SnapshotIntact() bool { return s.intact.Load() }

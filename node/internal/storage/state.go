@@ -1,0 +1,74 @@
+package storage
+
+import (
+	"context"
+	"slices"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/persist/segment"
+)
+
+// state is the node's data as a snapshot.State. It extends replica.Segments with the handover to a successor, and with consistent packing.
+type state struct {
+	*replica.Segments
+	service *Service
+}
+
+func newState(s *Service) *state {
+	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s}
+}
+
+// Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
+// node's changes, its successor, is still a member. With gossip.voters, a node that stops may stay a member. It still saves all segments, like
+// one that leaves, because their owners may be stopping too.
+func (s *state) Owns(segment int) bool {
+	if s.Refill.Voters.Load() > 0 && s.Refill.Stopping() {
+		return true
+	}
+	_, handedOver := peerapi.MemberByWriter(s.View(), s.service.successor.Load())
+	return !handedOver && s.Segments.Owns(segment)
+}
+
+// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. Records that
+// change during packing are added to the last batch of their kind, regardless of their segment, because a separate batch would cost another write.
+func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
+	cut := reserve.BeginCut(s.service.cfg.Reservations, segment.MaxPayload)
+	defer cut.End()
+	var kindOf []uint8
+	for _, kind := range s.Kinds {
+		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
+		if buckets := BucketsOf(kind); buckets != nil {
+			buckets.Cut = cut
+		}
+	}
+	type heldBatch struct {
+		segment int
+		data    []byte
+	}
+	last := map[uint8]heldBatch{}
+	err := s.Segments.Pack(ctx, which, func(segment int, batch []byte) error {
+		if !IsRecorded(kindOf[segment]) {
+			return emit(segment, batch)
+		}
+		before, held := last[kindOf[segment]]
+		last[kindOf[segment]] = (heldBatch{segment, slices.Clone(batch)})
+		if held {
+			return emit(before.segment, before.data)
+		}
+		return nil
+	})
+	for _, batch := range cut.End(last[account.ReservationsKind].data, last[account.KeysKind].data) {
+		kind := uint8(account.ReservationsKind)
+		if reservations.HasKeys(batch) {
+			kind = account.KeysKind
+		}
+		if to, held := last[kind]; held && err == nil {
+			err = emit(to.segment, batch)
+		}
+	}
+	return err
+}
