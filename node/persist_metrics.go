@@ -34,6 +34,10 @@ var (
 	descReconcileRate = desc("reconcile_interval_seconds", "Configured interval between reconciliations, or 0 if persistence is off.")
 	descReconciles    = desc("reconcile_runs_total", "Reconciliations of the stores, by result.", "result")
 	descSetAside      = desc("store_set_aside_total", "Stored values that were skipped because they could not be loaded, by reason.", "reason")
+
+	descWrittenBytes  = desc("store_written_bytes_total", "Bytes of snapshot values written to each store. Uploads to Cloudflare KV are base64-encoded, so they are a third larger than this.", "store")
+	descWrittenValues = desc("store_written_values_total", "Snapshot values written to each store. Cloudflare KV bills each value as one write.", "store")
+	descDeletedValues = desc("store_deleted_values_total", "Snapshot values deleted from each store. Cloudflare KV bills deletes like writes.", "store")
 )
 
 var asideReasons = []string{"damaged", "newer", "cluster", "key", "refused"}
@@ -50,6 +54,25 @@ func (s *StoreStats) collect(gauge, counter func(d *prometheus.Desc, v float64, 
 	}
 	for _, reason := range asideReasons {
 		counter(descSetAside, float64(s.SetAside[reason]), reason)
+	}
+	s.collectUsage(counter)
+}
+
+// collectUsage reports what was written to each store, and deleted from it. Stores with the same name, which config.Stores allows, are added up, because
+// a duplicate series is an error.
+func (s *StoreStats) collectUsage(counter func(d *prometheus.Desc, v float64, labels ...string)) {
+	byName := map[string]persist.StoreStats{}
+	for _, store := range s.Stores {
+		sum := byName[store.Name]
+		sum.WrittenBytes += store.WrittenBytes
+		sum.Written += store.Written
+		sum.Deleted += store.Deleted
+		byName[store.Name] = sum
+	}
+	for name, sum := range byName {
+		counter(descWrittenBytes, float64(sum.WrittenBytes), name)
+		counter(descWrittenValues, float64(sum.Written), name)
+		counter(descDeletedValues, float64(sum.Deleted), name)
 	}
 }
 

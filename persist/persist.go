@@ -124,6 +124,7 @@ type StoreStats struct {
 	Name         string
 	Written      uint64 // values
 	WrittenBytes uint64
+	Deleted      uint64 // values
 }
 
 // Results of a reconcile, the keys of Stats.Reconciles.

@@ -142,6 +142,13 @@ var panels = []panel{
 	{kind: "timeseries", title: "Store errors", unit: "short", width: 12, height: 8, from0: true,
 		says:    "Failed store operations per second, by store and result.",
 		queries: []query{{expr: `sum by (store, result) (` + onNode(`rate(openclaw_store_operations_total{job="$job",result!="ok"}[$__rate_interval])`) + `) > 0`, legend: "{{store}} {{result}}"}}},
+	{kind: "timeseries", title: "Bytes written to stores", unit: "Bps", width: 12, height: 8, from0: true,
+		says:    "Snapshot bytes per second that the selected nodes write to each store. Uploads to KV are base64-encoded, so they are a third larger.",
+		queries: []query{{expr: `sum by (store) (` + onNode(`rate(openclaw_store_written_bytes_total{job="$job"}[$__rate_interval])`) + `)`, legend: "{{store}}"}}},
+	{kind: "timeseries", title: "KV writes and deletes per minute", unit: "short", width: 12, height: 8, from0: true,
+		says: "Values that the selected nodes write to or delete from KV per minute. Cloudflare bills each one. The local backend also appears here, but costs nothing.",
+		queries: []query{{expr: `60 * sum(` + onNode(`rate(openclaw_store_written_values_total{job="$job",store="kv"}[$__rate_interval]) + `+
+			`rate(openclaw_store_deleted_values_total{job="$job",store="kv"}[$__rate_interval])`) + `)`, legend: "writes and deletes"}}},
 
 	{kind: "timeseries", title: "Readiness", unit: "short", width: 12, height: 7, from0: true,
 		says:    "1 while a node is ready for traffic, 0 while /readyz returns 503.",
