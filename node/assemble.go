@@ -47,6 +47,7 @@ import (
 //	committer       the journal for all of the above
 //	services        decisions and accounts, which the front ends call
 //	storage         snapshots of the data
+//	files           the saved clock, votes and limits
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
@@ -87,6 +88,7 @@ func New(cfg config.Config) (*Node, error) {
 	account.UseLog(n.accounts, accountLog)
 	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
 	n.storage = n.newStorage()
+	n.files = n.newFiles()
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
@@ -127,7 +129,6 @@ func newNode(cfg config.Config) *Node {
 	n.tokens = jwt.New(n.log)
 	n.tokens.Configure(cfg.JWT)
 	n.program = &audit.Caller{Log: n.audit, Via: "go", Credential: "none"}
-	n.disk.wake = make(chan struct{}, 1)
 	return n
 }
 

@@ -1,14 +1,10 @@
 package node
 
 import (
-	"encoding/json"
-	"os"
-
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
-	"github.com/openclaw/edge/persist/datafile"
 )
 
 const (
@@ -42,13 +38,4 @@ func (n *Node) newStrictStorage() {
 	})
 	n.logStore = raftlog.NewStore(n.cfg.DataFile(logDir), n.log.With("part", "persist"))
 	n.logStore.SetExtra(n.copier.Clocks)
-}
-
-// dropStaleManifest removes the manifest, which records the sizes of the journal's files, if an older release has run since it was written. Such a release
-// deletes journal files without updating the manifest, which would look like lost data.
-func (n *Node) dropStaleManifest() {
-	var f clockFile
-	if raw, err := datafile.Read(n.cfg.DataFile("clock"), maxClockFile); err == nil && json.Unmarshal(raw, &f) == nil && !f.Manifest {
-		_ = os.Remove(n.cfg.DataFile(journalDir + durable.ManifestSuffix)) // if this fails, the worst outcome is a false report of lost data
-	}
 }

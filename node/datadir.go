@@ -9,6 +9,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -46,5 +47,5 @@ func writeAddresses(dir string, a config.Addresses) (forget func(), err error) {
 	if err := datafile.Write(path, append(b, '\n'), 0o644); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	return func() { awaitDisk(inBackground(func() { os.Remove(path) })) }, nil
+	return func() { storage.RemoveFile(path) }, nil
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"encoding/json"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,9 +10,6 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/persist/datafile"
-	"github.com/openclaw/edge/testnet/program"
 )
 
 func TestADataDirectoryHasOneOwner(t *testing.T) {
@@ -53,58 +49,6 @@ func TestAddressesAreThoseReallyBound(t *testing.T) {
 	})
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("after it stopped: %v", err)
-	}
-}
-
-func TestADiskThatFailsIsToldOnce(t *testing.T) {
-	var log program.Output
-	c := fixture.Config(t)
-	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	c.DataDir = filepath.Join(c.DataDir, "later")
-	n, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	inTheWay := func() {
-		if err := os.WriteFile(c.DataDir, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	inTheWay()
-	for range 3 {
-		if n.writeClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 1 {
-			t.Errorf("told %s", log.String())
-		}
-	}
-	if err := os.Remove(c.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	n.writeClock(datafile.Write)
-	if err := os.RemoveAll(c.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	inTheWay()
-	if n.writeClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 2 {
-		t.Errorf("a second time: %s", log.String())
-	}
-}
-
-func TestAVoteCountsOnlyOnceItIsSaved(t *testing.T) {
-	n, err := New(fixture.Config(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.refill.MarkSaved(refill.Saved{Progress: refill.Progress{Epoch: 1}}) // differs from what the node knows
-	obstacle := n.cfg.DataFile(votesFile + datafile.Unfinished)
-	if err := os.MkdirAll(filepath.Join(obstacle, "in the way"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if n.saveFiles(datafile.Write) || !n.refill.Unsaved() || n.disk.since.Load() == nil {
-		t.Error("a failed write counts")
-	}
-	os.RemoveAll(obstacle)
-	if !n.saveFiles(datafile.Write) || n.refill.Unsaved() || n.disk.since.Load() != nil {
-		t.Error("the write was not repeated")
 	}
 }
 

@@ -19,7 +19,7 @@ func (n *Node) forgotten() error {
 	}
 	file := n.cfg.DataFile
 	err := errors.Join(
-		renameAside(file("roster"), file("clock"), file("term"), file(votesFile)),
+		renameAside(file("roster"), file("clock"), file("term"), file(storage.VotesFile)),
 		moveAside(file(logDir), raftlog.Files),
 		moveAside(file(storage.SnapshotDir), snapshotFiles),
 		moveAside(file(journalDir), durable.Files),

@@ -150,7 +150,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	counter(descRepaired, float64(s.Repairs))
 	ready, _ := c.node.Ready()
 	gauge(descReady, truthValue(ready))
-	gauge(descDisk, c.node.disk.stalled().Seconds())
+	gauge(descDisk, c.node.files.Stalled().Seconds())
 	s.Store.collect(gauge, counter)
 	c.node.Ratings.Collect(gauge, counter)
 	c.node.Reservations.Collect(gauge, counter)

@@ -19,6 +19,13 @@ func (n *Node) newStorage() *storage.Service {
 	})
 }
 
+// newFiles creates the part that saves the refill clock, the votes and the limits.
+func (n *Node) newFiles() *storage.Files {
+	return storage.NewFiles(storage.FilesConfig{
+		Settings: &n.cfg, Refill: n.refill, Limiter: n.Limiter, Reservations: n.Reservations, History: n.history, Logger: n.log, Dropped: n.dropped,
+	})
+}
+
 // restoredAll reports whether this node has caught up, and may write snapshots.
 func (n *Node) restoredAll() bool { return n.CaughtUp() && !n.storage.AwaitsBegin() }
 

@@ -116,7 +116,7 @@ func (n *Node) tick(now time.Time) {
 	n.tokens.Tick(now)
 	n.forgetSilent(now, v)
 	n.followVotes(v, before)
-	n.saveSoon(before)
+	n.files.SaveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
 		// After a clock jump or during startup, more buckets may turn out to predate the expiry of an override (see limit.Limit.EndOverrides).

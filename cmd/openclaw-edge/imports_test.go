@@ -64,7 +64,7 @@ var layers = map[string][]string{
 	"node/internal/support/bitset":      {},
 	"node/internal/diagnostics/dropped": {},
 	"node/internal/durable":             {"crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/internal/durable/numbered", "node/refill", "node/replica", "persist/datafile"},
-	"node/internal/storage":             {"crdt/...", "gossip", "persist/...", "node/config", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/strict/...", "node/limiter", "node/refill", "node/replica", "node/reserve"},
+	"node/internal/storage":             {"crdt/...", "gossip", "persist/...", "node/config", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/store/history", "node/internal/strict/...", "node/limit", "node/limiter", "node/refill", "node/replica", "node/reserve"},
 	"node/internal/store/counter":       {"crdt"},
 	"node/internal/store/history":       {"node/internal/store/counter", "crdt", "node/config", "persist/datafile"},
 	"node/internal/durable/backup":      {"crdt"},

@@ -11,6 +11,8 @@
 //	final.go     waiting for the final snapshot
 //	aside.go     copies of unusable stored values
 //	metrics.go   the metrics of store operations
+//
+// The type Files, in files.go and clockfile.go, saves the small files that are not part of a snapshot.
 package storage
 
 import (
