@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -15,13 +16,21 @@ const Segments = limit.Segments
 // Buckets exposes all buckets of a Limiter as a replicated collection (see node/replica), for gossip and the persistent stores.
 type Buckets struct {
 	collection
+	deltaSource
 	limiter *Limiter
 }
 
-type collection = store.Collection
+type (
+	collection  = store.Collection
+	deltaSource = delta.Source
+)
 
 // Buckets returns the limiter's buckets as a replicated collection.
-func (n *Limiter) Buckets() *Buckets { return &Buckets{n.store.Collection(n.limits, n.hear), n} }
+func (n *Limiter) Buckets() *Buckets {
+	b := &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
+	b.deltaSource = delta.Offer(store.Deltas(&b.collection))
+	return b
+}
 
 // SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent stores. Gossip does not use it, and sends these
 // buckets together with all others. It is for use within this module.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
+	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/items"
 	"github.com/openclaw/edge/node/limiter"
@@ -40,9 +41,11 @@ type Ratings struct {
 
 	pages    items.Table[votePage] // its lock guards what follows, too
 	subjects map[string]*subject
-	removed  int64    // of the subjects; see remover
-	votes    int64    // registers, withdrawn ones included
-	root     *subject // of the order by name
+	removed  int64       // of the subjects; see remover
+	votes    int64       // registers, withdrawn ones included
+	root     *subject    // of the order by name
+	marks    delta.Marks // the pages that have changed, for snapshots
+	cleared  uint64      // the segments from which votes were removed since the last snapshot, as a set
 }
 
 // bounds are how much there may be. What peers admitted meanwhile is kept up to a quarter
@@ -160,6 +163,7 @@ func (r *Ratings) split(sub *subject) {
 	p := &votePage{Rating: from.Split(2*high-1, n), of: sub}
 	p.place = r.pages.Add(p)
 	sub.more = append(sub.more, p)
+	r.marks.Add(p.place) // it may have votes that are not saved yet
 	r.touch(p)
 }
 
@@ -184,6 +188,7 @@ func (r *Ratings) change(p *votePage, do func() bool) bool {
 	sub.held += grown
 	r.votes += grown
 	r.root.rerank(sub, wilsonLower(sub.up, sub.down))
+	r.marks.Add(p.place)
 	r.changed.Or(1 << sub.segment)
 	return true
 }

@@ -33,6 +33,7 @@ func (r *Ratings) clear(sub *subject) {
 	for _, p := range append([]*votePage{&sub.votePage}, sub.more...) {
 		r.change(p, func() bool { p.Rating = ratings.Rating{}; return true })
 	}
+	r.cleared |= 1 << sub.segment
 	r.removed++
 }
 

@@ -58,6 +58,11 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	older := false
 	for i := range m.segments {
 		key := segment.Key{Prefix: m.cfg.Segments[i].Prefix, Segment: m.cfg.Segments[i].Name, Node: m.cfg.Node, Writer: m.cfg.Writer}
+		for _, d := range m.segments[i].ownDeltas(r) {
+			key.Part = d.part
+			keys = append(keys, key.String())
+			older = older || d.at.Before(begin)
+		}
 		c := &m.segments[i].copies[r]
 		parts := c.parts
 		if r == fallback {
@@ -92,7 +97,10 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 	count, first := 0, ""
 	for i := range m.segments {
 		s := &m.segments[i]
-		if !s.forgetLost(r, begin.Add(-m.targets[r].store.Lag()), func(part int) uint64 { return there[[2]int{i, part}] }) {
+		upTo := begin.Add(-m.targets[r].store.Lag())
+		version := func(part int) uint64 { return there[[2]int{i, part}] }
+		lostDeltas := s.forgetLostDeltas(r, upTo, version)
+		if !s.forgetLost(r, upTo, version) && !lostDeltas {
 			continue
 		}
 		count++
@@ -133,4 +141,29 @@ func (s *segmentState) forgetLost(r role, upTo time.Time, version func(part int)
 		s.copies[fallback] = storedCopy{}
 	}
 	return true
+}
+
+// ownDeltas returns the deltas that store r must have under the segment's name.
+func (s *segmentState) ownDeltas(r role) []*delta {
+	if s.family == nil || s != &s.family.segments[0] {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.family.chains[r]), func(d *delta) bool { return d.isRetired() || d.lost })
+}
+
+// forgetLostDeltas is forgetLost for the deltas under the segment's name. The segments of a lost delta count as unsaved until they are written whole.
+func (s *segmentState) forgetLostDeltas(r role, upTo time.Time, version func(part int) uint64) (lost bool) {
+	for _, d := range s.ownDeltas(r) {
+		if d.at.After(upTo) || version(d.part) >= d.sequence {
+			continue
+		}
+		d.lost, lost = true, true
+		s.family.each(d.segments, func(s *segmentState) {
+			s.copies[r].change, s.rewrite[r] = 0, true
+			if r == primary {
+				s.copies[fallback].change = 0
+			}
+		})
+	}
+	return lost
 }

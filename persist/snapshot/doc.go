@@ -16,11 +16,16 @@
 // versions an old value could then replace a newer one. Instead, the owner of the segment joins the value into its State, writes the result under its
 // own key, and deletes the old key.
 //
+// The states of this module can also pack only what has changed. A whole segment is then a base, and a save writes one delta for all changed segments of
+// a family, such as the buckets. A delta is an ordinary value with a part number from 32768 on, so older releases read it. The deltas since the bases are a
+// chain, which ends when it gets long or large. A store that has missed a delta gets bases. A restore reads each writer's values newest first, and takes an
+// item only from the newest value that has it, which gives the state that whole segments would have held.
+//
 // What was acknowledged is never lost, unless a store loses it:
 //
 //   - A segment that fits into one value overwrites the same writer's older value, whose data it contains. One with several parts is written under
 //     unused part numbers, so that an interrupted write leaves the previous copy whole.
-//   - A key is deleted only after a copy that contains its value is stored, and visible to all nodes. See isObsolete.
+//   - A key is deleted, and a delta overwritten, only after a copy that contains its value is stored, and visible to all nodes. See isObsolete.
 //   - A write or a delete that got no answer may still be applied. So its part number is not used for two minutes.
 //
 // A store may lose data that it has acknowledged, for example if Redis restarts empty or files are deleted. Each save checks for that in the stores

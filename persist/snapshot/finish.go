@@ -29,6 +29,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 	begin := time.Now()
 	saved := m.checkpoint()
 	m.noteErasures()
+	m.discardDeltas() // the next start reads less, and so needs fewer calls
 	m.readChanges()
 	for i := range m.segments {
 		s := &m.segments[i]
@@ -49,7 +50,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 			err = nil
 		}
 		if err == nil {
-			m.deleteOlder(ctx)
+			m.trimLocal(ctx)
 		}
 		if err == nil || ctx.Err() != nil || time.Since(progress) >= finishGiveUp {
 			return err

@@ -95,6 +95,7 @@ type stage struct {
 	nap       time.Duration
 	ticks     int // how often a minute may pass while a call is waiting at the gate
 	kills     int
+	deltas    bool // the nodes have two segments with deltas, instead of one without
 	owner     func() *actor
 	wrap      func(*stage, persist.Store) persist.Store // substitutes a faulty store
 	spoil     func(*Manager)                            // installs a faulty rule in a Manager
@@ -111,7 +112,12 @@ func (s *stage) add(name string, writer uint64, script func(*actor)) *actor {
 	a.y.owns = func(int) bool { return s.owner == nil || s.owner() == a }
 	cfg := toyConfig(a.y, nil, nil, nil)
 	cfg.Node, cfg.Writer = name, writer
-	cfg.Segments = cfg.Segments[:1]
+	if s.deltas {
+		cfg.Segments = cfg.Segments[:2]
+		withDeltas(&cfg)
+	} else {
+		cfg.Segments = cfg.Segments[:1]
+	}
 	cfg.Primary, cfg.Fallback = gated{s.kv, a}, gated{s.redis, a}
 	if s.wrap != nil {
 		cfg.Primary, cfg.Fallback = s.wrap(s, cfg.Primary), s.wrap(s, cfg.Fallback)
@@ -154,6 +160,10 @@ func (s *stage) play(choices []int) (taken, widths []int) {
 	for {
 		synctest.Wait()
 		s.judge("", contentOf(s.kv, s.redis), s.acked)
+		if s.deltas {
+			then, worst := s.kv.staleContent()
+			s.judge("a stale reader: ", worst, then)
+		}
 		options, over := s.options()
 		if over {
 			return taken, widths
@@ -250,14 +260,19 @@ func (s *stage) aftermath(t *testing.T) error {
 	y := newToy(toySegments)
 	cfg := toyConfig(y, s.kv, s.redis, nil)
 	cfg.Node = "z"
+	if s.deltas {
+		withDeltas(&cfg)
+	}
 	return restored(t, cfg, y).lacks(s.acked)
 }
 
-// scenes are the scenarios to explore. Each runs a few nodes for a few simulated minutes.
-var scenes = []struct {
+// scene is a scenario to explore. It runs a few nodes for a few simulated minutes.
+type scene struct {
 	name string
 	play func(*stage)
-}{
+}
+
+var scenes = []scene{
 	// Another node takes over a dead node's values while the dead node's last write to the fallback store is still in transit.
 	{"adoption beside a late write of the dead", func(s *stage) {
 		s.left("b", 7, 1, s.redis, 1)
@@ -381,7 +396,7 @@ func (s *stage) adopter(name string, times int) *actor {
 
 func TestNoOrderLosesWhatWasAcknowledged(t *testing.T) {
 	seeds.SkipSlow(t)
-	for _, scene := range scenes {
+	for _, scene := range slices.Concat(scenes, deltaScenes) {
 		begin := time.Now()
 		runs, lost := explore(t, scene.play, nil)
 		t.Logf("%s: %d orders in %v", scene.name, runs, time.Since(begin).Round(time.Millisecond))
@@ -424,9 +439,27 @@ func TestWrongRulesAreCondemned(t *testing.T) {
 				}
 			}
 		}},
+		{"delete a delta while primary may still show the old bases", "own chain", func(s *stage) {
+			s.spoil = func(h *Manager) {
+				h.mayDelete = func(r role, e persist.Entry, k segment.Key) (time.Time, bool) {
+					_, ok := h.isObsolete(r, e, k)
+					return time.Time{}, ok
+				}
+			}
+		}},
+		{"delete a delta once the segment of its name is taken over", "adoption of a chain by two owners", func(s *stage) {
+			s.spoil = func(h *Manager) {
+				h.mayDelete = func(r role, e persist.Entry, k segment.Key) (time.Time, bool) {
+					if base := &h.segments[0].copies[primary]; isDeltaKey(e.Key) && !h.isOwn(k) {
+						return base.at.Add(s.kv.lag), base.last != 0
+					}
+					return h.isObsolete(r, e, k)
+				}
+			}
+		}},
 	} {
 		t.Run(rule.name, func(t *testing.T) {
-			for _, scene := range scenes {
+			for _, scene := range slices.Concat(scenes, deltaScenes) {
 				if scene.name != rule.scene {
 					continue
 				}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -15,19 +16,26 @@ import (
 )
 
 const (
-	groupBytes    = 48 << 20  // most bytes of segments to pack together, estimated from their last sizes; memory holds several copies of a group
-	maxGroupBytes = 64 << 20  // a group that turns out to be larger than this is split in half
-	unknownSize   = 512 << 10 // assumed size of a segment that was never packed
+	// These are the most bytes of segments to pack together, by their estimated sizes. Memory holds several copies of a group, so groups are small unless
+	// a segment has to be consistent with the others. A group that turns out to be more than groupSlack too large is split in half.
+	groupBytes       = 8 << 20
+	linkedGroupBytes = 48 << 20
+	groupSlack       = 16 << 20
+
+	unknownSize = 32 << 10 // assumed size of a segment that was never packed
 )
 
 var errTooLarge = errors.New("persist: the total size of the segments is too large")
 
-// job is the task of storing one segment during a save.
+// job is the task of storing one segment, or one delta, during a save.
 type job struct {
 	segment int
 	change  uint64
 	wanted  [roles]bool // the stores to write to; fallback gets only the parts that primary does not accept
 	parts   []part
+
+	deltaOf   uint64 // the segments of a delta, whose job has the first segment of their family; 0: the job is for a whole segment
+	deltaRole role   // the only store that gets the delta
 }
 
 // part is one value of a segment.
@@ -45,10 +53,7 @@ func (j *job) isStoredIn(r role) bool {
 }
 
 // fallbackWorks reports whether there is a fallback store and its last Put succeeded.
-func (m *Manager) fallbackWorks() bool {
-	f := m.targets[fallback]
-	return f != nil && f.lastErr == nil
-}
+func (m *Manager) fallbackWorks() bool { return m.isHealthy(fallback) }
 
 // plan returns a job for each segment that needs saving. If the parameter asked is true, a caller is waiting for the snapshot, so failed stores are retried
 // without waiting for their backoff. The exception is the primary store, which keeps its backoff while the fallback store works.
@@ -63,8 +68,8 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 		}
 		j.wanted[disk] = ready(disk) && s.isOutdated(disk)
 		// A value that this node has put into the fallback store (isPending) must be rewritten to the primary store even if this node no longer owns the
-		// segment. No other node takes over the values of a running writer.
-		if (s.owned || s.mayHoldErased) && s.isOutdated(primary) || s.isPending() {
+		// segment. No other node takes over the values of a running writer. For the same reason, a former owner retires its deltas.
+		if (s.owned || s.mayHoldErased || s.isBehind(primary)) && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
 			j.wanted[fallback] = ready(fallback) && !s.isSaved()
 		}
@@ -75,36 +80,82 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 	return jobs
 }
 
-// groups divides jobs into groups that are packed together.
+// groups divides jobs into groups that are packed together. The deltas share the first group with the segments that have none. What goes to the
+// primary store is kept together, because each group costs a call.
 func (m *Manager) groups(jobs []*job) [][]*job {
-	size := func(j *job) int { return cmp.Or(m.segments[j.segment].size, unknownSize) }
-	return batch.Split(jobs, size, len(jobs), groupBytes)
+	rank := func(j *job) int {
+		switch {
+		case m.segments[j.segment].family == nil || j.deltaOf != 0:
+			return 0
+		case j.wanted[primary] || j.wanted[fallback]:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(jobs, func(a, b *job) int { return rank(a) - rank(b) })
+	return batch.Split(jobs, m.sizeOf, len(jobs), m.groupLimit(jobs))
 }
 
-// pack encodes the segments of jobs into their parts. It returns errTooLarge if several jobs together exceed maxGroupBytes.
+// groupLimit returns how many bytes of these jobs to pack together.
+func (m *Manager) groupLimit(jobs []*job) int {
+	if m.deltas == nil || slices.ContainsFunc(jobs, func(j *job) bool { return m.deltas.IsLinked(j.segment) }) {
+		return linkedGroupBytes
+	}
+	return groupBytes
+}
+
+// sizeOf estimates the bytes of a job.
+func (m *Manager) sizeOf(j *job) int {
+	s, changed := &m.segments[j.segment], 0
+	if s.family != nil {
+		changed = s.family.estimate / len(s.family.segments)
+	}
+	if j.deltaOf != 0 {
+		return changed * bits.OnesCount64(j.deltaOf)
+	}
+	return max(changed, cmp.Or(s.size, unknownSize))
+}
+
+// pack encodes the segments and deltas of jobs into their parts. It returns errTooLarge if several jobs together are much larger than a group should be.
 func (m *Manager) pack(ctx context.Context, jobs []*job) error {
-	of, segments := make(map[int]*job, len(jobs)), make([]int, len(jobs))
-	for i, j := range jobs {
+	of := make(map[int]*job, len(jobs))
+	var segments []int
+	var deltas []deltaRequest
+	for _, j := range jobs {
 		j.parts = nil
-		of[j.segment], segments[i] = j, j.segment
+		if j.deltaOf != 0 {
+			of[^len(deltas)] = j
+			deltas = append(deltas, deltaRequest{j.segment, j.deltaOf})
+			continue
+		}
+		of[j.segment] = j
+		segments = append(segments, j.segment)
 		m.segments[j.segment].size = 0
 	}
-	total := 0
-	m.stateMu.Lock()
-	defer m.stateMu.Unlock()
-	err := m.cfg.State.Pack(ctx, segments, func(i int, payload []byte) error {
+	room := m.groupLimit(jobs) + groupSlack
+	emit := func(i int, payload []byte) error {
 		j := of[i]
 		if j == nil {
 			return fmt.Errorf("persist: segment %d was encoded but not requested", i)
 		}
-		total += len(payload)
-		m.segments[i].size += len(payload)
-		if total > maxGroupBytes && len(jobs) > 1 {
+		if j.deltaOf == 0 {
+			m.segments[i].size += len(payload)
+		}
+		room -= len(payload)
+		if room < 0 && len(jobs) > 1 {
 			return errTooLarge
 		}
 		j.parts = append(j.parts, part{payload: bytes.Clone(payload)})
 		return nil
-	})
+	}
+	m.stateMu.Lock()
+	defer m.stateMu.Unlock()
+	var err error
+	if len(deltas) > 0 {
+		err = m.deltas.PackWithDeltas(ctx, segments, deltas, emit)
+	} else {
+		err = m.cfg.State.Pack(ctx, segments, emit)
+	}
 	if err != nil {
 		return err
 	}
@@ -120,10 +171,16 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 // encode turns each payload of j into a stored value, and assigns it a part number and a sequence number.
 func (m *Manager) encode(j *job, clock []byte, now time.Time) error {
 	s, spec := &m.segments[j.segment], m.cfg.Segments[j.segment]
-	if len(j.parts) == 0 && (s.wasStored() || s.found) {
-		j.parts = []part{{}} // write an empty value to replace what the stores have
+	var numbers []int
+	if j.deltaOf != 0 {
+		numbers = m.deltaNumbers(j, len(j.parts), now)
+	} else {
+		if len(j.parts) == 0 && (s.wasStored() || s.found) {
+			j.parts = []part{{}} // write an empty value to replace what the stores have
+		}
+		numbers = s.partNumbers(len(j.parts), now)
 	}
-	for i, number := range s.partNumbers(len(j.parts), now) {
+	for i, number := range numbers {
 		p := &j.parts[i]
 		m.sequence++
 		v := segment.Segment{

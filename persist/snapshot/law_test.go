@@ -16,7 +16,8 @@ import (
 // stores must restore everything that the stores acknowledged.
 func TestEverythingAcknowledgedIsRestored(t *testing.T) {
 	seeds.Run(t, 50, func(t *testing.T, seed uint64) {
-		synctest.Test(t, func(t *testing.T) { chaos(t, seed) })
+		synctest.Test(t, func(t *testing.T) { chaos(t, seed, false) })
+		synctest.Test(t, func(t *testing.T) { chaos(t, seed, true) })
 	})
 }
 
@@ -26,6 +27,7 @@ type world struct {
 	random    *rand.Rand
 	nodes     []*worldNode
 	acked     content
+	deltas    bool
 }
 
 type worldNode struct {
@@ -76,6 +78,9 @@ func (w *world) start(n *worldNode) {
 			}
 		}
 		return false
+	}
+	if w.deltas {
+		withDeltas(&cfg)
 	}
 	n.h, _ = New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -150,8 +155,8 @@ func (w *world) weather(m *memory) func(string, int) fault {
 	}
 }
 
-func chaos(t *testing.T, seed uint64) {
-	w := &world{kv: newMemory("kv", 60*time.Second), redis: newMemory("redis", 0), acked: content{}}
+func chaos(t *testing.T, seed uint64, deltas bool) {
+	w := &world{deltas: deltas, kv: newMemory("kv", 60*time.Second), redis: newMemory("redis", 0), acked: content{}}
 	w.random = rand.New(rand.NewPCG(seed, 3))
 	random := rand.New(rand.NewPCG(seed, 4)) // the lock of w.kv guards this random source
 	w.kv.stale = func(string) time.Duration { return time.Duration(random.Int64N(int64(w.kv.lag))) }
@@ -170,7 +175,11 @@ func chaos(t *testing.T, seed uint64) {
 	w.kv.setFault(nil)
 	w.redis.setFault(nil)
 	y := newToy(toySegments)
-	if err := restored(t, toyConfig(y, w.kv, w.redis, nil), y).lacks(w.acked); err != nil {
+	cfg := toyConfig(y, w.kv, w.redis, nil)
+	if deltas {
+		withDeltas(&cfg)
+	}
+	if err := restored(t, cfg, y).lacks(w.acked); err != nil {
 		t.Errorf("after restore %v", err)
 	}
 }

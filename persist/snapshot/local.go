@@ -15,6 +15,10 @@ func (m *Manager) LocalValues(writer uint64) (count int, ok bool) {
 		for i := range m.segments {
 			count += len(m.segments[i].copies[r].parts)
 		}
+		for _, f := range m.families {
+			deltas, _ := f.chains[r].live()
+			count += deltas
+		}
 		return count, true
 	}
 	m.stateMu.Lock()

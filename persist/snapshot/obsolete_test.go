@@ -84,7 +84,8 @@ func TestWhatIsTakenOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.readChanges()
-		for _, e := range h.toRead(primary, listed, time.Now()) {
+		left := h.leftBehind(primary, listed, time.Now())
+		for _, e := range h.planReading(primary, listed, func(e persist.Entry) bool { return left[e.Key] }).keys {
 			keys = append(keys, e.Key)
 		}
 		return slices.Sorted(slices.Values(keys))
@@ -165,11 +166,11 @@ func TestTakeOver(t *testing.T) {
 func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	h := mustNew(t, toyConfig(newToy(toySegments), newMemory("kv", 0), newMemory("redis", 0), nil))
 	listed := []persist.Entry{{Key: "rating_bucket:00:a:0000000000000001", Version: 9}}
-	h.toRead(primary, listed, time.Now())
+	h.leftBehind(primary, listed, time.Now())
 	if h.segments[0].isPending() {
 		t.Error("what is in primary waits for it")
 	}
-	h.toRead(fallback, listed, time.Now())
+	h.leftBehind(fallback, listed, time.Now())
 	if !h.segments[0].isPending() {
 		t.Error("what is in fallback does not")
 	}

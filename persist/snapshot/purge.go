@@ -11,7 +11,7 @@ const purgeAfter = 20 * time.Second
 
 // noteErasures checks whether data was erased since the last save (see Config.Erasures). Call it before readChanges, so that the changes which the save
 // writes include the erasure. Erased data can remain in two kinds of values that normal saves do not replace. The first is this node's copies of segments
-// that it no longer owns, which noteErasures flags for rewriting. The second is obsolete keys, which the purge method deletes.
+// that it no longer owns, which noteErasures flags for rewriting. The second is deltas and obsolete keys, which the purge method deletes.
 func (m *Manager) noteErasures() {
 	if m.cfg.Erasures == nil {
 		return
@@ -21,6 +21,7 @@ func (m *Manager) noteErasures() {
 		return
 	}
 	m.erasures = count
+	m.discardDeltas()
 	for i := range m.segments {
 		s := &m.segments[i]
 		s.mayHoldErased = s.copies[primary].last != 0

@@ -45,7 +45,9 @@ func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err
 	}
 	m.forgetDeleted(r, listed)
 	lost := m.findLost(r, listed, begin)
-	if err = m.fetch(ctx, r, m.toRead(r, listed, begin), func() {}); err != nil {
+	left := m.leftBehind(r, listed, begin)
+	plan := m.planReading(r, listed, func(e persist.Entry) bool { return left[e.Key] })
+	if err = m.fetch(ctx, r, plan, func() {}); err != nil {
 		return lost, err
 	}
 	changed = m.takeOver(r, listed) || lost
@@ -63,8 +65,9 @@ func (m *Manager) forgetDeleted(r role, listed []persist.Entry) {
 	maps.DeleteFunc(m.targets[r].foreign, func(key string, _ *foreignKey) bool { return !there[key] })
 }
 
-// toRead returns the listed keys that this node has to take over, and whose values it has not merged into the State yet.
-func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []persist.Entry) {
+// leftBehind returns the set of the listed keys that this node has to take over.
+func (m *Manager) leftBehind(r role, listed []persist.Entry, now time.Time) map[string]bool {
+	keys := map[string]bool{}
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		if err == nil && m.isOwn(k) {
@@ -74,10 +77,7 @@ func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []
 			}
 			continue
 		}
-		if err == nil && (!m.isGone(r, e.Key, k, now) || !m.isResponsible(r, i)) || m.isJoined(r, e) {
-			continue
-		}
-		keys = append(keys, e)
+		keys[e.Key] = err != nil || m.isGone(r, e.Key, k, now) && m.isResponsible(r, i)
 	}
 	return keys
 }
@@ -109,17 +109,23 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		f := m.targets[r].foreign[e.Key]
-		if err != nil || m.isOwn(k) || !f.isAdoptable() {
+		if err != nil || m.isOwn(k) || m.isDelta(i, k) || !f.isAdoptable() {
 			continue
 		}
 		if f.version == 0 || !m.isResponsible(r, i) {
 			continue
 		}
-		if s := &m.segments[i]; s.copies[to].first <= f.joinedAt && !s.rewrite[to] {
+		if s := &m.segments[i]; !s.contains(f, r) && !s.rewrite[to] {
 			s.rewrite[to], changed = true, true
 		}
 	}
 	return changed
+}
+
+// contains reports whether this node has stored a base that contains a foreign value from store r, and the deltas that were joined with it. The caller
+// holds Manager.stateMu.
+func (s *segmentState) contains(f *foreignKey, r role) bool {
+	return s.copies[destination(r)].first > max(f.joinedAt, s.deltaJoinedAt[r])
 }
 
 // isAdoptable reports whether the key is known, its writer is gone, and its value was not found to be unusable. f may be nil.
@@ -148,12 +154,24 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 			m.reconcileBy(ready.Add(jitter(5 * time.Second)))
 		}
 	}
-	if len(obsolete) == 0 {
+	err := m.deleteKeys(ctx, r, m.settleChains(r, listed, obsolete, begin))
+	if err == nil {
+		m.forgetDeltas(r, begin)
+	}
+	return err
+}
+
+func (m *Manager) deleteKeys(ctx context.Context, r role, keys []persist.Entry) error {
+	if len(keys) == 0 {
 		return nil
 	}
-	err := m.call(ctx, r, "delete", func(ctx context.Context, s persist.Store) error { return s.Delete(ctx, obsolete) })
-	for _, e := range obsolete {
-		if i, k, _ := m.parse(e.Key); err != nil && r == primary && m.isOwn(k) {
+	err := m.call(ctx, r, "delete", func(ctx context.Context, s persist.Store) error { return s.Delete(ctx, keys) })
+	if err == nil {
+		m.updateStats(func(*persist.Stats) { m.targets[r].stats.Deleted += uint64(len(keys)) })
+		return nil
+	}
+	for _, e := range keys {
+		if i, k, _ := m.parse(e.Key); r == primary && m.isOwn(k) {
 			m.segments[i].block(k.Part, time.Now()) // the store may still carry out the delete
 		}
 	}
@@ -170,6 +188,12 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time.Time, ok bool) {
 	i := m.index[[2]string{k.Prefix, k.Segment}]
 	s, to := &m.segments[i], destination(r)
+	if m.isDelta(i, k) {
+		if !m.isOwn(k) {
+			return ready, false // see settleChains
+		}
+		return m.isDeltaObsolete(s.family, r, k.Part)
+	}
 	c := &s.copies[to]
 	ready = c.at.Add(m.targets[to].store.Lag())
 	if e.Version == 0 || c.last == 0 {
@@ -184,7 +208,7 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
 	f := m.targets[r].foreign[e.Key]
-	if !f.isAdoptable() || f.version != e.Version || c.first <= f.joinedAt || !m.isResponsible(r, i) {
+	if !f.isAdoptable() || f.version != e.Version || !s.contains(f, r) || !m.isResponsible(r, i) {
 		return ready, false
 	}
 	if last := f.gone.Add(m.targets[r].store.Lag()); last.After(ready) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"math"
 	"sync"
 	"time"
 
@@ -101,17 +101,12 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
 	if err == nil {
-		var keys []persist.Entry
-		for _, e := range listed {
+		plan := m.planReading(r, listed, func(e persist.Entry) bool {
 			_, k, err := m.parse(e.Key)
-			if known := err == nil && (m.isOwn(k) || m.cfg.Heard(k.Node, k.Writer)); !known && !m.isJoined(r, e) {
-				keys = append(keys, e)
-			}
-		}
-		// Nodes that start together read different keys first and share them by gossip, so they need fewer calls.
-		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+			return err != nil || !m.isOwn(k) && !m.cfg.Heard(k.Node, k.Writer)
+		})
 		between()
-		err = m.fetch(ctx, r, keys, between)
+		err = m.fetch(ctx, r, plan, between)
 	}
 	if err == nil {
 		m.updateStats(func(*persist.Stats) { t.wasRead = true })
@@ -144,33 +139,44 @@ func (m *Manager) list(ctx context.Context, r role) (all []persist.Entry, err er
 }
 
 // fetch reads keys and merges their values into the State. After each value, it runs the callback named between.
-func (m *Manager) fetch(ctx context.Context, r role, keys []persist.Entry, between func()) error {
-	if len(keys) == 0 {
+func (m *Manager) fetch(ctx context.Context, r role, plan reading, between func()) error {
+	if len(plan.keys) == 0 {
 		return nil
 	}
-	return m.call(ctx, r, "get", func(ctx context.Context, s persist.Store) error {
-		return s.Get(ctx, keys, func(v persist.Value) error {
-			m.join(r, v)
+	err := m.call(ctx, r, "get", func(ctx context.Context, s persist.Store) error {
+		return s.Get(ctx, plan.keys, func(v persist.Value) error {
+			m.join(r, v, plan.chains[v.Key])
 			between()
 			return ctx.Err()
 		})
 	})
+	if err == nil {
+		m.stateMu.Lock()
+		defer m.stateMu.Unlock()
+		clear(m.targets[r].joiners)
+	}
+	return err
 }
 
-// join merges a stored value into the State. If the value is unusable, it is logged and passed to Config.SetAside instead.
-func (m *Manager) join(r role, v persist.Value) {
+// join merges a stored value into the State. If the value is unusable, it is logged and passed to Config.SetAside instead. l is zero unless the value
+// belongs to a chain.
+func (m *Manager) join(r role, v persist.Value, l link) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
 	t := m.targets[r]
 	f := t.getOrCreate(v.Key)
 	i, s, reason, err := m.open(v)
 	if err == nil {
-		if err = m.cfg.State.Join(s); err != nil {
-			reason = "refused"
+		reason = "refused"
+		if l.chain.family != nil {
+			err = m.joinLink(r, l, s)
+		} else {
+			err = m.cfg.State.Join(s)
 		}
 	}
-	if f.unusable = err != nil; f.unusable {
-		f.version = v.Version
+	f.unusable, f.damaged = err != nil, reason == "damaged"
+	if f.unusable {
+		f.version, f.segments = v.Version, math.MaxUint64
 		m.log.Warn("persist: skipped an unusable segment", "store", t.store.Name(), "key", v.Key,
 			"bytes", len(v.Data), "reason", reason, "error", err)
 		m.cfg.SetAside(v.Key, v.Data, err)
@@ -180,7 +186,11 @@ func (m *Manager) join(r role, v persist.Value) {
 		})
 		return
 	}
+	if f.version != s.Sequence {
+		f.segments = 0
+	}
 	f.version, f.joinedAt = s.Sequence, m.sequence
+	f.segments |= l.wanted
 	m.countJoined(s, len(v.Data), !m.segments[i].found)
 	m.segments[i].found = true
 }
@@ -248,6 +258,5 @@ func (m *Manager) isOwn(k segment.Key) bool {
 func (m *Manager) isJoined(r role, e persist.Entry) bool {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
-	f := m.targets[r].foreign[e.Key]
-	return f != nil && f.version >= e.Version && (e.Version != 0 || f.unusable)
+	return m.targets[r].foreign[e.Key].has(e)
 }

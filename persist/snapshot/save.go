@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/persist"
@@ -75,9 +76,9 @@ func (m *Manager) save(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	saved := m.checkpoint()
 	m.noteErasures()
-	m.readChanges()
+	m.beginDeltas()
 	primaryLeftOut := asked && m.fallbackWorks() && time.Now().Before(m.targets[primary].nextPut)
-	failed := m.writeAll(ctx, asked)
+	failed := m.writeChanges(ctx, asked)
 	if failed == nil && primaryLeftOut && !m.fallbackWorks() { // fallback has just failed, so primary is tried after all
 		failed = m.writeAll(ctx, asked)
 	}
@@ -94,17 +95,14 @@ func (m *Manager) save(ctx context.Context, asked bool) error {
 	if err := errors.Join(m.result(begin, unsure), failed); err != nil {
 		return err
 	}
-	m.deleteOlder(ctx)
+	m.trimLocal(ctx)
 	return nil
 }
 
 // checkpoint calls Config.Checkpoint. The caller must call the returned function after it has written and checked the stores, and pass the error of
 // the check. That function confirms the checkpoint if all changes are stored.
 func (m *Manager) checkpoint() func(unsure error) {
-	if m.cfg.Checkpoint == nil {
-		return func(error) {}
-	}
-	saved, hasDisk := m.cfg.Checkpoint(), m.targets[disk] != nil
+	saved, hasDisk := m.beginCheckpoint(), m.targets[disk] != nil
 	return func(unsure error) {
 		for i := range m.segments {
 			s := &m.segments[i]
@@ -114,12 +112,48 @@ func (m *Manager) checkpoint() func(unsure error) {
 				return
 			}
 		}
-		saved()
+		if saved() == nil {
+			m.releaseDeltas()
+		}
 	}
 }
 
+// checkpointer is a State with a checkpoint that can fail. It takes the place of Config.Checkpoint. After a failure, a restart may still expect as many
+// values as LocalValues reported at an earlier checkpoint.
+type checkpointer interface {
+	Checkpoint() (saved func() error)
+}
+
+func (m *Manager) beginCheckpoint() (saved func() error) {
+	if c, ok := m.cfg.State.(checkpointer); ok {
+		return c.Checkpoint()
+	}
+	confirm := func() {}
+	if m.cfg.Checkpoint != nil {
+		confirm = m.cfg.Checkpoint()
+	}
+	return func() error { confirm(); return nil }
+}
+
+// writeChanges is like writeAll, but writes deltas where it can. If a store does not take its delta, the segments are written whole in the same save.
+func (m *Manager) writeChanges(ctx context.Context, asked bool) error {
+	jobs := m.planDeltas(m.plan(time.Now(), asked))
+	if err := m.writeJobs(ctx, jobs, asked); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(jobs, func(j *job) bool { return j.deltaOf != 0 && !j.isStoredIn(j.deltaRole) }) {
+		return nil
+	}
+	return m.writeAll(ctx, asked && m.targets[fallback] != nil) // without a fallback, the caller would only wait for the same failure again
+}
+
+// writeAll writes to each store the segments that it lacks, whole.
 func (m *Manager) writeAll(ctx context.Context, asked bool) error {
-	for _, group := range m.groups(m.plan(time.Now(), asked)) {
+	return m.writeJobs(ctx, m.plan(time.Now(), asked), asked)
+}
+
+func (m *Manager) writeJobs(ctx context.Context, jobs []*job, asked bool) error {
+	for _, group := range m.groups(jobs) {
 		if err := m.write(ctx, group, asked); err != nil {
 			return err
 		}
@@ -188,16 +222,13 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
 }
 
-// deleteOlder deletes the values that earlier runs of this node left in its local stores, once this run has written a complete snapshot. Otherwise a
-// node in a crash loop would fill its disk.
-func (m *Manager) deleteOlder(ctx context.Context) {
-	if m.olderDeleted {
-		return
-	}
-	m.olderDeleted = true
+// trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired deltas, and the first time, the values of earlier runs of
+// this node. Otherwise a node in a crash loop would fill its disk.
+func (m *Manager) trimLocal(ctx context.Context) {
 	for r := range roles {
-		if m.targets[r] != nil && m.isLocal(r) {
+		if m.targets[r] != nil && m.isLocal(r) && (!m.olderDeleted || m.hasReleasedDeltas(r)) {
 			_, _ = m.reconcileStore(ctx, r) // the next reconcile deletes what is left
 		}
 	}
+	m.olderDeleted = true
 }

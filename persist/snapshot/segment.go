@@ -21,11 +21,16 @@ type segmentState struct {
 	fallbackSequence uint64            // sequence number of the newest value in fallback
 	refused          [roles]uint64     // the change number of content that a store rejected, plus 1
 	blocked          map[int]time.Time // part numbers that must not be used before the given time
+
+	family             *family       // nil if the segment has no deltas
+	bit                uint64        // stands for the segment in the sets of its family
+	deltaFrom, deltaTo uint64        // the present delta has the changes between these two numbers
+	deltaJoinedAt      [roles]uint64 // like foreignKey.joinedAt, for the last delta from each store; guarded by Manager.stateMu
 }
 
 // storedCopy is a segment as it was packed once. It may consist of several parts. The zero value is a copy of an empty segment.
 type storedCopy struct {
-	change      uint64 // the copy has all changes up to this one
+	change      uint64 // the copy, with the deltas that follow it, has all changes up to this one
 	first, last uint64 // lowest and highest sequence number of the parts; 0 if there are none
 	parts       []int
 	inFallback  map[int]uint64 // sequence number by part, for parts that only fallback has; set only in the fallback copy
@@ -45,12 +50,25 @@ func (s *segmentState) isRefused(r role) bool { return s.refused[r] == s.change+
 // isSaved reports whether the primary and fallback stores together have all changes of the segment.
 func (s *segmentState) isSaved() bool { return s.copies[fallback].change >= s.change }
 
+// canTakeDelta reports whether the present delta would bring the copy in store r up to date.
+func (s *segmentState) canTakeDelta(r role) bool {
+	c := &s.copies[r]
+	hasBase := c.last != 0 && !c.empty // nobody would notice the loss of an empty base, without which deltas do not count
+	return hasBase && c.change >= s.deltaFrom && !s.rewrite[r] && (r != primary || !s.isPending())
+}
+
+// isBehind reports whether store r has deltas of the segment that its base lacks.
+func (s *segmentState) isBehind(r role) bool {
+	return s.family != nil && s.family.chains[r].behind()&s.bit != 0
+}
+
 // partNumbers returns numbers for the n parts of a new copy. A single part may replace a single part, which is atomic. Several parts must not
 // overwrite a complete copy: entries move between parts, so a crash in the middle would leave a mixture. Blocked numbers are not used either.
+// In a family, only a single part gets the number 0, so that a reader can tell that it has the whole base.
 func (s *segmentState) partNumbers(n int, now time.Time) []int {
-	maps.DeleteFunc(s.blocked, func(_ int, until time.Time) bool { return !now.Before(until) })
+	s.unblock(now)
 	free := func(p int) bool {
-		if _, blocked := s.blocked[p]; blocked {
+		if s.isBlocked(p, now) || p == 0 && n > 1 && s.family != nil {
 			return false
 		}
 		for _, c := range s.copies {
@@ -77,6 +95,13 @@ func (s *segmentState) block(part int, now time.Time) {
 	}
 	s.blocked[part] = now.Add(abandonedFor)
 }
+
+// unblock forgets the blocks that have ended.
+func (s *segmentState) unblock(now time.Time) {
+	maps.DeleteFunc(s.blocked, func(_ int, until time.Time) bool { return !now.Before(until) })
+}
+
+func (s *segmentState) isBlocked(part int, now time.Time) bool { return now.Before(s.blocked[part]) }
 
 // usesPart reports whether a complete copy has the part.
 func (s *segmentState) usesPart(part int) bool {

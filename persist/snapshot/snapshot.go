@@ -80,6 +80,9 @@ type Manager struct {
 	log   *slog.Logger
 	index map[[2]string]int // from prefix and name of a segment to its number
 
+	deltas   deltaState // Config.State, or nil if that has no deltas
+	families []*family
+
 	// token is a lock whose acquisition can be canceled by a context. Its holder may call the stores, and owns the fields down to nextReread.
 	token        chan struct{}
 	sequence     uint64 // sequence number of the newest value
@@ -87,7 +90,7 @@ type Manager struct {
 	changes      []uint64 // reused buffer for State.Changes
 	targets      [roles]*target
 	started      time.Time
-	olderDeleted bool         // deleteOlder has already run
+	olderDeleted bool         // trimLocal has run
 	erasures     uint64       // result of Config.Erasures in the last save
 	unpurged     [roles]bool  // stores that purge has to visit
 	packErr      error        // encoding error of the last save
@@ -95,7 +98,7 @@ type Manager struct {
 
 	nextSave, nextReconcile, nextReread time.Time
 
-	stateMu  sync.Mutex // guards State, target.foreign and segmentState.found, as stores are read concurrently
+	stateMu  sync.Mutex // guards State, and what joins record in target and segmentState, as stores are read concurrently
 	loggedAt time.Time  // when the progress of a restore was last logged
 
 	statsMu sync.Mutex // guards stats and target.stats
@@ -113,6 +116,7 @@ func New(cfg Config) (*Manager, error) {
 	}
 	m.token <- struct{}{}
 	m.mayDelete = m.isObsolete
+	m.findFamilies()
 	for i, spec := range cfg.Segments {
 		s := segment.Segment{Name: spec.Name, Cluster: cfg.Cluster, Node: cfg.Node, Time: time.UnixMilli(0)}
 		if _, err := s.Bytes(); err != nil { // a name that cannot be stored

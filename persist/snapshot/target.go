@@ -33,11 +33,12 @@ const (
 // target is a store together with the Manager's state for it.
 type target struct {
 	store     persist.Store
-	stats     persist.StoreStats     // guarded by Manager.statsMu
-	foreign   map[string]*foreignKey // keys of other writers; guarded by Manager.stateMu
-	wasRead   bool                   // the store was read completely at least once; written under Manager.statsMu
-	nextRead  time.Time              // when to reread the store, unless readFully is set
-	readFully bool                   // the store has returned all values that it held when this node started
+	stats     persist.StoreStats      // guarded by Manager.statsMu
+	foreign   map[string]*foreignKey  // keys of other writers; guarded by Manager.stateMu
+	joiners   map[chainID]chainJoiner // of the chains that are being read, until a Get succeeds; guarded by Manager.stateMu
+	wasRead   bool                    // the store was read completely at least once; written under Manager.statsMu
+	nextRead  time.Time               // when to reread the store, unless readFully is set
+	readFully bool                    // the store has returned all values that it held when this node started
 
 	lastErr     error     // error of the last Put, or nil
 	nextPut     time.Time // end of our backoff after a failed Put
@@ -51,7 +52,15 @@ type foreignKey struct {
 	version  uint64    // the version that was joined, or was found to be unusable
 	joinedAt uint64    // Manager.sequence at the time of the join; copies with a higher sequence contain the value
 	gone     time.Time // when it was first known that the writer is gone; zero: it may still write
+	segments uint64    // of a delta, those for which this version was joined
 	unusable bool
+	damaged  bool // it is unusable because it is corrupt
+}
+
+// has reports whether the listed version of the value, or a newer one, was joined or found unusable. If the listing has no version, a usable value has to
+// be read again. f may be nil.
+func (f *foreignKey) has(e persist.Entry) bool {
+	return f != nil && f.version >= e.Version && (e.Version != 0 || f.unusable)
 }
 
 // getOrCreate returns the record for a foreign key. Beyond maxForeign keys, a new record is returned but not kept. The caller holds Manager.stateMu.
@@ -71,7 +80,7 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	b.InitialInterval = min(every, longest)
 	b.Multiplier = 2
 	b.MaxInterval = longest
-	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, backoff: b}
+	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, joiners: map[chainID]chainJoiner{}, backoff: b}
 }
 
 // ready reports whether the store may be written to now. If the parameter asked is true, a caller is waiting for a snapshot, and the backoff is ignored.

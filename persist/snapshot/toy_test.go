@@ -155,11 +155,7 @@ func (y *toy) content() content {
 func contentOf(stores ...*memory) content {
 	y := newToy(toySegments)
 	for _, m := range stores {
-		for _, v := range m.values() {
-			if s, err := segment.Decode(v.Data); err == nil {
-				y.Join(s)
-			}
-		}
+		y.joinAll(m.values())
 	}
 	return y.content()
 }

@@ -31,7 +31,11 @@ func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 		m.store(ctx, fallback, jobs)
 	}
 	for _, j := range jobs {
-		m.record(j)
+		if j.deltaOf != 0 {
+			m.recordDelta(j)
+		} else {
+			m.record(j)
+		}
 	}
 	m.countFinished(jobs)
 	return ctx.Err()
@@ -162,6 +166,7 @@ func (m *Manager) record(j *job) {
 		if j.wanted[r] && j.isStoredIn(r) {
 			s.copies[r], s.rewrite[r] = c, false
 			s.mayHoldErased = s.mayHoldErased && r != primary
+			s.supersedeDeltas(r)
 		}
 	}
 	if complete && (j.wanted[primary] || j.wanted[fallback]) {

@@ -32,19 +32,23 @@ func (s *Service) boundJournal(ctx context.Context) {
 	}
 }
 
-// checkpoint records the current ends of the Raft log and the journal. Call the returned function once this process has stored a snapshot. It discards the
-// entries of both up to those ends.
-func (s *Service) checkpoint() (saved func()) {
-	truncateLog, truncateJournal := s.cfg.LogStore.Checkpoint(), s.cfg.Journal.Checkpoint()
-	writer := s.cfg.Writer
-	return func() {
-		values, ok := s.snapshots.LocalValues(writer)
+// Checkpoint records the current ends of the Raft log and the journal. Package snapshot calls the returned function once this process has stored a
+// snapshot. It discards the entries of both up to those ends. After an error, the log may still expect the values of an earlier snapshot.
+func (s *state) Checkpoint() (saved func() error) {
+	cfg := &s.service.cfg
+	if cfg.Journal == nil {
+		return func() error { return nil }
+	}
+	truncateLog, truncateJournal := cfg.LogStore.Checkpoint(), cfg.Journal.Checkpoint()
+	return func() error {
+		values, ok := s.service.snapshots.LocalValues(cfg.Writer)
 		if !ok {
 			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
 		}
 		// The Raft log is truncated first, because its old entries may depend on a copy of the strict limits' state that is stored in the journal.
-		truncateLog(raftlog.Snapshot{Writer: writer, Values: values})
+		err := truncateLog(raftlog.Snapshot{Writer: cfg.Writer, Values: values})
 		truncateJournal()
+		return err
 	}
 }
 

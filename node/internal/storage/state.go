@@ -15,11 +15,17 @@ import (
 // state is the node's data as a snapshot.State. It extends replica.Segments with the handover to a successor, and with consistent packing.
 type state struct {
 	*replica.Segments
-	service *Service
+	service  *Service
+	kindOf   []uint8        // by segment
+	families map[int]family // by their first segment
 }
 
 func newState(s *Service) *state {
-	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s}
+	var kindOf []uint8
+	for _, kind := range s.cfg.Data.Kinds {
+		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
+	}
+	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s, kindOf: kindOf, families: familiesOf(s.cfg.Data.Kinds)}
 }
 
 // Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
@@ -36,11 +42,16 @@ func (s *state) Owns(segment int) bool {
 // Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. Records that
 // change during packing are added to the last batch of their kind, regardless of their segment, because a separate batch would cost another write.
 func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
+	return s.packCut(ctx, which, emit, func() error { return nil })
+}
+
+// packCut is Pack. It calls more after the segments, to pack further buckets within the same Cut.
+func (s *state) packCut(ctx context.Context, which []int, emit func(segment int, batch []byte) error, more func() error) error {
+	s.Together.Hold(true)
+	defer s.Together.Hold(false)
 	cut := reserve.BeginCut(s.service.cfg.Reservations, segment.MaxPayload)
 	defer cut.End()
-	var kindOf []uint8
 	for _, kind := range s.Kinds {
-		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
 		if buckets := BucketsOf(kind); buckets != nil {
 			buckets.Cut = cut
 		}
@@ -51,16 +62,20 @@ func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, ba
 	}
 	last := map[uint8]heldBatch{}
 	err := s.Segments.Pack(ctx, which, func(segment int, batch []byte) error {
-		if !IsRecorded(kindOf[segment]) {
+		kind := s.kindOf[segment]
+		if !IsRecorded(kind) {
 			return emit(segment, batch)
 		}
-		before, held := last[kindOf[segment]]
-		last[kindOf[segment]] = (heldBatch{segment, slices.Clone(batch)})
+		before, held := last[kind]
+		last[kind] = heldBatch{segment, slices.Clone(batch)}
 		if held {
 			return emit(before.segment, before.data)
 		}
 		return nil
 	})
+	if err == nil {
+		err = more()
+	}
 	for _, batch := range cut.End(last[account.ReservationsKind].data, last[account.KeysKind].data) {
 		kind := uint8(account.ReservationsKind)
 		if reservations.HasKeys(batch) {

@@ -4,6 +4,7 @@
 //	storage.go   the Service and its life cycle
 //	stores.go    opening the configured stores
 //	state.go     the node's data as a snapshot.State
+//	delta.go     its deltas
 //	kinds.go     the kinds of data that snapshots and backups treat specially
 //	writers.go   which other processes may still write to a store
 //	journal.go   truncating the journal and the Raft log after a snapshot, and checking them after a restore
@@ -121,16 +122,12 @@ func (s *Service) Open() error {
 	}
 	s.stores = stores
 	s.state = newState(s)
-	var checkpoint func() func()
-	if s.cfg.Journal != nil {
-		checkpoint = s.checkpoint
-	}
 	s.snapshots, err = snapshot.New(snapshot.Config{
 		Cluster: c.Cluster, Node: c.Node, Writer: s.cfg.Writer, Segments: s.state.Specs(),
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
-		Checkpoint: checkpoint, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
+		Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {
 		closeStores(stores)

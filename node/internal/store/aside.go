@@ -116,7 +116,8 @@ func (s *Store) applyFate(h *holders, b row, r record) (changed row) {
 	f := fateOf(c)
 	if f == drop {
 		s.noteDrop(h, b, &r, c.lapsed || c.noRoom)
-		return s.erase(b)
+		s.drop(h, b, &r, c.erased)
+		return row{shard: b.shard}
 	}
 	isInInactiveSeries := b.entry != nil && h.bySeries[b.series] == nil
 	if !c.claimed && isInInactiveSeries { // it can stay where it is
@@ -165,16 +166,29 @@ func (s *Store) exceedsMaxAside(h *holders, b row, r *record) bool {
 	return s.findAside(h, b.shard, r.window, r.key, nil).entry == nil // a copy needs no room if it merges into an existing bucket
 }
 
-// noteDrop updates the metrics for a bucket that is about to be dropped, and makes the next snapshot omit it. isLost is false if the only reason for the
-// drop is that the customer was erased.
+// noteDrop updates the metrics for a bucket that is about to be dropped. isLost is false if the only reason for the drop is that the customer was
+// erased.
 func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
-	s.resaveSegment(segmentOf(r.name, r.key))
 	if isLost && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
 		s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
 	}
 	if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
 		b.shard.count(l, EvictedFull)
 	}
+}
+
+// drop removes an inactive bucket from memory, if it is there, and from the stores. Windows end all the time, so their buckets get a tombstone, unless
+// that would also hide a bucket of an active window that starts in the same minute.
+func (s *Store) drop(h *holders, b row, r *record, isErased bool) {
+	hasJustEnded := b.entry != nil && !b.aside && r.since == ended
+	if !hasJustEnded || isErased || h.holding(r.name, r.policy, r.Gen) != nil {
+		s.resaveSegment(segmentOf(r.name, r.key))
+		s.erase(b)
+		return
+	}
+	s.bury(b, r.name)
+	in := s.catalog.get(b.series)
+	s.evict(b, in.first, in.counts)
 }
 
 // OpenAside is like Open, for a quota's bucket that is set aside. The handle has no Limit. The parameter first (see crdt.Bucket.Gen) identifies the minute

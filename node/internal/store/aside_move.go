@@ -130,6 +130,7 @@ func (s *Store) annotate(b row, r *record) {
 		b.aside = true
 		b.shard.notes[b.pos] = r.note
 		s.resave(b)
+		s.resaveSegment(int(b.segment) - 1) // the stored copy may have another note, or none
 		if r.isQuota() {
 			s.noteSeries(r.seriesKey, r.note)
 		}

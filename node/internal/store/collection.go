@@ -111,6 +111,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 			}
 			here.dirty = clean
 			segments.add(here.entry)
+			c.store.mark(here)
 			ids = append(ids, id)
 		}
 		c.store.markUnsaved(segments)

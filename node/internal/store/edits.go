@@ -2,6 +2,7 @@ package store
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -97,6 +98,9 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 				s.finishEdit(e, b)
 			}
 		})
+	}
+	if s.CaughtUp() { // a restore can adapt stored buckets only to the last edit, and chains of deltas may outlast several
+		s.resaveSegments(math.MaxUint64)
 	}
 }
 

@@ -68,6 +68,7 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 			gain = 0
 		}
 		if s.mayDrop(own, &b.Bucket, r, gain) {
+			s.bury(b, l.Name)
 			s.evict(b, l.First, l.Counts)
 			sh.count(l, EvictedMemory)
 			return true

@@ -20,6 +20,10 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 		return false, false, false
 	case l.Stale(mine) || mine.Mark < later && slowest.Expired(mine, later):
 		return true, true, false
+	case wasForgotten(l, mine, theirs):
+		return true, true, false
+	case wasForgotten(l, theirs, mine):
+		return false, false, false
 	case wasEvicted(mine, theirs):
 		mine.Advance(&l.Definition, later)
 	case wasEvicted(theirs, mine):
@@ -35,6 +39,24 @@ func wasEvicted(old, b *crdt.Bucket) bool {
 	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
 		_, known := b.Slot(was.SlotID)
 		return !known && was.Writer != 0 && slices.ContainsFunc(b.Slots(), func(s crdt.Slot) bool { return s.Writer == was.Writer || s.Writer == DraftWriter(was.Writer) })
+	})
+}
+
+// wasForgotten reports whether the copy old of a token bucket is from before the bucket expired, and the copy b from after the key has returned. Merging
+// the two would add their takes, but not their refill. They must share no slot, and old must have expired at the key's rate as far as that is known, or
+// else have been idle for long enough before a node evicted it.
+func wasForgotten(l *Limit, old, b *crdt.Bucket) bool {
+	wasIdle := l.Window == crdt.NoWindow && l.Idle != 0 && old.Mark < b.Mark && b.Mark-old.Touched >= l.Idle
+	if !wasIdle || sharesTakes(old, b) {
+		return false
+	}
+	return l.Expired(old, b.Mark) || wasEvicted(old, b)
+}
+
+func sharesTakes(a, b *crdt.Bucket) bool {
+	return slices.ContainsFunc(a.Slots(), func(s crdt.Slot) bool {
+		_, known := b.Slot(s.SlotID)
+		return known && s.Writer != 0
 	})
 }
 
@@ -88,7 +110,8 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	}
 	forgaveMine := s.endOverrides(l, key, m.mine)
 	forgaveTheirs := s.endOverrides(l, key, theirs)
-	if from == fromStore && m.mine != nil && m.mine.Mark < theirs.Mark {
+	mayHaveNewRate := from == fromStore || l.Window == crdt.NoWindow && l != l.Default()
+	if mayHaveNewRate && m.mine != nil && m.mine.Mark < theirs.Mark {
 		s.resave(here) // save the newer copy: if the plan has changed, a restart would refill the older one at the wrong rate
 	}
 
@@ -98,6 +121,9 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	}
 	if here.entry == nil {
 		return row{}, false
+	}
+	if replace && m.mine != nil {
+		s.bury(here, l.Name) // the new copy may belong to the other family
 	}
 	if replace {
 		s.replaceBucket(here, l, theirs)

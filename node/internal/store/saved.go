@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -19,73 +20,139 @@ const (
 	workAtOnce = 100 * time.Microsecond
 )
 
-// saver has the buffers of Save and Load, which run on another goroutine than gossip.
+// saver has the state of Save and Load, which run on another goroutine than gossip.
 type saver struct {
-	packers [packAtOnce]crdt.Packer
-	copies  []rowCopy // made under a shard's lock, and encoded outside it
-	buf     []byte
-	loader  crdt.Unpacker
+	copies []rowCopy // made under a shard's lock, and encoded outside it
+	sizes  delta.Sizes
+	loader crdt.Unpacker
+	chain  *chainReader // set while Load reads a value of a chain
 }
 
 type rowCopy struct {
 	record
-	packer int
-	bucket crdt.Bucket
-	room   [4]crdt.Slot // holds the slots, so that most copies need no allocation
+	segment uint8
+	bucket  crdt.Bucket
+	room    [4]crdt.Slot // holds the slots, so that most copies need no allocation
 }
 
 // Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
-func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) (err error) {
+func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	for some := range slices.Chunk(which, packAtOnce) {
-		var sets [packAtOnce]*crdt.Set // for each packer, the limits that still have to be added to its batch
-		finish := func(k int) {
-			if c.buf = c.packers[k].Take(c.buf[:0]); len(c.buf) > 0 && err == nil {
-				err = emit(some[k], c.buf)
-			}
-			sets[k] = c.store.InForce().Set
-			c.packers[k].Reset(sets[k].Edition)
-		}
-		var packerOf [1 + limit.Segments]int // by entry.segment: the index of its packer plus 1, or 0 if it is not saved now
+		sets := make([]uint64, len(some))
 		for k, segment := range some {
-			packerOf[1+segment] = 1 + k
-			finish(k)
+			sets[k] = 1 << segment
 		}
-		began := time.Now()
-		c.copyStrides(func(b row) { c.copyRow(b, packerOf[b.segment]-1) }, func() bool {
-			for i := range c.copies {
-				one := &c.copies[i]
-				if set := sets[one.packer]; set != nil && len(set.Bytes()) < min(maxSavedSet, max/4) {
-					c.packers[one.packer].Set(set)
-				}
-				sets[one.packer] = nil
-				for !one.pack(&c.packers[one.packer], max) { // an empty batch accepts a bucket of any size
-					finish(one.packer)
-				}
-			}
-			if worked := time.Since(began); worked > workAtOnce && !c.store.cfg.Refill.Stopping() { // the snapshot at shutdown does not sleep
-				time.Sleep(2 * worked)
-				began = time.Now()
-			}
-			c.copies = c.copies[:0]
-			err = cmp.Or(err, ctx.Err())
-			return err == nil
-		})
-		for k := range some {
-			finish(k)
+		p := c.newPacking(sets, max, func(k int, batch []byte) error { return emit(some[k], batch) })
+		if err := p.run(ctx, c.store.walkStrides, func(b row) { c.copyRow(b) }); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
-// copyStrides is like walkStrides, but holds the lock of c.Cut while it visits each group of buckets.
-func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
+// packing is one walk over the table. It fills a batch for each of several sets of segments.
+type packing struct {
+	*Collection
+	batches  []openBatch
+	maxBytes int
+	emit     func(set int, batch []byte) error
+	buf      []byte
+	err      error
+
+	records, bytes int // so far
+}
+
+type openBatch struct {
+	crdt.Packer
+	segments uint64
+	limits   *crdt.Set // nil once they were added
+}
+
+func (c *Collection) newPacking(sets []uint64, maxBytes int, emit func(set int, batch []byte) error) *packing {
+	p := &packing{Collection: c, batches: make([]openBatch, len(sets)), maxBytes: maxBytes, emit: emit}
+	for k, set := range sets {
+		p.batches[k].segments = set
+		p.flush(k)
+	}
+	return p
+}
+
+// flush emits a batch unless it is empty, and begins the next one.
+func (p *packing) flush(k int) {
+	b := &p.batches[k]
+	p.buf = b.Take(p.buf[:0])
+	if len(p.buf) > 0 && p.err == nil {
+		p.bytes += len(p.buf)
+		p.err = p.emit(k, p.buf)
+	}
+	b.limits = p.store.InForce().Set
+	b.Reset(b.limits.Edition)
+}
+
+func (p *packing) add(k int, r *record) {
+	b := &p.batches[k]
+	if b.limits != nil && len(b.limits.Bytes()) < min(maxSavedSet, p.maxBytes/4) {
+		b.Set(b.limits)
+	}
+	b.limits = nil
+	for !r.pack(&b.Packer, p.maxBytes) { // an empty batch accepts a bucket of any size
+		p.flush(k)
+	}
+}
+
+// walker is Store.walkStrides, or a walk over some of its buckets.
+type walker func(visit func(row), goOn func() bool)
+
+// run calls copyRow for the buckets of the walk that belong into a batch, packs the copies, and emits all batches.
+func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error {
+	var wanted uint64
+	for k := range p.batches {
+		wanted |= p.batches[k].segments
+	}
+	visit := func(b row) {
+		if wanted>>(b.segment-1)&1 == 1 && familyOf(b.entry) == p.family {
+			copyRow(b)
+		}
+	}
+	began := time.Now()
+	p.copyStrides(walk, visit, func() bool {
+		p.addCopies()
+		if worked := time.Since(began); worked > workAtOnce && !p.store.cfg.Refill.Stopping() { // the snapshot at shutdown does not sleep
+			time.Sleep(2 * worked)
+			began = time.Now()
+		}
+		p.err = cmp.Or(p.err, ctx.Err())
+		return p.err == nil
+	})
+	for k := range p.batches {
+		p.flush(k)
+	}
+	p.sizes.Note(p.records, p.bytes)
+	return p.err
+}
+
+func (p *packing) addCopies() {
+	for i := range p.copies {
+		one := &p.copies[i]
+		for k := range p.batches {
+			if p.batches[k].segments>>one.segment&1 == 1 {
+				p.add(k, &one.record)
+				p.records++
+			}
+		}
+	}
+	p.copies = p.copies[:0]
+}
+
+// copyStrides runs a walk, and holds the lock of c.Cut while that visits each group of buckets.
+func (c *Collection) copyStrides(walk walker, visit func(b row), goOn func() bool) {
 	if c.Cut == nil {
-		c.store.walkStrides(visit, goOn)
+		walk(visit, goOn)
 		return
 	}
 	c.Cut.Lock()
 	defer c.Cut.Unlock()
-	c.store.walkStrides(visit, func() bool {
+	walk(visit, func() bool {
 		for i := range c.copies {
 			c.Cut.Copied(c.copies[i].name, c.copies[i].key, &c.copies[i].bucket)
 		}
@@ -95,36 +162,37 @@ func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
 	})
 }
 
-// copyRow copies a bucket for c.packers[packer], or does nothing if the index is -1. If an edit has shortened a quota's window, the bucket is copied a
+// addCopy adds a record to c.copies, with a copy of its bucket.
+func (c *Collection) addCopy(b row, r record) *rowCopy {
+	c.copies = append(slices.Grow(c.copies, 2*stride-len(c.copies)), rowCopy{record: r, segment: b.segment - 1, bucket: *r.Bucket})
+	one := &c.copies[len(c.copies)-1]
+	one.Bucket = &one.bucket
+	if len(r.Slots()) > len(one.room) || r.HasCells() {
+		one.bucket = r.Clone()
+	}
+	one.MoveInto(one.room[:])
+	return one
+}
+
+// copyRow copies a bucket, and returns false if it holds nothing that has to be saved. If an edit has shortened a quota's window, the bucket is copied a
 // second time, as set aside, because a revert needs its usage after the shorter window has ended.
-func (c *Collection) copyRow(b row, packer int) {
-	if packer < 0 || familyOf(b.entry) != c.family {
-		return
-	}
-	add := func(r record) *rowCopy {
-		c.copies = append(slices.Grow(c.copies, 2*stride-len(c.copies)), rowCopy{record: r, packer: packer, bucket: b.Bucket})
-		one := &c.copies[len(c.copies)-1]
-		one.Bucket = &one.bucket
-		if len(b.Slots()) > len(one.room) || b.HasCells() {
-			one.bucket = b.Clone()
-		}
-		one.MoveInto(one.room[:])
-		return one
-	}
+func (c *Collection) copyRow(b row) bool {
+	before := len(c.copies)
 	s, l := c.store, c.store.holder(b)
 	if l != nil {
 		if l = s.resolve(b, l); s.hasExpired(l, &b.Bucket) {
-			return
+			return false
 		}
 		s.prepare(b, l)
 		// Refill all copies to the same time, which then encodes in one byte.
-		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading())
+		c.addCopy(b, record{seriesKey{window: window{name: l.Name}}, b.key(), &b.Bucket, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading())
 	}
 	if l == nil || l.Window != crdt.NoWindow {
 		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket
-			add(r)
+			c.addCopy(b, r)
 		}
 	}
+	return len(c.copies) > before
 }
 
 // storedMargin is how far the refill time (Mark) of a stored bucket may be ahead of the refill clock that was saved with it.
@@ -137,8 +205,10 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
-		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-		c.load(in, made, clock)
+		if c.chain.admits(in) {
+			c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
+			c.load(in, made, clock)
+		}
 	})
 }
 

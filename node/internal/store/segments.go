@@ -33,9 +33,12 @@ type segmentSets [families]uint64
 // add adds the snapshot segment of an entry. A free entry has segment 0, so the shift overflows and nothing is added.
 func (s *segmentSets) add(e *entry) { s[familyOf(e)] |= 1 << (e.segment - 1) }
 
+// segmentSpan is how many hashes belong to one segment.
+const segmentSpan = 1 << 64 / limit.Segments
+
 // segmentOf is limit.Limit.Segment, for a limit that may not exist.
 func segmentOf(name, key string) int {
-	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / (1 << 64 / limit.Segments))
+	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / segmentSpan)
 }
 
 // markUnsaved adds segments to those that the next snapshot saves. Code that removes a bucket from its shard's list of changes (shard.dirty) must call it
@@ -51,19 +54,26 @@ func (s *Store) markUnsaved(sets segmentSets) {
 	}
 }
 
-// resave makes the next snapshot include a bucket's segment, without sending the bucket to peers.
+// resave makes the next snapshot include a bucket, without sending the bucket to peers.
 func (s *Store) resave(b row) {
 	var sets segmentSets
 	sets.add(b.entry)
+	s.mark(b)
 	s.markUnsaved(sets)
 }
 
-// resaveSegment makes the next snapshot rewrite a segment, to remove a bucket from the stores. It covers both the ordinary segment and the one for sliding
+// resaveSegment makes the next snapshot write a segment whole, to remove a bucket from the stores. It covers both the ordinary segment and the one for sliding
 // windows, because either may have an older copy of the bucket.
-func (s *Store) resaveSegment(segment int) {
-	sets := segmentSets{plain: 1 << segment}
+func (s *Store) resaveSegment(segment int) { s.resaveSegments(1 << segment) }
+
+// resaveSegments is resaveSegment for a set of segments.
+func (s *Store) resaveSegments(set uint64) {
+	sets := segmentSets{plain: set}
 	if s.hasCells.Load() {
-		sets[withCells] = sets[plain]
+		sets[withCells] = set
+	}
+	for f := range sets {
+		s.whole[f].Or(sets[f])
 	}
 	s.markUnsaved(sets)
 }

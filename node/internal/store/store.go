@@ -56,8 +56,10 @@ type table struct {
 	ahead    sync.Map                 // a set of aheadMark; see rewind
 	caughtUp atomic.Bool
 	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
-	hasCells atomic.Bool             // a sliding window's bucket has been in this run's memory or snapshots
-	aside    [2]atomic.Int64         // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
+	whole    [families]atomic.Uint64 // those with a change that no delta can express
+	changes  [Shards][families]changes
+	hasCells atomic.Bool     // a sliding window's bucket has been in this run's memory or snapshots
+	aside    [2]atomic.Int64 // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
 
 	invalid, noMemory atomic.Uint64 // how many buckets from peers and stores were dropped for each reason
 }

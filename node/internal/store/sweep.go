@@ -77,12 +77,13 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
 		w.erase(b)
 	case w.reachesAll && w.hasExpired(l, &b.Bucket):
+		w.bury(b, l.Name)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
 	case isCrowded && isQuiet && w.mayDrop(l, &b.Bucket, r, 0):
-		// Remove unused buckets before the limit is full, because makeRoom searches only one shard. Remove them from the snapshot too: after a restart, a
-		// stored copy might be refilled at a lower rate, and then show usage again.
-		w.erase(b)
+		// Remove unused buckets before the limit is full, because makeRoom searches only one shard.
+		w.bury(b, l.Name)
+		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedMemory)
 	default:
 		return false

@@ -185,9 +185,9 @@ func (s *Store) Large() <-chan struct{} { return s.large }
 
 // Checkpoint records the applied position, and must be called before a snapshot reads the state. Once that snapshot is complete in the data
 // directory, call truncate to drop the entries up to that position.
-func (s *Store) Checkpoint() (truncate func(Snapshot)) {
+func (s *Store) Checkpoint() (truncate func(Snapshot) error) {
 	before, applied := s.view()
-	return func(saved Snapshot) {
+	return func(saved Snapshot) error {
 		edit := func(c *contents) {
 			c.needs = saved
 			if c.isReplica(before.header) {
@@ -212,6 +212,7 @@ func (s *Store) Checkpoint() (truncate func(Snapshot)) {
 		case <-s.large: // clear the signal; the next write sends it again if the log is still large
 		default:
 		}
+		return err
 	}
 }
 

@@ -22,14 +22,20 @@ func (s *Set) Add(n uint32) {
 	s.words[i] |= 1 << (n % 64)
 }
 
-// Drain appends offset+n for each member n, in ascending order, and empties the set.
-func (s *Set) Drain(dst []uint32, offset uint32) []uint32 {
+// Append appends offset+n for each member n, in ascending order.
+func (s *Set) Append(dst []uint32, offset uint32) []uint32 {
 	for i := s.from; i < s.to; i++ {
 		for word := s.words[i]; word != 0; word &= word - 1 {
 			dst = append(dst, offset+uint32(64*i+bits.TrailingZeros64(word)))
 		}
-		s.words[i] = 0
 	}
+	return dst
+}
+
+// Drain is like Append, and empties the set.
+func (s *Set) Drain(dst []uint32, offset uint32) []uint32 {
+	dst = s.Append(dst, offset)
+	clear(s.words[s.from:s.to])
 	s.from, s.to = 0, 0
 	return dst
 }

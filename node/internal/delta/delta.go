@@ -1,0 +1,94 @@
+// Package delta defines how a collection saves only what has changed, so that a snapshot need not rewrite its segments. Package persist/snapshot decides
+// when to write a delta, and when whole segments.
+package delta
+
+import (
+	"context"
+	"slices"
+
+	"github.com/openclaw/edge/node/internal/support/bitset"
+)
+
+// Collection is the part of a replica.Collection that handles deltas. A set of segments has one bit for each. Only the goroutine that saves snapshots
+// calls it.
+type Collection interface {
+	// Next starts a delta with the changes since the previous call, and estimates its size in bytes. The segments in the set whole have a change that no
+	// delta can express. The collection's next call of Changed includes them.
+	Next() (size int, whole uint64)
+	// Save packs the present delta once for each set of segments, and passes emit the index of the set. It includes the changes since Next, and copies
+	// each item only once.
+	Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error
+	// NewReader returns a Reader for the values of one writer.
+	NewReader() Reader
+}
+
+// Reader calls load, which passes one stored value to the collection's Load method. Meanwhile, the collection ignores the items that the Reader has seen
+// in a newer delta.
+type Reader func(v Value, load func() error) error
+
+// Value describes a stored base or delta.
+type Value struct {
+	Sequence uint64
+	IsDelta  bool
+	Segments uint64 // those to take from a delta
+}
+
+// Source gives access to a Collection. An exported type embeds it under an unexported name, which adds nothing to the type's API.
+type Source struct{ deltas Collection }
+
+// Offer returns the Source of a Collection.
+func Offer(c Collection) Source { return Source{c} }
+
+func (s Source) collection() Collection { return s.deltas }
+
+// Of returns the Collection of a value that embeds a Source, or nil.
+func Of(v any) Collection {
+	if s, ok := v.(interface{ collection() Collection }); ok {
+		return s.collection()
+	}
+	return nil
+}
+
+// Marks records which items of a table have changed. The zero value is ready. The table's lock guards it.
+type Marks struct {
+	present []uint32   // the items of the present delta
+	later   bitset.Set // those that have changed since it was started
+}
+
+// Add records a change.
+func (m *Marks) Add(item uint32) { m.later.Add(item) }
+
+// Next starts a delta, and returns the number of its items.
+func (m *Marks) Next() int {
+	m.present = m.later.Drain(nil, 0)
+	return len(m.present)
+}
+
+// Items returns the items of the present delta and those that have changed since, in ascending order.
+func (m *Marks) Items() []uint32 {
+	items := m.later.Append(slices.Clone(m.present), 0)
+	slices.Sort(items)
+	return slices.Compact(items)
+}
+
+// Sizes estimates the bytes of a delta from the items that were packed last. The zero value is ready.
+type Sizes struct{ perItem int }
+
+// typicalItem is the size of a bucket with a short key and two writers, in bytes.
+const typicalItem = 64
+
+// Note records the result of packing.
+func (s *Sizes) Note(items, bytes int) {
+	const enough = 16 // in fewer items, the head of the batch would dominate
+	if items >= enough {
+		s.perItem = bytes / items
+	}
+}
+
+// Of estimates the bytes of so many items.
+func (s *Sizes) Of(items int) int {
+	if s.perItem == 0 {
+		return items * typicalItem
+	}
+	return items * s.perItem
+}

@@ -1,0 +1,187 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/delta"
+)
+
+// A delta has the buckets that have changed, and a tombstone for each that was evicted. Merging a bucket with a copy from before its eviction would count
+// usage that was refilled long ago. So a restore takes a bucket only from the writer's newest value that has the bucket or its tombstone.
+//
+// Tombstones are the key of an empty bucket of the limit tombstoneName, which older releases drop like that of any unknown limit:
+//
+//	┌───────────────────────────┬───────────────────────────┬─────
+//	│ bucketID, big endian (8)  │ bucketID, big endian (8)  │ …
+//	└───────────────────────────┴───────────────────────────┴─────
+const (
+	tombstoneName  = "!evicted" // no config file can name a limit so
+	tombstoneBytes = 8
+
+	// maxTombstones is how many a shard keeps for one delta. After more evictions, as in a flood of keys, their segments are written whole.
+	maxTombstones = 2048
+)
+
+// bucketID is a hash of an active bucket's limit, key and window. Its upper bits are the bucket's segment.
+type bucketID uint64
+
+func idOf(name, key string, b *crdt.Bucket) bucketID {
+	return bucketID(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) ^ uint64(windowOf(b)))
+}
+
+func (id bucketID) segment() int { return int(id / segmentSpan) }
+
+// changes is what a shard has for the deltas of one family. The shard's lock guards it.
+type changes struct {
+	delta.Marks
+	tombstones []bucketID // of the present delta
+	evicted    []bucketID // since that was started
+}
+
+func (s *Store) changesOf(b row) *changes { return &s.changes[b.shard.number][familyOf(b.entry)] }
+
+// mark puts a bucket into the next delta.
+func (s *Store) mark(b row) { s.changesOf(b).Add(b.pos) }
+
+// bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside. name is that of its limit.
+func (s *Store) bury(b row, name string) {
+	c := s.changesOf(b)
+	if len(c.evicted) == maxTombstones {
+		s.resaveSegment(int(b.segment) - 1)
+		return
+	}
+	c.evicted = append(c.evicted, idOf(name, b.key(), &b.Bucket))
+	var sets segmentSets
+	sets.add(b.entry)
+	s.markUnsaved(sets)
+}
+
+// Deltas returns the deltas of a collection.
+func Deltas(c *Collection) delta.Collection { return deltas{c} }
+
+type deltas struct{ *Collection }
+
+// eachShard calls visit under the lock of each shard, after it has marked the changes that gossip has not drained yet.
+func (d deltas) eachShard(visit func(*shard, *changes)) {
+	for i := range d.store.shards {
+		d.visitShard(i, visit)
+	}
+}
+
+func (d deltas) visitShard(i int, visit func(*shard, *changes)) {
+	sh := &d.store.shards[i]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	for _, pos := range sh.dirty {
+		d.store.mark(sh.row(pos))
+	}
+	visit(sh, &d.store.changes[i][d.family])
+}
+
+func (d deltas) Next() (size int, whole uint64) {
+	d.eachShard(func(_ *shard, c *changes) {
+		c.tombstones, c.evicted = c.evicted, nil
+		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
+	})
+	whole = d.store.whole[d.family].Swap(0)
+	d.store.unsaved[d.family].Or(whole)
+	return size, whole
+}
+
+func (d deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error {
+	p := d.newPacking(sets, maxBytes, emit)
+	var tombstones []bucketID
+	d.eachShard(func(_ *shard, c *changes) { tombstones = append(tombstones, c.tombstones...) })
+	for k, set := range sets { // tombstones come first, so that they do not hide a bucket that was created again
+		own := slices.DeleteFunc(slices.Clone(tombstones), func(id bucketID) bool { return set>>id.segment()&1 == 0 })
+		for some := range slices.Chunk(own, crdt.MaxKey/tombstoneBytes) {
+			p.add(k, new(tombstoneOf(some...)))
+		}
+	}
+	return p.run(ctx, d.walkMarked, func(b row) {
+		if l := d.store.holder(b); !d.copyRow(b) && l != nil { // it has expired, and is about to be evicted
+			d.addCopy(b, tombstoneOf(idOf(l.Name, b.key(), &b.Bucket)))
+		}
+	})
+}
+
+func tombstoneOf(ids ...bucketID) record {
+	var key []byte
+	for _, id := range ids {
+		key = binary.BigEndian.AppendUint64(key, uint64(id))
+	}
+	return record{seriesKey: seriesKey{window: window{name: tombstoneName}}, key: string(key), Bucket: new(crdt.Bucket)}
+}
+
+// walkMarked is like Store.walkStrides, for the buckets of the present delta and those that have changed since.
+func (d deltas) walkMarked(visit func(row), goOn func() bool) {
+	for i := range d.store.shards {
+		var positions []uint32
+		d.visitShard(i, func(_ *shard, c *changes) { positions = c.Items() })
+		for some := range slices.Chunk(positions, stride) {
+			d.store.shards[i].visit(some, visit)
+			if !goOn() {
+				return
+			}
+		}
+	}
+}
+
+// visit calls f for the buckets at some positions.
+func (s *shard) visit(positions []uint32, f func(row)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, pos := range positions {
+		if b := s.row(pos); b.live() {
+			f(b)
+		}
+	}
+}
+
+func (d deltas) NewReader() delta.Reader {
+	r := &chainReader{newest: map[bucketID]uint64{}}
+	return func(v delta.Value, load func() error) error {
+		r.Value = v
+		d.chain = r
+		defer func() { d.chain = nil }()
+		return load()
+	}
+}
+
+// chainReader selects the buckets to load from the bases and deltas of one writer.
+type chainReader struct {
+	delta.Value                     // the one that is being loaded
+	newest      map[bucketID]uint64 // the sequence number of the newest delta with each bucket or its tombstone
+}
+
+// admits reports whether an entry is a bucket that has to be loaded. r is nil for a batch that belongs to no chain.
+func (r *chainReader) admits(in *crdt.Entry) bool {
+	if in.Limit == tombstoneName {
+		for key := in.Key; r != nil && len(key) >= tombstoneBytes; key = key[tombstoneBytes:] {
+			r.note(bucketID(binary.BigEndian.Uint64(key)))
+		}
+		return false
+	}
+	if r == nil {
+		return true
+	}
+	id := idOf(in.Limit, keyOf(in), &in.Bucket)
+	switch {
+	case r.IsDelta && r.Segments>>id.segment()&1 == 0:
+		return false
+	case hasNote(in): // it is set aside, and such a bucket is removed by writing its segment whole
+		return true
+	case r.newest[id] > r.Sequence:
+		return false
+	case r.IsDelta:
+		r.note(id)
+	}
+	return true
+}
+
+func (r *chainReader) note(id bucketID) { r.newest[id] = max(r.newest[id], r.Sequence) }

@@ -1,0 +1,65 @@
+package rating
+
+import (
+	"context"
+
+	"github.com/openclaw/edge/crdt/ratings"
+	"github.com/openclaw/edge/node/internal/delta"
+)
+
+// deltaSource is embedded in Pages; see delta.Source.
+type deltaSource = delta.Source
+
+// deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a delta needs to hide no older copy.
+type deltas struct {
+	r     *Ratings
+	sizes delta.Sizes
+}
+
+func (d *deltas) Next() (size int, whole uint64) {
+	d.r.pages.Lock()
+	defer d.r.pages.Unlock()
+	whole, d.r.cleared = d.r.cleared, 0
+	d.r.changed.Or(whole)
+	return d.sizes.Of(d.r.marks.Next()), whole
+}
+
+func (d *deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error {
+	d.r.pages.Lock()
+	places := d.r.marks.Items()
+	d.r.pages.Unlock()
+	for k, set := range sets {
+		var packer ratings.Packer
+		pages, bytes := 0, 0
+		add := func(page *votePage) bool {
+			if set>>page.of.segment&1 == 0 {
+				return true
+			}
+			pages++
+			return packer.Add(page.of.name, &page.Rating, maxBytes)
+		}
+		for rest := places; len(rest) > 0; {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			some := rest[:min(len(rest), packAtOnce)]
+			covered := d.r.pages.Lead(some, add)
+			rest = rest[covered:]
+			if hasRoom := covered == len(some); hasRoom && len(rest) > 0 {
+				continue
+			}
+			if batch := packer.Take(nil); len(batch) > 0 {
+				bytes += len(batch)
+				if err := emit(k, batch); err != nil {
+					return err
+				}
+			}
+		}
+		d.sizes.Note(pages, bytes)
+	}
+	return nil
+}
+
+func (d *deltas) NewReader() delta.Reader {
+	return func(_ delta.Value, load func() error) error { return load() }
+}
