@@ -171,16 +171,21 @@ func (m *Manager) isHealthy(r role) bool { return m.targets[r] != nil && m.targe
 // isChainFull reports whether a store should get bases instead of the next delta. That delta counts twice, so that none is larger than half of the
 // bases, which would save little.
 func (m *Manager) isChainFull(f *family, r role) bool {
-	saved, bases := 0, 0
-	for i := range f.segments {
-		if m.isResponsible(r, f.first+i) {
-			saved++
-			bases += f.segments[i].size
-		}
-	}
+	saved, bases := m.share(f, r)
 	count, size := f.chains[r].live()
 	next := f.estimate * saved / len(f.segments)
 	return count >= saved*deltasPerSegment || size+2*next > max(bases, saved*minChainBytes)
+}
+
+// share returns how many segments of a family this node saves to a store, and the size of their bases.
+func (m *Manager) share(f *family, r role) (segments, size int) {
+	for i := range f.segments {
+		if m.isResponsible(r, f.first+i) {
+			segments++
+			size += f.segments[i].size
+		}
+	}
+	return segments, size
 }
 
 // planDeltas takes from the jobs for whole segments what a delta can store instead, and returns the remaining jobs and those for the deltas.

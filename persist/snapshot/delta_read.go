@@ -161,14 +161,13 @@ func (m *Manager) settleChains(r role, listed, obsolete []persist.Entry, begin t
 				obsolete = slices.DeleteFunc(obsolete, func(e persist.Entry) bool { return e == base.Entry })
 			}
 		}
-		if !m.isResponsible(r, c.family.first) {
+		if saved, _ := m.share(c.family, r); saved == 0 {
 			continue
 		}
-		lag := m.targets[r].store.Lag()
 		if !slices.ContainsFunc(c.bases, func(base listedValue) bool { return !isObsolete(base) && !m.isDamaged(r, base.Key) }) {
 			obsolete = append(obsolete, m.orphans(r, c, begin)...)
-		} else if slices.ContainsFunc(c.bases, isObsolete) { // the other owners are deleting their bases too
-			m.reconcileBy(begin.Add(lag + m.cfg.Every))
+		} else if slices.ContainsFunc(c.bases, isObsolete) { // the last owner to delete its bases also deletes the deltas
+			m.reconcileBy(begin.Add(m.targets[r].store.Lag() + m.cfg.Every))
 		}
 	}
 	return obsolete

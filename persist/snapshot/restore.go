@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -118,16 +120,22 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	return err
 }
 
-// list returns the keys of all segments.
+// list returns the keys of all segments. A store with a lag, such as KV, limits its calls and belongs to the cluster, so one call lists the beginning that
+// the prefixes share. Other stores may hold many unrelated keys.
 func (m *Manager) list(ctx context.Context, r role) (all []persist.Entry, err error) {
-	listed := map[string]bool{}
+	var prefixes []string
 	for _, spec := range m.cfg.Segments {
-		if listed[spec.Prefix] {
-			continue
+		if !slices.Contains(prefixes, spec.Prefix+":") {
+			prefixes = append(prefixes, spec.Prefix+":")
 		}
-		listed[spec.Prefix] = true
+	}
+	asked := prefixes
+	if shared := commonPrefix(prefixes); shared != "" && m.targets[r].store.Lag() > 0 {
+		asked = []string{shared}
+	}
+	for _, prefix := range asked {
 		err = m.call(ctx, r, "list", func(ctx context.Context, s persist.Store) error {
-			some, err := s.List(ctx, spec.Prefix+":")
+			some, err := s.List(ctx, prefix)
 			all = append(all, some...)
 			return err
 		})
@@ -135,7 +143,21 @@ func (m *Manager) list(ctx context.Context, r role) (all []persist.Entry, err er
 			return nil, err
 		}
 	}
-	return all, nil
+	return slices.DeleteFunc(all, func(e persist.Entry) bool { // a later release may have more prefixes
+		return !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) })
+	}), nil
+}
+
+func commonPrefix(texts []string) (prefix string) {
+	for i, text := range texts {
+		if i == 0 {
+			prefix = text
+		}
+		for !strings.HasPrefix(text, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+	return prefix
 }
 
 // fetch reads keys and merges their values into the State. After each value, it runs the callback named between.

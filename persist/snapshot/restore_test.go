@@ -340,3 +340,19 @@ func TestReadingOnStarvesNobody(t *testing.T) {
 		}
 	})
 }
+
+// Each call counts against KV's limit. The key of a later release's prefix must not be reported as unusable.
+func TestAStoreWithALagIsListedInOneCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kv, redis := newMemory("kv", time.Minute), newMemory("redis", 0)
+		kv.apply([]persist.Value{{Key: "rating_later:00:b:0000000000000001", Version: 1, Data: []byte("x")}})
+		stored(t, kv, segment.Segment{Name: "00", Node: "b", Writer: 1, Sequence: 1}, `{"b":1}`)
+		time.Sleep(time.Minute)
+		cfg := toyConfig(newToy(toySegments), kv, redis, nil)
+		cfg.Segments[3].Prefix = "rating_votes"
+		found, err := mustNew(t, cfg).Restore(t.Context())
+		if err != nil || found.Values != 1 || found.SetAside != 0 || kv.count("list") != 1 || redis.count("list") != 2 {
+			t.Errorf("%+v, %v; %d lists of kv and %d of redis", found, err, kv.count("list"), redis.count("list"))
+		}
+	})
+}

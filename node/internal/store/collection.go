@@ -186,18 +186,20 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	}
 	l = c.store.resolve(e, l)
 	r := l.Reading()
-	if c.store.CaughtUp() && !l.Strict { // a starting node may not know the rate. For strict limits, see refillTo
-		e.Advance(&l.Definition, r)
-	}
 	c.store.prepare(e, l)
+	// Only a copy is refilled. If the bucket had refill that its stored copy lacks, a change of the plan would add nothing to it, and would not be saved.
+	sent := e.Bucket
+	if c.store.CaughtUp() && !l.Strict { // a starting node may not know the rate. For strict limits, see refillTo
+		sent.Advance(&l.Definition, r)
+	}
 	if id&slotItem != 0 {
-		taken, ok := e.Taken()
+		taken, ok := sent.Taken()
 		taken.Opened = id&openedItem != 0
 		if ok && c.slotSuffices(e, l, &taken) {
 			return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)
 		}
 	}
-	return c.packer.Add(&l.Definition, e.key(), &e.Bucket, r, max)
+	return c.packer.Add(&l.Definition, e.key(), &sent, r, max)
 }
 
 // slotSuffices reports whether peers can merge this node's slot without the rest of its bucket.

@@ -110,8 +110,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	}
 	forgaveMine := s.endOverrides(l, key, m.mine)
 	forgaveTheirs := s.endOverrides(l, key, theirs)
-	mayHaveNewRate := from == fromStore || l.Window == crdt.NoWindow && l != l.Default()
-	if mayHaveNewRate && m.mine != nil && m.mine.Mark < theirs.Mark {
+	if from == fromStore && m.mine != nil && m.mine.Mark < theirs.Mark {
 		s.resave(here) // save the newer copy: if the plan has changed, a restart would refill the older one at the wrong rate
 	}
 
