@@ -42,6 +42,8 @@ type cluster struct {
 	primary  *memory // nil: each node saves only to its disk
 	fallback *memory // may be nil
 
+	wrapPrimary func(persist.Store) persist.Store // adds a deliberate bug; may be nil
+
 	settings settings
 	version  int
 
@@ -119,6 +121,9 @@ func (c *cluster) start(h *host) {
 	h.Config.Stores = &config.Stores{Primary: connect(h.disk)}
 	if c.primary != nil {
 		h.Config.Stores = &config.Stores{Primary: connect(c.primary), Fallback: connect(c.fallback), Disk: connect(h.disk), Shared: true}
+	}
+	if c.wrapPrimary != nil {
+		h.Config.Stores.Primary = c.wrapPrimary(h.Config.Stores.Primary)
 	}
 	h.Launch()
 	c.startedAt = time.Now()
