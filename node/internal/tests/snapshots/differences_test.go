@@ -40,20 +40,14 @@ func (s *history) noteLatePlans() {
 }
 
 // isKnownDifference reports whether one writer's values may restore got instead of want.
+//
+// A snapshot refills the copy that it stores, and omits it if it has expired. It does not refill the bucket in memory. So a rate that arrives late applies
+// to the bucket in memory since its last use, but to the stored copy only since the snapshot.
 func (s *history) isKnownDifference(name string, want, got usage) bool {
-	switch {
-	case !isTokenBucket(name):
-		return false
-	case want.slots == "":
-		// An eviction does not rewrite the segment. The stored copy shows usage again if its customer has a lower rate by the time of the restore.
-		s.noteKnown("evicted", name, want, got)
-	case s.replanned[name] && (got.slots == want.slots || got.slots == ""):
-		// A snapshot refills the copy that it stores, and omits it if it has expired. It does not refill the bucket in memory. So a new rate applies to
-		// the bucket in memory since its last use, but to the stored copy only since the snapshot.
-		s.noteKnown("late rate", name, want, got)
-	default:
+	if !s.replanned[name] || got.slots != want.slots && got.slots != "" {
 		return false
 	}
+	s.noteKnown("late rate", name, want, got)
 	return true
 }
 
