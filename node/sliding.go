@@ -7,8 +7,7 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows. It shares the prefix of the other
-// buckets, because each prefix costs every starting node a call of KV, and many nodes that start together have few calls each.
+// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: limiter.SlidingBuckets(l)},

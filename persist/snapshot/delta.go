@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/openclaw/edge/persist/batch"
 	"github.com/openclaw/edge/persist/segment"
 )
 
@@ -193,16 +194,15 @@ func (m *Manager) planDeltas(jobs []*job) []*job {
 	var deltas []*job
 	for _, f := range m.families {
 		for _, r := range deltaRoles {
-			if d := m.planDelta(f, r, jobs); d != nil {
-				deltas = append(deltas, d)
-			}
+			deltas = append(deltas, m.planDelta(f, r, jobs)...)
 		}
 	}
 	return append(slices.DeleteFunc(jobs, func(j *job) bool { return j.wanted == [roles]bool{} }), deltas...)
 }
 
-// planDelta returns the job for the delta of one store, or nil. It removes that store from the jobs that the delta replaces.
-func (m *Manager) planDelta(f *family, r role, jobs []*job) *job {
+// planDelta returns the jobs for the delta of one store, which are several only if it is larger than a group. It removes that store from the jobs that
+// the delta replaces.
+func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	if !m.isHealthy(r) || m.isChainFull(f, r) {
 		return nil
 	}
@@ -217,33 +217,43 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) *job {
 	if len(replaced) == 0 || len(replaced) == 1 && m.sizeOf(replaced[0]) < smallBase {
 		return nil
 	}
-	d := &job{segment: f.first, deltaRole: r}
-	d.wanted[r] = true
-	for _, j := range replaced {
-		d.deltaOf |= m.segments[j.segment].bit
-		j.wanted[r] = false
-		j.wanted[fallback] = j.wanted[fallback] && r != primary
+	for _, some := range batch.Split(replaced, func(*job) int { return f.estimate / len(f.segments) }, len(replaced), m.groupLimit(jobs)) {
+		d := &job{segment: f.first, deltaRole: r}
+		d.wanted[r] = true
+		for _, j := range some {
+			d.deltaOf |= m.segments[j.segment].bit
+			j.wanted[r] = false
+			j.wanted[fallback] = j.wanted[fallback] && r != primary
+		}
+		deltas = append(deltas, d)
 	}
-	return d
+	return deltas
 }
 
-// deltaNumbers returns the part numbers for a delta of n values. It prefers those of retired deltas, because KV bills a delete like a write.
-func (m *Manager) deltaNumbers(j *job, n int, now time.Time) []int {
+// deltaNumbers returns the part numbers for a delta, which the earlier jobs of its group must not have. It prefers those of retired deltas, because KV
+// bills a delete like a write.
+func (m *Manager) deltaNumbers(j *job, earlier []*job, now time.Time) []int {
 	s := &m.segments[j.segment]
-	c, lag := s.family.chains[j.deltaRole], m.targets[j.deltaRole].store.Lag()
 	s.unblock(now)
-	var parts []int
+	isFree := func(number int) bool {
+		return !s.isBlocked(number, now) && !slices.ContainsFunc(earlier, func(other *job) bool {
+			isSameChain := other.segment == j.segment && other.deltaRole == j.deltaRole
+			return isSameChain && slices.ContainsFunc(other.parts, func(p part) bool { return p.number == number })
+		})
+	}
+	c, lag := s.family.chains[j.deltaRole], m.targets[j.deltaRole].store.Lag()
+	var numbers []int
 	for _, d := range c {
-		if len(parts) < n && d.isRetired() && !now.Before(d.at.Add(lag)) && !s.isBlocked(d.part, now) {
-			parts = append(parts, d.part)
+		if len(numbers) < len(j.parts) && d.isRetired() && !now.Before(d.at.Add(lag)) && isFree(d.part) {
+			numbers = append(numbers, d.part)
 		}
 	}
-	for part := firstDelta; len(parts) < n; part++ {
-		if c.index(part) < 0 && !s.isBlocked(part, now) {
-			parts = append(parts, part)
+	for number := firstDelta; len(numbers) < len(j.parts); number++ {
+		if c.index(number) < 0 && isFree(number) {
+			numbers = append(numbers, number)
 		}
 	}
-	return parts
+	return numbers
 }
 
 // recordDelta adds a delta to its chain if all of it was stored. Otherwise its segments stay outdated, and are written whole.

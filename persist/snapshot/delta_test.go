@@ -221,3 +221,20 @@ func TestTheChainOfAnEarlierRunIsDeleted(t *testing.T) {
 		})
 	}
 }
+
+// Memory holds only one group at a time, so a delta that is larger is written in pieces.
+func TestALargeDeltaIsSplitBySegments(t *testing.T) {
+	withChain(t, func(t *testing.T, c *chained) {
+		for i := range c.h.segments {
+			c.h.segments[i].size = 4 * groupBytes
+		}
+		c.y.estimate = 2 * groupBytes
+		before := len(c.kv.puts())
+		c.save()
+		if puts := c.kv.puts()[before:]; len(puts) != 2 || deltasIn(c.kv) != 4 {
+			t.Errorf("wrote %v", puts)
+		}
+		c.expectComplete(c.kv)
+		c.expectComplete(c.disk)
+	})
+}

@@ -160,20 +160,20 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	clock, now := m.cfg.State.Clock(), time.Now()
-	for _, j := range jobs {
-		if err := m.encode(j, clock, now); err != nil {
+	for i, j := range jobs {
+		if err := m.encode(j, jobs[:i], clock, now); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// encode turns each payload of j into a stored value, and assigns it a part number and a sequence number.
-func (m *Manager) encode(j *job, clock []byte, now time.Time) error {
+// encode turns each payload of j into a stored value, and assigns it a part number and a sequence number. earlier is the jobs before j in its group.
+func (m *Manager) encode(j *job, earlier []*job, clock []byte, now time.Time) error {
 	s, spec := &m.segments[j.segment], m.cfg.Segments[j.segment]
 	var numbers []int
 	if j.deltaOf != 0 {
-		numbers = m.deltaNumbers(j, len(j.parts), now)
+		numbers = m.deltaNumbers(j, earlier, now)
 	} else {
 		if len(j.parts) == 0 && (s.wasStored() || s.found) {
 			j.parts = []part{{}} // write an empty value to replace what the stores have

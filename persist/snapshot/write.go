@@ -38,6 +38,11 @@ func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 		}
 	}
 	m.countFinished(jobs)
+	for _, j := range jobs {
+		for i := range j.parts {
+			j.parts[i].value.Data = nil // the jobs of all groups stay in memory until the save ends
+		}
+	}
 	return ctx.Err()
 }
 
