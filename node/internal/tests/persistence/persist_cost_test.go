@@ -30,14 +30,14 @@ import (
 
 var (
 	costFor     = flag.Duration("cost.for", 0, "virtual time for which TestSnapshotCost measures each load; 0: the default of the load")
+	costKeys    = flag.Int("cost.keys", 100_000, "keys of the three nodes of TestSnapshotCost")
+	costTakes   = flag.Int("cost.takes", 20, "their takes per second")
 	costDisks   = flag.Bool("cost.disks", true, "give the three nodes of TestSnapshotCost data directories")
 	costUploads = flag.Int("cost.upload", 16_000, "bytes per second that each of the 30 members of TestSnapshotCost can upload")
 )
 
 const (
-	costKeys = 100_000
-
-	costQuota  = "version: 1\nlimits: [{name: api, key: org, capacity: 1000000, window: month}]\nkeys: {org: {header: X-Org}}"
+	costQuota  = "version: 1\nlimits: [{name: api, key: org, capacity: 1000000, window: month, max_buckets: 2000000}]\nkeys: {org: {header: X-Org}}"
 	costBucket = "version: 1\nlimits: [{name: api, key: org, capacity: 100, refill_rate: 60/m}]\nkeys: {org: {header: X-Org}}"
 )
 
@@ -52,23 +52,23 @@ func TestSnapshotCost(t *testing.T) {
 	run("quotas", func(t *testing.T, net *memnet.Network) {
 		c := startMetered(t, net, costQuota)
 		defer c.stop()
-		c.fill(costKeys)
-		c.measure(time.Minute, 2*time.Hour, func() { c.takeRandom(20, costKeys) })
+		c.fill(*costKeys)
+		c.measure(time.Minute, 2*time.Hour, func() { c.takeRandom(*costTakes, *costKeys) })
 		c.restoreFromKV()
 	})
 	run("buckets", func(t *testing.T, net *memnet.Network) {
 		c := startMetered(t, net, costBucket)
 		defer c.stop()
-		c.measure(11*time.Minute, 2*time.Hour, func() { c.takeRandom(20, costKeys) }) // the first keys expire after ten minutes
+		c.measure(11*time.Minute, 2*time.Hour, func() { c.takeRandom(*costTakes, *costKeys) }) // the first keys expire after ten minutes
 	})
 	run("every-key", func(t *testing.T, net *memnet.Network) {
 		c := startMetered(t, net, costQuota)
 		defer c.stop()
-		c.fill(costKeys)
+		c.fill(*costKeys)
 		next := 0
 		c.measure(30*time.Second, 3*time.Minute, func() {
-			for range costKeys / 8 { // jitter can make an interval shorter than ten seconds
-				c.take(next % costKeys)
+			for range *costKeys / 8 { // jitter can make an interval shorter than ten seconds
+				c.take(next % *costKeys)
 				next++
 			}
 		})

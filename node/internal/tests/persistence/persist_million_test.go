@@ -3,6 +3,7 @@ package persistence
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -72,8 +72,7 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 			touched++
 		}
 	}
-	each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // the most values per segment
-	if values, _ := round("ten segments changed"); values < 10 || values > 10*each {
+	if values, _ := round("ten segments changed"); values != 1 {
 		t.Errorf("%d values were written for ten segments", values)
 	}
 	levels := make([]crdt.Milli, len(keys))
@@ -93,6 +92,58 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 		b, _ := n.Look("hourly", key)
 		if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // allow for refill, at one token per 36 s
 			t.Fatalf("%s restored at %v, was at %v", key, b.Level, levels[i])
+		}
+	}
+}
+
+// A node crashes when its chain has nearly as many deltas and bytes as it can have. With OPENCLAW_LONG=1 it has a million buckets, and -v prints the time
+// of the start.
+func TestAStartWithTheLongestChain(t *testing.T) {
+	fixture.SkipIfShort(t)
+	const deltas = 380
+	count := 20_000
+	if seeds.Long() {
+		count = 1_000_000
+	}
+	c := fixture.Config(t)
+	c.Limits = []crdt.Definition{{Name: "trial", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: uint32(2 * count)}}
+	c.Persist.SnapshotEvery = time.Hour
+	n, _, stop := nodetest.Start(t, c, node.New)
+	used := make([]crdt.Milli, count)
+	save := func(from, to int) {
+		for i := from; i < to; i++ {
+			if d, err := n.Take("trial", costKey(i), 1); err != nil || !d.Allowed {
+				t.Fatalf("%s: %+v, %v", costKey(i), d, err)
+			}
+			used[i] += crdt.Token
+		}
+		n.Buckets().Drain(nil, false) // otherwise gossip would mark the buckets again after the snapshot
+		if err := n.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save(0, count)
+	perDelta := count * 8 / 10 / deltas
+	for i := range deltas {
+		save(i*perDelta, (i+1)*perDelta)
+	}
+	left := nodetest.Disk(t)
+	if err := os.CopyFS(left+"/snapshots", os.DirFS(c.DataDir+"/snapshots")); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+
+	c.DataDir = left
+	began := time.Now()
+	n, _, _ = nodetest.Start(t, c, node.New)
+	took, read := time.Since(began), n.Stats().Store.Restored
+	t.Logf("ready after %v, with %d values of %.1f MB", took.Round(time.Millisecond), read.Values, float64(read.Bytes)/1e6)
+	if read.Values != limiter.Segments+deltas {
+		t.Errorf("read %d values", read.Values)
+	}
+	for i, want := range used {
+		if b, _ := n.Look("trial", costKey(i)); b.Used != want {
+			t.Fatalf("%s has used %v, want %v", costKey(i), b.Used, want)
 		}
 	}
 }
