@@ -1,6 +1,10 @@
 package crdt
 
-import "github.com/openclaw/edge/crdt/internal/sliding"
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt/internal/sliding"
+)
 
 // Taken is the slot of one writer in a bucket, without the rest. After a take, that is all that nodes need if they know the slot. It has no
 // credits and no refill: without the takes that they gave back, which the other node may not have heard of, these would make the bucket look
@@ -16,14 +20,24 @@ type Taken struct {
 }
 
 // Taken returns this node's slot; false if there is none.
-func (b *Bucket) Taken() (t Taken, ok bool) {
+func (b *Bucket) Taken() (t Taken, ok bool) { return b.TakenSince(0) }
+
+// MarkSent records that gossip has collected this node's takes from a sliding window, at a time on gossip's own clock. It is for use within this module.
+func (b *Bucket) MarkSent(at time.Duration) {
+	if b.cells != nil {
+		b.cells.MarkSent(at)
+	}
+}
+
+// TakenSince is like Taken, but omits the cells whose takes were all marked as sent before the given time. It is for use within this module.
+func (b *Bucket) TakenSince(since time.Duration) (t Taken, ok bool) {
 	if b.own == 0 {
 		return t, false
 	}
 	s := &b.slots[b.own-1]
 	t = Taken{SlotID: s.SlotID, Gen: b.Gen, N: s.N, Touched: b.Touched}
 	if b.cells != nil {
-		t.cells = b.cells.TakenBy(b.cellWriter(s.SlotID))
+		t.cells = b.cells.TakenBy(uint64(s.Writer), since)
 	}
 	return t, true
 }

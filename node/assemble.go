@@ -29,7 +29,6 @@ import (
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -58,7 +57,7 @@ func New(cfg config.Config) (*Node, error) {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	n := newNode(withDefaults(cfg))
-	state, handlers := new(replica.Replica), map[gossip.Method]gossip.Handler{}
+	state, handlers := new(gossipState), map[gossip.Method]gossip.Handler{}
 	if err := n.newGossip(state, handlers); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
@@ -97,7 +96,7 @@ func New(cfg config.Config) (*Node, error) {
 		Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer, Store: n.logStore, Copier: n.copier,
 		MergeAccounts: accountLog.Merge,
 	})
-	*state = *replica.New(n.replicated())
+	*state = newGossipState(n.replicated())
 	maps.Copy(handlers, n.handlers())
 
 	n.counts = newCounts(n)
@@ -144,7 +143,7 @@ func newWriter(cfg *config.Config) crdt.Writer {
 }
 
 // newGossip creates the gossip layer. The caller may fill in state and handlers afterwards, because gossip reads them only once it runs.
-func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]gossip.Handler) (err error) {
+func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.Handler) (err error) {
 	cfg := &n.cfg
 	transport := cfg.Transport
 	if n.isolated() {

@@ -103,7 +103,7 @@ func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 			return nil
 		}
 	}
-	items, _ := n.pack(p, ids, maxChunk)
+	items, _ := n.pack(p, &queue{ids: ids}, maxChunk)
 	return items
 }
 

@@ -206,7 +206,7 @@ const (
 // remains a member instead, because it will be restarted. The caller must keep calling Tick until Done reports true.
 func (n *Node) Leave(now time.Time, stay bool) {
 	n.now = now
-	n.drain()
+	n.drain(true)
 	n.leaveAt, n.stay = now, stay
 }
 

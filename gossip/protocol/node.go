@@ -61,6 +61,8 @@ type Node struct {
 	changes  []change // changes of the last lease, or all changes until the node has joined
 	relayed  int      // number of leading elements of changes that have been queued for peers
 
+	flushedUntil time.Time // the time up to which the budget of Flush is spent
+
 	phase     Phase
 	phaseNote string
 	sync      syncState
@@ -97,7 +99,7 @@ func (n *Node) Tick(now time.Time) {
 	if n.err != nil {
 		return
 	}
-	n.drain()
+	n.drain(true)
 	n.queueChanges()
 	if n.phase != Joining {
 		idle := n.isIdle()

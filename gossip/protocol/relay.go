@@ -23,8 +23,12 @@ type change struct {
 }
 
 // drain collects the changes that were made on this node.
-func (n *Node) drain() {
-	n.ids = n.cfg.State.Drain(n.ids[:0])
+func (n *Node) drain(isRound bool) {
+	if s, ok := n.cfg.State.(timedState); ok {
+		n.ids = s.DrainAt(n.ids[:0], n.now, isRound)
+	} else {
+		n.ids = n.cfg.State.Drain(n.ids[:0])
+	}
 	n.changed(n.ids, nil)
 }
 

@@ -117,7 +117,7 @@ func (n *Node) addItems(p *peer, d *draft) (more bool) {
 			if room < minRoom {
 				return true
 			}
-			items, count := n.pack(p, q.ids, room)
+			items, count := n.pack(p, q, room)
 			switch {
 			case len(items) <= room:
 				d.section(kindItems, items)
@@ -141,7 +141,7 @@ func (n *Node) sendBacklog(p *peer) {
 	for _, q := range [...]*queue{&p.large, &p.fresh, &p.backlog} {
 		for n.scan(p); len(q.ids) > 0 && (q == &p.large || n.needsStream(p, q)) && p.streams() < maxStreams/2; n.scan(p) {
 			q.compact()
-			items, count := n.pack(p, q.ids, maxChunk)
+			items, count := n.pack(p, q, maxChunk)
 			if !n.sendStream(p, kindItems, items, q, count) {
 				q.take(count) // drop the items, which are too large for any frame
 			}
@@ -205,14 +205,22 @@ func (n *Node) needsStream(p *peer, q *queue) bool {
 	return float64(len(q.ids))*n.itemSize > float64(64<<10*max(1, p.interval/n.cfg.RoundRegion))
 }
 
-// pack packs as many leading items of ids as fit into room bytes, and returns them with the number of IDs covered. If the first item alone exceeds
+// pack packs as many leading items of q as fit into room bytes, and returns them with the number of IDs covered. If the first item alone exceeds
 // room, so does the result. The result is valid until the next call.
-func (n *Node) pack(p *peer, ids []uint32, room int) (items []byte, count int) {
-	if len(ids) == 0 {
+func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
+	if len(q.ids) == 0 {
 		return nil, 0
 	}
-	n.packed, count = n.cfg.State.Pack(n.packed[:0], ids, room, p.commonVersion())
-	count = max(1, min(count, len(ids)))
+	since := q.since
+	if p.founders == 0 { // p has not finished its first sync
+		since = time.Time{}
+	}
+	if s, ok := n.cfg.State.(timedState); ok {
+		n.packed, count = s.PackSince(n.packed[:0], q.ids, room, p.commonVersion(), since)
+	} else {
+		n.packed, count = n.cfg.State.Pack(n.packed[:0], q.ids, room, p.commonVersion())
+	}
+	count = max(1, min(count, len(q.ids)))
 	if len(n.packed) > 0 {
 		n.itemSize += (float64(len(n.packed))/float64(count) - n.itemSize) / 16
 		n.itemSize = min(1024, max(n.itemSize, 4))

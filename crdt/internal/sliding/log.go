@@ -8,6 +8,7 @@ package sliding
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -26,7 +27,13 @@ type cell struct {
 	cleared int64         // tokens that resets have cleared
 	net     int64         // tokens taken minus tokens refunded, summed over all shares
 	shares  []share       // in ascending order of writer
+
+	// sent is when gossip collected this node's last take in the cell, by gossip's own clock. It is local to the node, and is 0 without such a take.
+	sent time.Duration
 }
+
+// notSent is the value of cell.sent for a take that gossip has not collected yet.
+const notSent = math.MaxInt64
 
 // Writer identifies the owner of a share. Only that owner raises it.
 type Writer struct {
@@ -177,6 +184,7 @@ func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
 		s = c.shareOf(by)
 	}
 	c.first, c.last = min(c.first, max(c.start, now)), max(c.last, now)
+	c.sent = notSent
 	l.raise(c, s, n, 0)
 }
 

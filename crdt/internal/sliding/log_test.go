@@ -1,6 +1,7 @@
 package sliding
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
@@ -49,7 +50,20 @@ func joined(logs ...*Log) *Log {
 	return all
 }
 
-func same(x, y *Log) bool { return x.IsEmpty() && y.IsEmpty() || reflect.DeepEqual(x, y) }
+// same compares all that is replicated.
+func same(x, y *Log) bool {
+	replicated := func(l *Log) *Log {
+		l = l.Clone()
+		for i := range l.cells {
+			l.cells[i].sent = 0
+		}
+		return l
+	}
+	if x.IsEmpty() || y.IsEmpty() {
+		return x.IsEmpty() == y.IsEmpty()
+	}
+	return reflect.DeepEqual(replicated(x), replicated(y))
+}
 
 func TestJoinIsCommutativeAssociativeAndIdempotent(t *testing.T) {
 	for seed := range uint64(3000) {
@@ -81,10 +95,33 @@ func TestAWritersOwnTakesUpdateAPeer(t *testing.T) {
 	peer := mine.Clone()
 	mine.Add(minute, time.Second, a, 1)
 	mine.Add(minute, 9*time.Second, a, 2)
-	delta := mine.TakenBy(a)
+	delta := mine.TakenBy(a.Run, 0)
 	peer.Join(delta)
 	if delta.Total() != 3 || !same(peer, &mine) {
 		t.Errorf("the delta has %d, and the peer has %+v, want %+v", delta.Total(), peer, mine)
+	}
+}
+
+// Gossip collects takes at random moments and loses some updates, while the time of day jumps in both directions.
+func TestRecentCellsUpdateAPeerWhateverTheClockDoes(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var mine, peer Log
+		now, unacknowledged := time.Hour, time.Duration(0)
+		for round := time.Duration(1); round <= 30; round++ {
+			for range random.IntN(4) {
+				now += time.Duration(random.IntN(12)-4) * time.Second
+				mine.Add(minute, now, a, 1)
+			}
+			mine.MarkSent(round)
+			unacknowledged = cmp.Or(unacknowledged, round)
+			if update := mine.TakenBy(a.Run, unacknowledged); random.IntN(3) > 0 {
+				peer.Join(update)
+				if unacknowledged = 0; !same(&peer, &mine) || !mine.TakenBy(a.Run, round+1).IsEmpty() {
+					t.Fatalf("seed %d, round %d: the peer has %+v, want %+v", seed, round, peer, mine)
+				}
+			}
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package sliding
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -65,14 +66,34 @@ func (l *Log) Clone() *Log {
 	return clone
 }
 
-// TakenBy returns a log with only the takes of one writer. After a take, that is all that a peer needs to join.
-func (l *Log) TakenBy(w Writer) *Log {
+// MarkSent records that gossip has collected this node's takes at the given time.
+func (l *Log) MarkSent(at time.Duration) {
+	for i := range l.cells {
+		if l.cells[i].sent == notSent {
+			l.cells[i].sent = at
+		}
+	}
+}
+
+// TakenBy returns a log with only the takes of one process, in the cells whose last take was not collected before since. After a take, that is all that
+// a peer needs to join.
+func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
 	own := new(Log)
-	for _, c := range l.cells {
-		if i := slices.IndexFunc(c.shares, func(s share) bool { return s.writer == w && s.taken > 0 }); i >= 0 {
-			taken := c.shares[i].taken
-			own.cells = append(own.cells, cell{start: c.start, first: c.first, last: c.last, net: taken, shares: []share{{writer: w, taken: taken}}})
-			own.total += taken
+	for i := range l.cells {
+		c := &l.cells[i]
+		if c.sent < since {
+			continue
+		}
+		part := cell{start: c.start, first: c.first, last: c.last}
+		for _, s := range c.shares {
+			if s.writer.Run == run && s.taken > 0 {
+				part.shares = append(part.shares, share{writer: s.writer, taken: s.taken})
+				part.net += s.taken
+			}
+		}
+		if len(part.shares) > 0 {
+			own.cells = append(own.cells, part)
+			own.total += part.net
 		}
 	}
 	return own

@@ -37,4 +37,6 @@ const (
 
 	VotersSince          = 10 // knows gossip.voters, reads it in frame headers, and answers MethodStopped
 	ConfirmedSplitsSince = 10 // splits the usage of a spending chain by confirmed usage
+
+	RecentCellsSince = 12 // asks for the whole bucket of a sliding window if it cannot use a single slot
 )

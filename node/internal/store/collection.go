@@ -40,13 +40,14 @@ type Collection struct {
 	ahead  [aheadEntries]crdt.Entry // see readAhead
 	last   lastLimit
 	loaded uint64 // a sum of what prefetch reads, so that the compiler keeps the reads
-	rounds int    // calls of Drain
+	rounds int    // calls of Drain for a round
+	sender Sender
 	saver
 }
 
 // Collection returns a new view of the buckets. The callback hear gets each set of limits that a peer sends.
 func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Collection {
-	return Collection{store: s, limits: limits, hear: hear}
+	return Collection{store: s, limits: limits, hear: hear, sender: Sender{store: s}}
 }
 
 // isReplicated reports whether an inactive bucket is sent to peers. Only those of quotas are.
@@ -79,7 +80,7 @@ const (
 	dirtyBucket        // the whole bucket
 )
 
-// fewSlots is the number of slots up to which a bucket is so small that it is always sent whole.
+// fewSlots is the number of slots up to which a bucket is so small that it is sent whole, unless it has the cells of a sliding window.
 const fewSlots = 8
 
 // Drain appends the items that were changed here since the last time.
@@ -90,11 +91,16 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 	if c.limits.Changed() {
 		ids = append(ids, setItem)
 	}
-	c.rounds++
+	if !c.sender.isFlush {
+		c.rounds++
+	}
 	// Whether to send the replies that Store.echo has delayed; this is rarer in a larger cluster.
-	echo := c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0
+	echo := !c.sender.isFlush && c.rounds%(4*max(1, c.store.cfg.Refill.State.Load().Reachable)) == 0
 	for i := range c.store.shards {
 		s := &c.store.shards[i]
+		if !echo && !s.needsDrain.Load() { // locking it would discard its cached denial
+			continue
+		}
 		s.mu.Lock()
 		if echo {
 			for _, pos := range slices.Sorted(maps.Keys(s.echoes)) {
@@ -106,9 +112,11 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		for _, pos := range s.dirty {
 			here := s.row(pos)
 			id := here.id()
-			if len(here.Slots()) > fewSlots {
+			// The take that opens a slot in a small bucket is sent whole, so that peers notice if this node lacks their takes.
+			if len(here.Slots()) > fewSlots || here.HasCells() && here.dirty == dirtySlot {
 				id |= [...]uint32{dirtySlot: slotItem, dirtyNewSlot: slotItem | openedItem, dirtyBucket: 0}[here.dirty]
 			}
+			here.MarkSent(c.sender.drainedAt)
 			here.dirty = clean
 			segments.add(here.entry)
 			c.store.mark(here)
@@ -116,6 +124,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		}
 		c.store.markUnsaved(segments)
 		s.dirty = s.dirty[:0]
+		s.needsDrain.Store(false)
 		if cap(s.dirty) > 256 { // do not keep the memory of a burst
 			s.dirty = nil
 		}
@@ -192,8 +201,12 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	if c.store.CaughtUp() && !l.Strict { // a starting node may not know the rate. For strict limits, see refillTo
 		sent.Advance(&l.Definition, r)
 	}
-	if id&slotItem != 0 {
-		taken, ok := sent.Taken()
+	since := c.sender.since
+	if version < peerapi.RecentCellsSince || l.Sliding == 0 {
+		since = 0
+	}
+	if id&slotItem != 0 && (since > 0 || len(sent.Slots()) > fewSlots) {
+		taken, ok := sent.TakenSince(since)
 		taken.Opened = id&openedItem != 0
 		if ok && c.slotSuffices(e, l, &taken) {
 			return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)

@@ -27,7 +27,7 @@ func (s *Store) Serial() uint32 { return s.serial.Load() }
 
 func (s *Store) SetCaughtUp(is bool) { s.caughtUp.Store(is) }
 
-func (s *Store) BucketsBeside(key string) int { return s.shard(s.hash(key)).live }
+func (s *Store) BucketsBeside(key string) int { return int(s.shard(s.hash(key)).live) }
 
 func (s *Store) SeriesCount() int { return len(s.catalog.byID) }
 

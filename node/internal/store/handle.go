@@ -30,14 +30,14 @@ type Handle struct {
 // state is a summary of a bucket that differs after any change. The sum of the slots is enough, because slots only grow.
 type state struct {
 	gen           uint32
-	filled        crdt.Milli
+	filled, taken crdt.Milli
 	mark, touched crdt.Instant
 	slots         int64
 	cells         uint64
 }
 
 func stateOf(b *crdt.Bucket) state {
-	now := state{gen: b.Gen, filled: b.Filled, mark: b.Mark, touched: b.Touched, cells: b.CellsHash()}
+	now := state{gen: b.Gen, filled: b.Filled, taken: -crdt.Milli(b.Value()), mark: b.Mark, touched: b.Touched, cells: b.CellsHash()}
 	for _, s := range b.Slots() {
 		now.slots += 1 + s.P + s.N
 	}
@@ -101,8 +101,16 @@ func (h *Handle) Close() {
 }
 
 func (h *Handle) markChange() {
-	if h.Bucket != nil && stateOf(h.Bucket) != h.opened {
-		h.row.touch(dirtyBucket)
+	if h.Bucket == nil {
+		return
+	}
+	now := stateOf(h.Bucket)
+	if now == h.opened {
+		return
+	}
+	h.row.touch(dirtyBucket)
+	if l := h.Limit; l != nil && now.taken > h.opened.taken {
+		h.store.NoteUse(now.taken-h.opened.taken, h.LevelAt(&l.Definition, l.Reading()))
 	}
 }
 

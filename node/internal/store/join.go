@@ -150,6 +150,8 @@ func (s *Store) check(in *crdt.Entry, isValid bool) bool {
 // If the slot is neither new nor known here, there are two cases. If this node has just started, or peers have begun a new generation, the whole
 // bucket is on its way, and joinTaken returns gossip.ErrNotYet. Otherwise this node has evicted the bucket, and ignores the slot. Should it take
 // from that bucket again, the peers see what it lacks and send it; see Store.echo.
+//
+// The slot of a sliding window is never ignored, because the peer sends each cell only once. The node asks for the whole bucket instead.
 func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	s, key := c.store, keyOf(in)
 	s.followMark(l, in.Taken.Touched)
@@ -165,6 +167,9 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	}
 	if !s.CaughtUp() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its customer's rate may not be known yet
 		if here.entry != nil && at-here.Mark > crdt.Instant(s.cfg.Lease) {
+			if l.Sliding > 0 && s.cfg.View().Phase == gossip.Synced {
+				return 0, false, gossip.ErrNotYet
+			}
 			// The local copy is old, and the initial sync will bring the whole bucket. Under load, ErrNotYet would keep that sync from ending.
 			return 0, false, nil
 		}
@@ -173,7 +178,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		}
 	}
 	isNew := here.entry == nil || l.Stale(&here.Bucket)
-	if here.entry == nil && in.Taken.Opened {
+	if here.entry == nil && (in.Taken.Opened || l.Sliding > 0 && s.CaughtUp()) {
 		here = s.create(here.shard, l, key, Create)
 	}
 	known := false
@@ -194,7 +199,8 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	case !known && (!s.CaughtUp() || here.entry != nil && here.Gen < in.Taken.Gen):
 		return 0, false, gossip.ErrNotYet
 	case !known:
-		if here.entry != nil && here.Folds() { // compaction may have merged the slot into another. If not, its node responds to the echo with the whole bucket
+		// Compaction may have merged a quota's slot into another. If not, its node responds to the echo with the whole bucket.
+		if here.entry != nil && (here.Folds() || l.Sliding > 0) {
 			s.echo(here)
 		}
 		return 0, false, nil

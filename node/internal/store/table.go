@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"math/bits"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -31,16 +32,17 @@ const (
 // A shard fills four cache lines. A take from an existing bucket needs only the first. It also needs the second if it is the bucket's first change
 // since the last gossip round.
 type shard struct {
-	mu     refusal.Lock // guards all fields except refused; never held across I/O or a channel
+	mu     refusal.Lock // guards all fields except refused and needsDrain; never held across I/O or a channel
 	recent recent
 	index  []uint64 // tag<<32 | pos; 0: free
 	chunks []*[chunkSize]entry
 
-	dirty  []uint32   // the positions of the buckets that have changed since the last Drain, without duplicates
-	limits []perLimit // by Limit.Index
-	next   uint32     // the lowest position that has never been used
-	number uint32     // the index in table.shards
-	live   int
+	dirty      []uint32   // the positions of the buckets that have changed since the last Drain, without duplicates
+	limits     []perLimit // by Limit.Index
+	next       uint32     // the lowest position that has never been used
+	number     uint32     // the index in table.shards
+	live       int32
+	needsDrain atomic.Bool // dirty is not empty. Drain reads it without the lock
 
 	backup map[uint32]allowance
 	free   []uint32        // positions to reuse
@@ -95,6 +97,9 @@ func (b row) unlock() { b.shard.mu.Unlock() }
 // touch records that this node has changed the bucket, so that the next gossip round sends it.
 func (b row) touch(what dirty) {
 	if b.dirty == clean {
+		if len(b.shard.dirty) == 0 {
+			b.shard.needsDrain.Store(true)
+		}
 		b.shard.dirty = append(b.shard.dirty, b.pos)
 	}
 	b.dirty = max(b.dirty, what)
@@ -150,7 +155,7 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 			s.chunks = append(s.chunks, new([chunkSize]entry))
 		}
 	}
-	if (s.live+1)*4 > len(s.index)*3 {
+	if int(s.live+1)*4 > len(s.index)*3 {
 		s.grow()
 	}
 	e := s.at(pos)

@@ -50,6 +50,7 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	left, o, changed := s.take(b, own, r, want)
 	if o == Allowed {
 		b.touch(changed)
+		s.NoteUse(want, left)
 		sh.counting(l.Index).allowed++
 	} else {
 		sh.count(l, o)
@@ -109,10 +110,11 @@ type Draw struct {
 
 	Overdraft crdt.Milli // how far below zero the take may bring the bucket; if negative, how much it must leave
 
-	changed dirty
-	hash    uint64
-	row     row
-	before  crdt.BeforeTake
+	changed    dirty
+	used, left crdt.Milli // by Take
+	hash       uint64
+	row        row
+	before     crdt.BeforeTake
 }
 
 // OpenAll opens several buckets at once, and creates those that are missing. The caller must call CloseAll.
@@ -207,6 +209,7 @@ func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli)
 		l.Early += d.Overdraft
 	}
 	left, d.Outcome, d.changed = s.take(d.row, l, r, want)
+	d.used, d.left = want, left
 	return left
 }
 
@@ -226,6 +229,7 @@ func (s *Store) CloseAll(draws []Draw) {
 		d := &draws[i]
 		if d.changed != clean {
 			d.row.touch(d.changed)
+			s.NoteUse(d.used, d.left)
 			if d.Shared {
 				d.Outcome = Overflow
 			}
