@@ -138,7 +138,7 @@ func (s *segmentState) forgetLost(r role, upTo time.Time, version func(part int)
 	}
 	*c = storedCopy{}
 	if r == primary {
-		s.copies[fallback] = storedCopy{}
+		s.copies[fallback], s.earlier = storedCopy{}, [2]storedCopy{}
 	}
 	return true
 }

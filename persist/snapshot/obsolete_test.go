@@ -248,3 +248,24 @@ func TestASegmentThatHasBecomeEmptyIsStoredSo(t *testing.T) {
 		}
 	}
 }
+
+// A segment that is rewritten in every save never has a newest copy that is older than the lag. An earlier copy is enough.
+func TestObsoleteValuesAreDeletedWhileTheirSegmentKeepsChanging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
+		stored(t, kv, segment.Segment{Name: "00", Node: "a", Writer: 7, Sequence: 3}, `{"a":1}`)
+		h := mustNew(t, toyConfig(y, kv, redis, nil))
+		kv.failing(persist.Failed)
+		defer run(t, h)()
+		for second := range 600 {
+			if second == 30 {
+				kv.setFault(nil)
+			}
+			y.raise(0, "x", 1+second)
+			time.Sleep(time.Second)
+		}
+		if len(kv.values()) != 1 || len(redis.values()) != 0 || redis.count("put") == 0 || contentOf(kv)["0/a"] != 1 {
+			t.Errorf("kv has %d values with %v, and redis %d", len(kv.values()), contentOf(kv), len(redis.values()))
+		}
+	})
+}

@@ -115,17 +115,18 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 		if f.version == 0 || !m.isResponsible(r, i) {
 			continue
 		}
-		if s := &m.segments[i]; !s.contains(f, r) && !s.rewrite[to] {
+		s := &m.segments[i]
+		if _, ok := s.containsSince(f, r); !ok && !s.rewrite[to] {
 			s.rewrite[to], changed = true, true
 		}
 	}
 	return changed
 }
 
-// contains reports whether this node has stored a base that contains a foreign value from store r, and the deltas that were joined with it. The caller
-// holds Manager.stateMu.
-func (s *segmentState) contains(f *foreignKey, r role) bool {
-	return s.copies[destination(r)].first > max(f.joinedAt, s.deltaJoinedAt[r])
+// containsSince returns since when this node has stored a base that contains a foreign value from store r, and the deltas that were joined with it. The
+// caller holds Manager.stateMu.
+func (s *segmentState) containsSince(f *foreignKey, r role) (at time.Time, ok bool) {
+	return s.copiedAfter(destination(r), max(f.joinedAt, s.deltaJoinedAt[r]))
 }
 
 // isAdoptable reports whether the key is known, its writer is gone, and its value was not found to be unusable. f may be nil.
@@ -194,13 +195,16 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 		}
 		return m.isDeltaObsolete(s.family, r, k.Part)
 	}
-	c := &s.copies[to]
-	ready = c.at.Add(m.targets[to].store.Lag())
+	c, lag := &s.copies[to], m.targets[to].store.Lag()
+	ready = c.at.Add(lag)
 	if e.Version == 0 || c.last == 0 {
 		return ready, false
 	}
 	if m.isOwn(k) {
 		if r == fallback {
+			if at, ok := s.copiedAfter(to, e.Version); ok {
+				ready = at.Add(lag)
+			}
 			return ready, e.Version <= c.last
 		}
 		return ready, e.Version < c.first && !s.usesPart(k.Part)
@@ -208,9 +212,14 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
 	f := m.targets[r].foreign[e.Key]
-	if !f.isAdoptable() || f.version != e.Version || !s.contains(f, r) || !m.isResponsible(r, i) {
+	if !f.isAdoptable() || f.version != e.Version || !m.isResponsible(r, i) {
 		return ready, false
 	}
+	at, ok := s.containsSince(f, r)
+	if !ok {
+		return ready, false
+	}
+	ready = at.Add(lag)
 	if last := f.gone.Add(m.targets[r].store.Lag()); last.After(ready) {
 		ready = last
 	}

@@ -16,6 +16,9 @@ type segmentState struct {
 	copies  [roles]storedCopy // newest complete copy in each store; the fallback copy may have some or all parts in primary
 	rewrite [roles]bool       // the segment must be written to the store even if it has not changed
 
+	// earlier is two of the copies that primary had before, the older first. A segment that keeps changing never has a newest copy that all nodes can see.
+	earlier [2]storedCopy
+
 	mayHoldErased bool // the copy in primary is older than an erasure: it is updated even if this node does not own the segment any more
 
 	fallbackSequence uint64            // sequence number of the newest value in fallback
@@ -36,6 +39,27 @@ type storedCopy struct {
 	inFallback  map[int]uint64 // sequence number by part, for parts that only fallback has; set only in the fallback copy
 	at          time.Time      // when it was stored
 	empty       bool           // the copy is a single part without a payload, written to replace an older copy
+}
+
+// replaceCopy records a new copy in store r, whose lag is given.
+func (s *segmentState) replaceCopy(r role, c storedCopy, lag time.Duration) {
+	if r == primary && c.at.Sub(s.earlier[1].at) >= lag {
+		s.earlier = [2]storedCopy{s.earlier[1], s.copies[r]}
+	}
+	s.copies[r], s.rewrite[r] = c, false
+}
+
+// copiedAfter returns when store r got the oldest known copy whose values all have a sequence number above the given one.
+func (s *segmentState) copiedAfter(r role, sequence uint64) (at time.Time, ok bool) {
+	if s.copies[r].first <= sequence {
+		return at, false
+	}
+	for _, c := range s.earlier {
+		if r == primary && c.first > sequence {
+			return c.at, true
+		}
+	}
+	return s.copies[r].at, true
 }
 
 // isPending reports whether the fallback store has a newer value of the segment than the primary store.

@@ -169,7 +169,7 @@ func (m *Manager) record(j *job) {
 	}
 	for _, r := range []role{primary, disk} {
 		if j.wanted[r] && j.isStoredIn(r) {
-			s.copies[r], s.rewrite[r] = c, false
+			s.replaceCopy(r, c, m.targets[r].store.Lag())
 			s.mayHoldErased = s.mayHoldErased && r != primary
 			s.supersedeDeltas(r)
 		}
