@@ -41,6 +41,7 @@ type changes struct {
 	delta.Marks
 	tombstones []bucketID // of the present delta
 	evicted    []bucketID // since that was started
+	isInUse    bool       // a delta has been started; a table that is never saved needs no tombstones
 }
 
 func (s *Store) changesOf(b row) *changes { return &s.changes[b.shard.number][familyOf(b.entry)] }
@@ -51,7 +52,7 @@ func (s *Store) mark(b row) { s.changesOf(b).Add(b.pos) }
 // bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside. name is that of its limit.
 func (s *Store) bury(b row, name string) {
 	c := s.changesOf(b)
-	if len(c.evicted) == maxTombstones {
+	if len(c.evicted) == maxTombstones || !c.isInUse {
 		s.resaveSegment(int(b.segment) - 1)
 		return
 	}
@@ -85,6 +86,7 @@ func (d deltas) visitShard(i int, visit func(*shard, *changes)) {
 
 func (d deltas) Next() (size int, whole uint64) {
 	d.eachShard(func(_ *shard, c *changes) {
+		c.isInUse = true
 		c.tombstones, c.evicted = c.evicted, nil
 		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
 	})

@@ -104,7 +104,7 @@ var mutations = []mutation{
 	{"keep what is set aside", asideFile, "asideFor = 30 * 24 * time.Hour", "asideFor = -time.Hour"},
 	{"give no usage to a later window", asideFile, "editedAt < l.Start().UnixMilli()", "editedAt < 0"},
 	{"set lockouts aside with the usage", asideFile, "r.variant == counter.Lineage(&owner.Definition):", "r.variant != 0:"},
-	{"save what is set aside", "internal/store/saved.go", "\t\t\tadd(r)\n", ""},
+	{"save what is set aside", "internal/store/saved.go", "\t\t\tc.addCopy(b, r)\n", ""},
 	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
 
 	// The names of these mutations must contain "sliding". That makes playUntilFailure run TestSlidingWindowsMatchModel to detect them.
