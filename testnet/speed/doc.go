@@ -8,6 +8,7 @@
 //	BenchmarkProxied         nginx and a node together, with the shipped files, beside limit_req. Needs the same programs
 //	BenchmarkDuringSnapshot  latencies while a million buckets are saved, beside those of the same node when it rests
 //	BenchmarkIdle            CPU time of idle clusters, beside another build. Needs its path in OPENCLAW_BASELINE
+//	BenchmarkSmallBuckets    CPU time of three nodes that send takes at once, beside that build
 //	BenchmarkMemory          peak resident memory of three nodes with a million keys. -keys 250000 shortens it
 //	BenchmarkHeapGrowth      CPU time of three nodes with those keys, beside nodes with GOGC=100 or the build in OPENCLAW_BASELINE
 //	BenchmarkRedisPort       takes over the Redis protocol, beside a script in Redis. Needs redis-server

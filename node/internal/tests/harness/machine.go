@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
@@ -50,6 +52,8 @@ type Machine struct {
 	Addr   string
 	Config config.Config
 	Log    *program.Output
+
+	WrapTransport func(memberlist.NodeAwareTransport) memberlist.NodeAwareTransport // optional
 
 	*node.Node
 	End  func() error // stops the node, and returns the result of Run
@@ -124,6 +128,9 @@ func (m *Machine) TryLaunch() error {
 	transport, err := m.Net.Listen(m.Addr)
 	if err != nil {
 		return err
+	}
+	if m.WrapTransport != nil {
+		transport = m.WrapTransport(transport)
 	}
 	m.Config.Transport = transport
 	n, err := node.New(m.Config)
