@@ -99,7 +99,9 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 			b.touch(dirtyBucket)
 		}
 	}
-	if len(b.Slots()) > fewSlots && w.cameToRest(r-b.Touched) && owner(w.cfg.Refill.State.Load().Expected(w.view), b.key()) == w.cfg.Node {
+	// A sliding window is too large to send whole after each pause, and its cells are equal on all nodes without that.
+	mayDiffer := len(b.Slots()) > fewSlots && l.Sliding == 0
+	if mayDiffer && w.cameToRest(r-b.Touched) && owner(w.cfg.Refill.State.Load().Expected(w.view), b.key()) == w.cfg.Node {
 		b.touch(dirtyBucket)
 	}
 	if len(b.Slots()) > maxDeadSlots && w.regenerates(w.view, l, b.entry, w.coordinates) && b.Regenerate(&l.Definition, r) {

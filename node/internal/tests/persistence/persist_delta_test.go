@@ -55,7 +55,8 @@ func expectTaken(o *harness.Operator, want crdt.Milli) {
 			taken += s.Taken
 		}
 		if err != nil || taken != want*crdt.Token {
-			o.T.Fatalf("%s: %s has the takes %+v, want %d tokens (%v)", o.Config.Node, org(i), b.Slots, want, err)
+			o.T.Errorf("%s: %s has the takes %+v, want %d tokens (%v)", o.Config.Node, org(i), b.Slots, want, err)
+			return
 		}
 	}
 }
@@ -64,7 +65,8 @@ func expectFull(o *harness.Operator) {
 	o.T.Helper()
 	for i := range deltaKeys {
 		if level := o.Level("calls", org(i)); level != 100 {
-			o.T.Fatalf("%s: %s has %.1f tokens", o.Config.Node, org(i), level)
+			o.T.Errorf("%s: %s has %.1f tokens", o.Config.Node, org(i), level)
+			return
 		}
 	}
 }
@@ -212,7 +214,7 @@ func TestVotesAreSavedAsDeltas(t *testing.T) {
 			for i := range 10 * deltaKeys {
 				vote(org(i), fmt.Sprint("rater-", round))
 			}
-			for i := range deltaKeys {
+			for i := range deltaKeys + round/3 { // the very last vote splits a page
 				vote("popular", fmt.Sprint("rater-", round, i))
 			}
 			if err := o.Snapshot(o.T.Context()); err != nil || round > 0 && valuesWritten(o)-before > 2 { // one is for the payer's bucket
@@ -223,7 +225,7 @@ func TestVotesAreSavedAsDeltas(t *testing.T) {
 			o.T.Fatal(err)
 		}
 		crashAll(o)
-		o.Want("GET /v1/ratings/popular", fmt.Sprintf(`"up":%d,`, 4*deltaKeys))
+		o.Want("GET /v1/ratings/popular", fmt.Sprintf(`"up":%d,`, 4*deltaKeys+1))
 		o.Want("GET /v1/ratings/"+org(0), `^410|"up":0,`)
 		for i := 1; i < 10*deltaKeys; i++ {
 			o.Want("GET /v1/ratings/"+org(i), `"up":4,`)

@@ -73,11 +73,13 @@ func (c *busyCluster) expectConverged() {
 			}
 			b.Close()
 			if got != want || m.Stats().Repairs > 0 {
-				c.t.Fatalf("%s has %v of %v tokens of %s, after %d repairs", m.Config.Node, got.Tokens(), want.Tokens(), busyKey(key), m.Stats().Repairs)
+				c.t.Errorf("%s has %v of %v tokens of %s, after %d repairs", m.Config.Node, got.Tokens(), want.Tokens(), busyKey(key), m.Stats().Repairs)
+				return
 			}
 		}
 		if len(hashes) != 1 {
-			c.t.Fatalf("the nodes have different cells of %s", busyKey(key))
+			c.t.Errorf("the nodes have different cells of %s", busyKey(key))
+			return
 		}
 	}
 }
