@@ -210,7 +210,9 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	for _, j := range jobs {
 		// A base for the disk goes to the primary store too. A delta would copy its items a second time, and the linked segments would follow that copy.
 		isBaseForDisk := r == primary && j.wanted[disk] && m.isHealthy(disk)
-		if s := &m.segments[j.segment]; s.family == f && j.wanted[r] && m.isResponsible(r, j.segment) && s.canTakeDelta(r) && !isBaseForDisk {
+		s := &m.segments[j.segment]
+		isDue := s.family == f && j.wanted[r] && m.isResponsible(r, j.segment)
+		if isDue && s.canTakeDelta(r) && !isBaseForDisk {
 			replaced = append(replaced, j)
 		}
 	}
@@ -258,7 +260,8 @@ func (m *Manager) deltaNumbers(j *job, earlier []*job, now time.Time) []int {
 
 // recordDelta adds a delta to its chain if all of it was stored. Otherwise its segments stay outdated, and are written whole.
 func (m *Manager) recordDelta(j *job) {
-	f, r, now := m.segments[j.segment].family, j.deltaRole, time.Now()
+	f, r := m.segments[j.segment].family, j.deltaRole
+	now := time.Now()
 	if !j.isStoredIn(r) {
 		for _, p := range j.parts {
 			m.segments[j.segment].block(p.number, now)

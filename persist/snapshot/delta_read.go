@@ -52,7 +52,8 @@ func (m *Manager) foreignChains(listed []persist.Entry) []*foreignChain {
 		id := chainID{k.Node, k.Writer, m.segments[i].family}
 		c := cmp.Or(chains[id], &foreignChain{chainID: id})
 		chains[id] = c
-		if v := (listedValue{Entry: e, part: k.Part, segment: i}); m.isDelta(i, k) {
+		v := listedValue{Entry: e, part: k.Part, segment: i}
+		if m.isDelta(i, k) {
 			c.deltas = append(c.deltas, v)
 		} else {
 			c.bases = append(c.bases, v)
@@ -123,8 +124,9 @@ func (m *Manager) planReading(r role, listed []persist.Entry, chosen func(persis
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		_, isPlanned := plan.chains[e.Key]
+		isInChain := isPlanned || err == nil && m.isDelta(i, k)
 		switch {
-		case isPlanned || err == nil && m.isDelta(i, k) || !chosen(e) || m.isJoined(r, e):
+		case isInChain || !chosen(e) || m.isJoined(r, e):
 		case err == nil && m.segments[i].family != nil:
 			runs = append(runs, []persist.Entry{e})
 		default:

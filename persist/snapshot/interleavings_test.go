@@ -450,7 +450,8 @@ func TestWrongRulesAreCondemned(t *testing.T) {
 		{"delete a delta once the segment of its name is taken over", "adoption of a chain by two owners", func(s *stage) {
 			s.spoil = func(h *Manager) {
 				h.mayDelete = func(r role, e persist.Entry, k segment.Key) (time.Time, bool) {
-					if base := &h.segments[0].copies[primary]; isDeltaKey(e.Key) && !h.isOwn(k) {
+					base := &h.segments[0].copies[primary]
+					if isDeltaKey(e.Key) && !h.isOwn(k) {
 						return base.at.Add(s.kv.lag), base.last != 0
 					}
 					return h.isObsolete(r, e, k)

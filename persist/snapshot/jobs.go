@@ -69,7 +69,8 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 		j.wanted[disk] = ready(disk) && s.isOutdated(disk)
 		// A value that this node has put into the fallback store (isPending) must be rewritten to the primary store even if this node no longer owns the
 		// segment. No other node takes over the values of a running writer. For the same reason, a former owner retires its deltas.
-		if (s.owned || s.mayHoldErased || s.isBehind(primary)) && s.isOutdated(primary) || s.isPending() {
+		keepsCurrent := s.owned || s.mayHoldErased || s.isBehind(primary)
+		if keepsCurrent && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
 			j.wanted[fallback] = ready(fallback) && !s.isSaved()
 		}

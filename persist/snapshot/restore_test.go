@@ -351,8 +351,11 @@ func TestAStoreWithALagIsListedInOneCall(t *testing.T) {
 		cfg := toyConfig(newToy(toySegments), kv, redis, nil)
 		cfg.Segments[3].Prefix = "rating_votes"
 		found, err := mustNew(t, cfg).Restore(t.Context())
-		if err != nil || found.Values != 1 || found.SetAside != 0 || kv.count("list") != 1 || redis.count("list") != 2 {
-			t.Errorf("%+v, %v; %d lists of kv and %d of redis", found, err, kv.count("list"), redis.count("list"))
+		if err != nil || found.Values != 1 || found.SetAside != 0 {
+			t.Errorf("%+v, %v", found, err)
+		}
+		if kv.count("list") != 1 || redis.count("list") != 2 {
+			t.Errorf("%d lists of kv and %d of redis", kv.count("list"), redis.count("list"))
 		}
 	})
 }

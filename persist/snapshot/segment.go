@@ -78,7 +78,8 @@ func (s *segmentState) isSaved() bool { return s.copies[fallback].change >= s.ch
 func (s *segmentState) canTakeDelta(r role) bool {
 	c := &s.copies[r]
 	hasBase := c.last != 0 && !c.empty // nobody would notice the loss of an empty base, without which deltas do not count
-	return hasBase && c.change >= s.deltaFrom && !s.rewrite[r] && (r != primary || !s.isPending())
+	needsBase := s.rewrite[r] || r == primary && s.isPending()
+	return hasBase && c.change >= s.deltaFrom && !needsBase
 }
 
 // isBehind reports whether store r has deltas of the segment that its base lacks.

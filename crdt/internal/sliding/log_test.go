@@ -115,9 +115,11 @@ func TestRecentCellsUpdateAPeerWhateverTheClockDoes(t *testing.T) {
 			}
 			mine.MarkSent(round)
 			unacknowledged = cmp.Or(unacknowledged, round)
-			if update := mine.TakenBy(a.Run, unacknowledged); random.IntN(3) > 0 {
+			update := mine.TakenBy(a.Run, unacknowledged)
+			if random.IntN(3) > 0 {
 				peer.Join(update)
-				if unacknowledged = 0; !same(&peer, &mine) || !mine.TakenBy(a.Run, round+1).IsEmpty() {
+				unacknowledged = 0
+				if !same(&peer, &mine) || !mine.TakenBy(a.Run, round+1).IsEmpty() {
 					t.Fatalf("seed %d, round %d: the peer has %+v, want %+v", seed, round, peer, mine)
 				}
 			}

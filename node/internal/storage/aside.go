@@ -41,7 +41,9 @@ func (s *Service) keepAside(key string, data []byte, why error) {
 // asideName turns a key into a safe file name. Keys are untrusted, because others can write to the store.
 func asideName(key string) string {
 	clean := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r) {
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		if isLetter || isDigit || strings.ContainsRune("._-", r) {
 			return r
 		}
 		return '_'

@@ -60,7 +60,8 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 	}
 	inTheWay()
 	for range 3 {
-		if f.WriteClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 1 {
+		f.WriteClock(datafile.Write)
+		if strings.Count(log.String(), "cannot save the refill clock") != 1 {
 			t.Errorf("told %s", log.String())
 		}
 	}
@@ -72,7 +73,8 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	inTheWay()
-	if f.WriteClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 2 {
+	f.WriteClock(datafile.Write)
+	if strings.Count(log.String(), "cannot save the refill clock") != 2 {
 		t.Errorf("a second time: %s", log.String())
 	}
 }

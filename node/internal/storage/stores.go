@@ -48,7 +48,8 @@ func (s *Service) openStores() (stores config.Stores, err error) {
 		return stores, err
 	}
 	if stores.Primary == nil && stores.Fallback != nil {
-		stores.Primary, stores.Fallback, stores.Shared = stores.Fallback, nil, true
+		stores.Primary, stores.Fallback = stores.Fallback, nil
+		stores.Shared = true
 	}
 	if stores.Shared {
 		stores.Disk, err = s.openDisk("disk")

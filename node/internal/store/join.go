@@ -167,11 +167,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	}
 	if !s.CaughtUp() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its customer's rate may not be known yet
 		if here.entry != nil && at-here.Mark > crdt.Instant(s.cfg.Lease) {
-			if l.Sliding > 0 && s.cfg.View().Phase == gossip.Synced {
-				return 0, false, gossip.ErrNotYet
-			}
-			// The local copy is old, and the initial sync will bring the whole bucket. Under load, ErrNotYet would keep that sync from ending.
-			return 0, false, nil
+			return 0, false, s.skipSlot(l)
 		}
 		if slowest := l.Slowest(key); l.Rate.Above(slowest.Rate) {
 			l = slowest
@@ -195,17 +191,32 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		}
 		learnt, known = here.JoinTaken(in.Taken)
 	}
-	switch {
-	case !known && (!s.CaughtUp() || here.entry != nil && here.Gen < in.Taken.Gen):
-		return 0, false, gossip.ErrNotYet
-	case !known:
-		// Compaction may have merged a quota's slot into another. If not, its node responds to the echo with the whole bucket.
-		if here.entry != nil && (here.Folds() || l.Sliding > 0) {
-			s.echo(here)
-		}
-		return 0, false, nil
-	case learnt:
+	if !known {
+		return 0, false, s.handleUnknownSlot(here, l, in.Taken)
+	}
+	if learnt {
 		s.resave(here)
 	}
 	return here.id(), learnt, nil
+}
+
+// skipSlot returns the result for a slot that a starting node does not merge, because its own copy is old. The initial sync will bring the whole bucket,
+// and under load, gossip.ErrNotYet would keep that sync from ending. After the sync, the cells of a sliding window would not come again.
+func (s *Store) skipSlot(l *Limit) error {
+	if l.Sliding > 0 && s.cfg.View().Phase == gossip.Synced {
+		return gossip.ErrNotYet
+	}
+	return nil
+}
+
+// handleUnknownSlot handles a slot that is neither new nor in the bucket, which may have no entry. See joinTaken.
+func (s *Store) handleUnknownSlot(here row, l *Limit, t *crdt.Taken) error {
+	if !s.CaughtUp() || here.entry != nil && here.Gen < t.Gen {
+		return gossip.ErrNotYet
+	}
+	// Compaction may have merged a quota's slot into another. If not, its node responds to the echo with the whole bucket.
+	if here.entry != nil && (here.Folds() || l.Sliding > 0) {
+		s.echo(here)
+	}
+	return nil
 }

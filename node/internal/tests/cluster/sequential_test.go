@@ -25,7 +25,9 @@ groups: {both: [large, bucket]}`
 // sequentialUse is a way to use a limit. It reports whether a request for the key was allowed.
 type sequentialUse func(o *harness.Operator, key string) bool
 
-func allows(o *harness.Operator, request string) bool { return strings.HasPrefix(o.Send(request), "200") }
+func allows(o *harness.Operator, request string) bool {
+	return strings.HasPrefix(o.Send(request), "200")
+}
 
 func posting(path string) sequentialUse {
 	return func(o *harness.Operator, key string) bool { return allows(o, "POST /v1/"+path+"/"+key) }

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing/synctest"
@@ -20,13 +21,12 @@ func (s *history) checkExact() {
 	h := pick(s.rng, s.hosts...)
 	s.logf(h, "* check")
 	own := h.wholeSegments(false)
-	checks := []comparison{{at: time.Now(), store: "the disk of " + h.Config.Node, whole: own, stored: []contents{withClocks(h.disk.newest(), own)}}}
+	checks := []comparison{{at: time.Now(), store: "the disk of " + h.Config.Node, whole: own, stored: []contents{h.disk.newest()}}}
 	if s.primary != nil {
 		c := comparison{at: time.Now(), store: "the shared stores", whole: contents{}, stored: s.viewShared((*memory).newest), isShared: true}
 		for _, h := range s.hosts {
 			maps.Copy(c.whole, h.wholeSegments(true))
 		}
-		c.stored[0] = withClocks(c.stored[0], c.whole)
 		checks = append(checks, c)
 	}
 	for _, c := range checks {
@@ -48,7 +48,10 @@ type comparison struct {
 
 // compare fails the history for each bucket or rating that differs, unless the difference is one of the known ones.
 func (s *history) compare(c comparison) {
-	found := s.restore(c.at, []contents{c.whole}, c.stored)
+	clocks, whole := clocksOf(slices.Concat(c.stored, []contents{c.whole})), maps.Clone(c.whole)
+	maps.Copy(whole, clocks)
+	maps.Copy(c.stored[0], clocks)
+	found := s.restore(c.at, []contents{whole}, c.stored)
 	byOwner := map[uint64]usages{}
 	for _, name := range slices.Sorted(maps.Keys(found[0])) {
 		want, got := found[0][name], found[1][name]
@@ -121,22 +124,25 @@ func (c contents) add(prefix string, s *segment.Segment) error {
 	return err
 }
 
-// clockNode is the prefix of the node names in the segments that withClocks adds.
+// clockNode is the prefix of the node names in the segments that clocksOf returns.
 const clockNode = "clock-of-"
 
-// withClocks adds to stored an empty segment with the refill clock of each writer in whole. A node that resumes from an older clock deducts a margin
-// from the downtime, so without these the two probes would refill for different times.
-func withClocks(stored, whole contents) contents {
-	seen := map[string]bool{}
-	for _, v := range whole {
-		key, _ := segment.ParseKey(v.Key)
-		if seen[key.Node] {
-			continue
+// clocksOf returns an empty segment with the refill clock of each value. A node works out its downtime from all clocks that it reads, so two probes
+// refill for the same time only if both get these.
+func clocksOf(stores []contents) contents {
+	clocks, seen := contents{}, map[string]bool{}
+	for _, values := range stores {
+		for _, v := range values {
+			key, _ := segment.ParseKey(v.Key)
+			s, _ := segment.Decode(v.Data)
+			id := fmt.Sprint(s.Time.UnixMilli(), string(s.Clock))
+			if seen[id] {
+				continue
+			}
+			seen[id] = true
+			s.Node, s.Part, s.Payload = clockNode+s.Node, len(clocks), nil
+			_ = clocks.add(key.Prefix, s) // it was valid with a payload
 		}
-		seen[key.Node] = true
-		s, _ := segment.Decode(v.Data)
-		s.Node, s.Payload = clockNode+s.Node, nil
-		_ = stored.add(key.Prefix, s) // it was valid with a payload
 	}
-	return stored
+	return clocks
 }
