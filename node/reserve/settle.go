@@ -178,7 +178,23 @@ func (r *Reservations) end(rec *reservation, used, now int64) {
 		r.note(rec, r.local())
 		r.resolveChain(rec, now, true)
 		r.review(rec, now)
+		r.noteEnd(rec, used)
 	}
+}
+
+// noteEnd wakes gossip for a settlement that frees one of the last calls of a concurrency limit. It also does so for a large correction, which another
+// node may have to apply.
+func (r *Reservations) noteEnd(rec *reservation, used int64) {
+	l := rec.limit
+	if l == nil {
+		return
+	}
+	amount, left := crdt.Milli(max(used-rec.Cost, rec.Cost-used))*crdt.Token, l.Capacity
+	if l.InFlight {
+		amount = crdt.Milli(rec.Cost) * crdt.Token
+		left = crdt.Milli(r.Takes.MaxInFlight(l.For(rec.Key))-r.Reserved(l, rec.Key))*crdt.Token - amount
+	}
+	private.Store(r.Takes).NoteUse(amount, left)
 }
 
 // usualParts is how many parts of a reservation are handled without allocating.

@@ -30,14 +30,16 @@ type Handle struct {
 // state is a summary of a bucket that differs after any change. The sum of the slots is enough, because slots only grow.
 type state struct {
 	gen           uint32
-	filled, taken crdt.Milli
+	filled        crdt.Milli
+	taken, used   crdt.Milli // the sum of the slots, and what of it still counts
 	mark, touched crdt.Instant
 	slots         int64
 	cells         uint64
 }
 
 func stateOf(b *crdt.Bucket) state {
-	now := state{gen: b.Gen, filled: b.Filled, taken: -crdt.Milli(b.Value()), mark: b.Mark, touched: b.Touched, cells: b.CellsHash()}
+	now := state{gen: b.Gen, filled: b.Filled, mark: b.Mark, touched: b.Touched, cells: b.CellsHash()}
+	now.taken, now.used = -crdt.Milli(b.Value()), max(b.Used(), b.InWindow())
 	for _, s := range b.Slots() {
 		now.slots += 1 + s.P + s.N
 	}
@@ -109,8 +111,10 @@ func (h *Handle) markChange() {
 		return
 	}
 	h.row.touch(dirtyBucket)
-	if l := h.Limit; l != nil && now.taken > h.opened.taken {
-		h.store.NoteUse(now.taken-h.opened.taken, h.LevelAt(&l.Definition, l.Reading()))
+	if l := h.Limit; l != nil {
+		charged := now.taken - h.opened.taken
+		returned := max(0, -charged, h.opened.used-now.used)
+		h.store.NoteUse(max(charged, returned), h.LevelAt(&l.Definition, l.Reading())-returned)
 	}
 }
 

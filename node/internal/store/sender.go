@@ -10,8 +10,8 @@ import (
 // two rounds if requests are a millisecond apart.
 const fewUses = 64
 
-// NoteUse is called after a local change has been marked for gossip, with the amount that it has used and what it has left. If that is little, gossip is
-// woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
+// NoteUse is called after a local change has been marked for gossip. used is the amount that it has taken or returned, and left is the level without that
+// amount. If that is little, gossip is woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
 func (s *Store) NoteUse(used, left crdt.Milli) {
 	if used > 0 && left/fewUses < used && s.draft == nil {
 		select {

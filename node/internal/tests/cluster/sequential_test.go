@@ -80,6 +80,41 @@ func TestSequentialRequestsInOneRegionGetExactlyTheLimit(t *testing.T) {
 	}
 }
 
+// Each request uses the whole limit on one node and returns it, and the next one goes to another node.
+func TestReturnedTokensAreSentAtOnceToo(t *testing.T) {
+	settle := func(query string) func(o *harness.Operator, limit, response string) {
+		return func(o *harness.Operator, _, response string) {
+			_, id, _ := strings.Cut(response, `{"id":"`)
+			id, _, _ = strings.Cut(id, `"`)
+			o.OK("POST /v1/settle/" + id + query)
+		}
+	}
+	credit := func(o *harness.Operator, limit, _ string) { o.OK("POST /v1/credit/" + limit + "?tokens=1") }
+	reset := func(o *harness.Operator, limit, _ string) { o.OK("POST /v1/reset/" + limit) }
+	inOneRegion(t, 1, func(nodes []*harness.Operator) {
+		for _, c := range []struct {
+			use, bucket string
+			giveBack    func(o *harness.Operator, bucket, response string)
+		}{
+			{"take", "bucket/credited", credit}, {"take", "quota/credited", credit}, {"take", "sliding/credited", credit},
+			{"take", "bucket/reset", reset}, {"take", "quota/reset", reset}, {"take", "sliding/reset", reset},
+			{"reserve", "quota/settled", settle("?used=0")}, {"reserve", "calls/settled", settle("")},
+		} {
+			for i := range 30 {
+				o := nodes[i%len(nodes)]
+				response := o.Send("POST /v1/" + c.use + "/" + c.bucket)
+				if !strings.HasPrefix(response, "200") {
+					o.T.Errorf("%s: request %d got %s", c.bucket, i, response)
+					break
+				}
+				time.Sleep(time.Millisecond)
+				c.giveBack(o, c.bucket, response)
+				time.Sleep(time.Millisecond)
+			}
+		}
+	})
+}
+
 // takeOthers takes from new keys of a limit, spread over the nodes, at 5,000 takes a second.
 func takeOthers(nodes []*harness.Operator, limit string, next *int, lasts time.Duration) {
 	const gap = 200 * time.Microsecond
