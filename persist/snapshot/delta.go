@@ -11,7 +11,10 @@ import (
 )
 
 const (
-	firstDelta = 1 << 15 // the lowest part number of a delta
+	// The part numbers of a family tell a reader what it has: below firstOfSeveral a whole base, from there on one of a base's several parts, and from
+	// firstDelta on a delta.
+	firstOfSeveral = 1 << 14
+	firstDelta     = 1 << 15
 
 	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to the store. So a store holds about as many deltas for
 	// any number of nodes. It ends sooner if it would outgrow its bases, or minChainBytes for each segment if that is more.
@@ -287,8 +290,8 @@ func (s *segmentState) supersedeDeltas(r role) {
 	}
 	base := &s.copies[r]
 	for _, d := range s.family.chains[r] {
-		// A restore can tell only from part 0 that a base is complete. Beside any other part, it would read the older deltas too.
-		d.unwanted = d.unwanted || !slices.Contains(base.parts, 0)
+		// A restore cannot tell whether it has all of several parts, so it would read the older deltas too.
+		d.unwanted = d.unwanted || len(base.parts) > 1
 		if d.segments == s.bit {
 			d.at = base.at
 		}

@@ -71,7 +71,7 @@ func (m *Manager) unreadDeltas(r role, c *foreignChain, chosen func(base listedV
 		var superseded uint64
 		for _, base := range bases {
 			d.wanted |= m.segments[base.segment].bit
-			if base.part == 0 && d.Version != 0 && base.Version > d.Version { // part 0 is always a whole segment
+			if base.part < firstOfSeveral && d.Version != 0 && base.Version > d.Version {
 				superseded |= m.segments[base.segment].bit
 			}
 		}

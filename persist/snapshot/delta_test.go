@@ -238,3 +238,42 @@ func TestALargeDeltaIsSplitBySegments(t *testing.T) {
 		c.expectComplete(c.disk)
 	})
 }
+
+// After a write without an answer, the next bases get another part number. They must still hide the older deltas.
+func TestABaseUnderAnotherNumberSupersedesDeltas(t *testing.T) {
+	withChain(t, func(t *testing.T, c *chained) {
+		for i := range c.h.segments {
+			c.h.segments[i].block(0, time.Now())
+		}
+		c.y.whole = 1<<toySegments - 1
+		c.save()
+		time.Sleep(2 * time.Minute)
+		cfg := toyConfig(newToy(toySegments), c.kv, nil, nil)
+		cfg.Writer = 2
+		withDeltas(&cfg)
+		if found, err := mustNew(t, cfg).Restore(t.Context()); err != nil || found.Values != 2*toySegments {
+			t.Errorf("read %d values, want only the old and the new bases: %v", found.Values, err)
+		}
+	})
+}
+
+func TestAnEarlierRunIsDeletedOnceTheDiskWorks(t *testing.T) {
+	withChain(t, func(t *testing.T, c *chained) {
+		cfg := toyConfig(newToy(toySegments), c.kv, nil, c.disk)
+		cfg.Writer = 2
+		withDeltas(&cfg)
+		next := mustNew(t, cfg)
+		c.disk.failing(persist.Failed)
+		_, _ = next.Restore(t.Context())
+		for range 3 {
+			if err := next.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			c.disk.setFault(nil)
+		}
+		if len(c.disk.values()) != toySegments || deltasIn(c.disk) != 0 {
+			t.Errorf("the disk has %d values, of which %d are deltas", len(c.disk.values()), deltasIn(c.disk))
+		}
+		c.expectComplete(c.disk)
+	})
+}

@@ -222,13 +222,15 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
 }
 
-// trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired deltas, and the first time, the values of earlier runs of
+// trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired deltas, and until that has succeeded, the values of earlier runs of
 // this node. Otherwise a node in a crash loop would fill its disk.
 func (m *Manager) trimLocal(ctx context.Context) {
+	isDone := true
 	for r := range roles {
 		if m.targets[r] != nil && m.isLocal(r) && (!m.olderDeleted || m.hasReleasedDeltas(r)) {
-			_, _ = m.reconcileStore(ctx, r) // the next reconcile deletes what is left
+			needsSave, err := m.reconcileStore(ctx, r)
+			isDone = isDone && !needsSave && err == nil
 		}
 	}
-	m.olderDeleted = true
+	m.olderDeleted = isDone
 }

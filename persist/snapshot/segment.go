@@ -89,11 +89,10 @@ func (s *segmentState) isBehind(r role) bool {
 
 // partNumbers returns numbers for the n parts of a new copy. A single part may replace a single part, which is atomic. Several parts must not
 // overwrite a complete copy: entries move between parts, so a crash in the middle would leave a mixture. Blocked numbers are not used either.
-// In a family, only a single part gets the number 0, so that a reader can tell that it has the whole base.
 func (s *segmentState) partNumbers(n int, now time.Time) []int {
 	s.unblock(now)
 	free := func(p int) bool {
-		if s.isBlocked(p, now) || p == 0 && n > 1 && s.family != nil {
+		if s.isBlocked(p, now) {
 			return false
 		}
 		for _, c := range s.copies {
@@ -104,7 +103,11 @@ func (s *segmentState) partNumbers(n int, now time.Time) []int {
 		return true
 	}
 	parts := make([]int, 0, n)
-	for p := 0; len(parts) < n; p++ {
+	first := 0
+	if n > 1 && s.family != nil {
+		first = firstOfSeveral
+	}
+	for p := first; len(parts) < n; p++ {
 		if free(p) {
 			parts = append(parts, p)
 		}

@@ -90,7 +90,7 @@ type Manager struct {
 	changes      []uint64 // reused buffer for State.Changes
 	targets      [roles]*target
 	started      time.Time
-	olderDeleted bool         // trimLocal has run
+	olderDeleted bool         // trimLocal has succeeded
 	erasures     uint64       // result of Config.Erasures in the last save
 	unpurged     [roles]bool  // stores that purge has to visit
 	packErr      error        // encoding error of the last save

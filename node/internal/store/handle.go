@@ -85,13 +85,13 @@ func (s *Store) refreshCustomer(b row, l *Limit) {
 	if b.customer.Flags&plan.WasErased != 0 && b.Touched < s.erasedBefore(b, l) && l.Reading() >= s.erasedBefore(b, l) {
 		b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 	}
-	forgave := false
+	forgave, mark := false, b.Mark
 	if wasAdapted {
 		forgave = limit.EndNewOverrides(l, b.key(), &b.Bucket)
 	} else if b.customer.Flags&plan.HadOverride != 0 {
 		forgave = l.EndOverrides(b.key(), &b.Bucket, l.Reading())
 	}
-	if forgave { // save the result, because a restarted node could only estimate the refill clock's value at the expiry
+	if forgave || b.Mark != mark { // save the result, because a restarted node could only estimate the refill clock's value at the expiry
 		s.resave(b)
 	}
 }
