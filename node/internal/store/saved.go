@@ -17,7 +17,7 @@ const (
 	packAtOnce  = 16       // how many segments one walk over the table packs; each needs memory for a batch
 
 	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few processors, requests wait while it works.
-	workAtOnce = 100 * time.Microsecond
+	workAtOnce = 150 * time.Microsecond
 )
 
 // saver has the state of Save and Load, which run on another goroutine than gossip.

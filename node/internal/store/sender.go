@@ -14,10 +14,15 @@ const fewUses = 64
 // amount. If that is little, gossip is woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
 func (s *Store) NoteUse(used, left crdt.Milli) {
 	if used > 0 && left/fewUses < used && s.draft == nil {
-		select {
-		case s.urgent <- struct{}{}:
-		default:
-		}
+		s.wakeGossip()
+	}
+}
+
+// wakeGossip is apart from NoteUse so that the compiler inlines that.
+func (s *Store) wakeGossip() {
+	select {
+	case s.urgent <- struct{}{}:
+	default:
 	}
 }
 
