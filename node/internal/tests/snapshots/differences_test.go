@@ -44,11 +44,22 @@ func (s *history) noteLatePlans() {
 // A snapshot refills the copy that it stores, and omits it if it has expired. It does not refill the bucket in memory. So a rate that arrives late applies
 // to the bucket in memory since its last use, but to the stored copy only since the snapshot.
 func (s *history) isKnownDifference(name string, want, got usage) bool {
+	if differsByProbeClock(name, want, got) {
+		return true
+	}
 	if !s.replanned[name] || got.slots != want.slots && got.slots != "" {
 		return false
 	}
 	s.noteKnown("late rate", name, want, got)
 	return true
+}
+
+// differsByProbeClock reports whether two copies of a refilling bucket have the same takes, and differ by at most a millisecond of the fastest refill.
+// Stored times are whole milliseconds, so the refill clocks of two probes can be that far apart.
+func differsByProbeClock(name string, want, got usage) bool {
+	const refill = 10 // thousandths of a token
+	refills := isTokenBucket(name) || strings.HasPrefix(name, "sliding/")
+	return refills && got.slots == want.slots && max(got.Used-want.Used, want.Used-got.Used) <= refill
 }
 
 // dependsOnOldCopies reports whether the restored usage may change if the shared stores also have an older copy of a bucket. A former owner's copy stays
