@@ -123,7 +123,7 @@ func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 }
 
 func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return (&net.Dialer{Timeout: timeout}).DialContext(context.Background(), "tcp", addr)
+	return (&net.Dialer{Timeout: timeout, Control: limitSegments}).DialContext(context.Background(), "tcp", addr)
 }
 
 func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {

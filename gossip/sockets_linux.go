@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -52,4 +53,15 @@ func parseSockaddr(b *[unix.SizeofSockaddrInet6]byte) netip.AddrPort {
 		addr = addr.WithZone(strconv.FormatUint(uint64(scope), 10))
 	}
 	return netip.AddrPortFrom(addr, port)
+}
+
+// maxSegment makes TCP's packets no larger than gossip's UDP packets, which fit into IPv6's minimum MTU of 1,280 bytes.
+const maxSegment = 1200
+
+// limitSegments is a net.Dialer.Control that sets the maximum segment size for both directions. A tunnel that drops ICMP loses larger packets
+// silently, and streams would stall where gossip works.
+func limitSegments(_, _ string, c syscall.RawConn) error {
+	return c.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment) // some sandboxes lack the option, and most links need none
+	})
 }
