@@ -125,6 +125,7 @@ type StoreStats struct {
 	Written      uint64 // values
 	WrittenBytes uint64
 	Deleted      uint64 // values
+	Failing      bool   // the last write or the last other call has failed
 }
 
 // Results of a reconcile, the keys of Stats.Reconciles.

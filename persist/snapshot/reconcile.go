@@ -21,8 +21,12 @@ func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 		}
 		more, err := m.reconcileStore(ctx, r)
 		changed = changed || more
+		if err != nil && ctx.Err() == nil {
+			m.log.Warn("persist: reconciliation failed", "store", m.targets[r].store.Name(), "error", err)
+		}
 		if err != nil {
 			result = persist.ReconcileFailed
+			m.reconcileBy(time.Now().Add(about(maxBackoff))) // so that the store's recovery shows soon
 		}
 	}
 	m.updateStats(func(s *persist.Stats) {

@@ -1,8 +1,11 @@
 package snapshot
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -177,6 +180,37 @@ func TestADeleteThatIsDoneLateHarmsNothing(t *testing.T) {
 		time.Sleep(100 * time.Second)
 		if got := contentOf(kv)["0/x"]; got != 3 {
 			t.Errorf("%d after the late delete, 3 was acknowledged", got)
+		}
+	})
+}
+
+// Nothing is written to an idle fallback, so only a reconciliation can notice that it has failed or recovered.
+func TestAnIdleFallbackThatFailsIsReportedUntilItRecovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kv, redis := newMemory("kv", 60*time.Second), newMemory("redis", 0)
+		cfg := toyConfig(newToy(toySegments), kv, redis, nil)
+		var log bytes.Buffer
+		cfg.Logger, cfg.ReconcileEvery = slog.New(slog.NewTextHandler(&log, nil)), 10*time.Minute
+		h := mustNew(t, cfg)
+		stop := run(t, h)
+		want := func(when string, failing bool) {
+			if stores := h.Stats().Stores; stores[0].Failing || stores[1].Failing != failing {
+				t.Errorf("%s: %+v", when, stores)
+			}
+		}
+		time.Sleep(5 * time.Minute)
+		want("at first", false)
+		redis.failing(persist.Failed)
+		for h.Stats().Reconciles[persist.ReconcileFailed] == 0 {
+			time.Sleep(time.Second)
+		}
+		want("after a failed reconciliation", true)
+		redis.setFault(nil)
+		time.Sleep(70 * time.Second)
+		want("after the repair", false)
+		stop()
+		if got := strings.Count(log.String(), `reconciliation failed" store=redis`); got != 1 {
+			t.Errorf("the failure is logged %d times:\n%s", got, &log)
 		}
 	})
 }

@@ -40,8 +40,9 @@ type target struct {
 	nextRead  time.Time               // when to reread the store, unless readFully is set
 	readFully bool                    // the store has returned all values that it held when this node started
 
-	lastErr     error     // error of the last Put, or nil
-	nextPut     time.Time // end of our backoff after a failed Put
+	failed      struct{ put, other bool } // the results of the last calls; guarded by Manager.statsMu
+	lastErr     error                     // error of the last Put, or nil
+	nextPut     time.Time                 // end of our backoff after a failed Put
 	backoff     *backoff.ExponentialBackOff
 	pausedUntil time.Time // end of a pause that the store requested; no call is made before then
 	pauseErr    error     // the error that requested the pause
@@ -110,10 +111,28 @@ func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Co
 	begin := time.Now()
 	err := f(ctx, t.store)
 	m.cfg.Observe(t.store.Name(), op, resultOf(err), time.Since(begin))
+	m.noteHealth(r, op, err)
 	if e := longestPause(err); e != nil && e.Until.After(t.pausedUntil) {
 		t.pausedUntil, t.pauseErr = e.Until, e
 	}
 	return err
+}
+
+// noteHealth updates persist.StoreStats.Failing after a call. A store that can be read may still reject writes, so only a write ends a failure of
+// writes. But nothing is written to a fallback that is not in use, so any call will do there.
+func (m *Manager) noteHealth(r role, op string, err error) {
+	t := m.targets[r]
+	m.updateStats(func(s *persist.Stats) {
+		switch {
+		case op == "put":
+			t.failed.put = err != nil
+		case r == fallback && !s.FallbackActive:
+			t.failed.put, t.failed.other = false, err != nil
+		default:
+			t.failed.other = err != nil
+		}
+		t.stats.Failing = t.failed.put || t.failed.other
+	})
 }
 
 // longestPause returns the store error in err that requests the longest pause, or nil if err contains no store error.
