@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/store/history"
@@ -125,6 +126,8 @@ func newNode(cfg config.Config) *Node {
 	n.level.Store(int64(cfg.CompatibilityLevel))
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
+	n.findings = findings.NewTracker(n.log)
+	n.pauses.lease = cfg.Lease
 	n.tokens = jwt.New(n.log)
 	n.tokens.Configure(cfg.JWT)
 	n.program = &audit.Caller{Log: n.audit, Via: "go", Credential: "none"}

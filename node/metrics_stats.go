@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -52,6 +53,8 @@ var (
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed. Non-voting members are not counted.")
 	descStopped  = desc("cluster_member_stopped", "1 if the peer has shut down cleanly and is still a member, otherwise 0.", "peer")
 	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
+	descSpare    = desc("cluster_spare_voters", "How many more voters may fail before the majority is lost. Negative if this node has no majority, or no leader for its strict limits. Not exported by non-voting members.")
+	descImpaired = desc("cluster_impaired_voters", "Voters that this node does not reach, or that have a failing disk or do not get the log of strict limits. Not exported by non-voting members.")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")
@@ -129,6 +132,10 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descMembers, float64(s.UnreachableMembers), "unreachable")
 	gauge(descExpected, float64(s.ExpectedMembers))
 	gauge(descNonVoter, truthValue(c.node.cfg.NoVote))
+	if impaired, spare, ok := findings.Voters(c.node.facts()); ok {
+		gauge(descSpare, float64(spare))
+		gauge(descImpaired, float64(impaired))
+	}
 	for p, speed := range s.Speed {
 		gauge(descSpeed, speed, crdt.Policy(p).String())
 	}

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/persist"
 )
 
 // newStorage creates the part that saves and restores the node's data.
@@ -49,4 +52,23 @@ func (n *Node) storeState() api.StoreState {
 		s.LastSnapshot = &at
 	}
 	return s
+}
+
+// storeHealth returns the stores under the names that people use for them.
+func (n *Node) storeHealth(stats persist.Stats) (stores []api.StoreHealth) {
+	names := map[string]string{"kv": "Cloudflare KV", "redis": "Redis", "disk": "the disk"}
+	if n.cfg.Persist.Backend == config.BackendLocal && n.cfg.Stores == nil {
+		names["kv"] = "the disk" // the metrics call the primary store kv in any case
+	}
+	for i, store := range stats.Stores {
+		role := "local"
+		switch {
+		case i == 0:
+			role = "primary"
+		case i == 1 && n.storage.FallbackName() != "":
+			role = "fallback"
+		}
+		stores = append(stores, api.StoreHealth{Name: cmp.Or(names[store.Name], store.Name), Role: role, Healthy: !store.Failing})
+	}
+	return stores
 }

@@ -27,6 +27,7 @@ func (n *Node) storeStats() StoreStats {
 
 var (
 	descFallback      = desc("store_fallback_active", "1 while snapshots are written to the fallback store.")
+	descStoreHealthy  = desc("store_healthy", "1 if this node's last write to the store and its last other call succeeded. An idle store is called at each reconciliation.", "store")
 	descPending       = desc("store_pending_segments", "Snapshot segments in the fallback store that are waiting to be written to the primary store.", "store")
 	descSnapshot      = desc("snapshot_last_success_timestamp_seconds", "Unix time at which the last complete snapshot started, or 0 if there is none. All earlier changes are stored.")
 	descSnapshotEvery = desc("snapshot_interval_seconds", "Configured interval between snapshots, or 0 if persistence is off.")
@@ -55,21 +56,23 @@ func (s *StoreStats) collect(gauge, counter func(d *prometheus.Desc, v float64, 
 	for _, reason := range asideReasons {
 		counter(descSetAside, float64(s.SetAside[reason]), reason)
 	}
-	s.collectUsage(counter)
+	s.collectUsage(gauge, counter)
 }
 
-// collectUsage reports what was written to each store, and deleted from it. Stores with the same name, which config.Stores allows, are added up, because
+// collectUsage reports the health of each store, and what was written to it and deleted. Stores with the same name, which config.Stores allows, are added up, because
 // a duplicate series is an error.
-func (s *StoreStats) collectUsage(counter func(d *prometheus.Desc, v float64, labels ...string)) {
+func (s *StoreStats) collectUsage(gauge, counter func(d *prometheus.Desc, v float64, labels ...string)) {
 	byName := map[string]persist.StoreStats{}
 	for _, store := range s.Stores {
 		sum := byName[store.Name]
 		sum.WrittenBytes += store.WrittenBytes
 		sum.Written += store.Written
 		sum.Deleted += store.Deleted
+		sum.Failing = sum.Failing || store.Failing
 		byName[store.Name] = sum
 	}
 	for name, sum := range byName {
+		gauge(descStoreHealthy, truthValue(!sum.Failing), name)
 		counter(descWrittenBytes, float64(sum.WrittenBytes), name)
 		counter(descWrittenValues, float64(sum.Written), name)
 		counter(descDeletedValues, float64(sum.Deleted), name)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -59,35 +58,17 @@ func (n *Node) step() time.Duration {
 	return n.TickEvery()
 }
 
-// logRefill logs the new speed of the refill clocks. Joins, starts and stops also change that speed, so most changes are logged at debug level. Only
-// unreachable members and their return are logged at info level.
-func (n *Node) logRefill() {
-	state := n.refill.State.Load()
-	_, missing := state.Votes()
-	starts := state.Majority && !n.CaughtUp()
-	level, what := slog.LevelDebug, "refill"
-	switch {
-	case len(missing) > 0 && !starts:
-		level = slog.LevelInfo
-		what = "some members are unreachable; each limit refills according to its on_partition setting"
-		n.missed = true
-	case len(missing) == 0 && n.missed:
-		level = slog.LevelInfo
-		what = "all voters are reachable again"
-		n.missed = false
-	}
-	n.log.Log(context.Background(), level, what, "refill", state, "members", state.Members)
-}
-
 // tick is one step of refillLoop. It advances the refill clock, completes the startup once the node has its data, and runs the periodic work of the
 // other parts.
 func (n *Node) tick(now time.Time) {
+	n.pauses.tick(now, n.step())
 	v := n.gossip.View()
 	before := n.refill.State.Load()
 	readings := n.refill.Readings()
 	starting := !n.CaughtUp()
 	if n.refill.Tick(now, v) {
-		n.logRefill()
+		state := n.refill.State.Load()
+		n.log.Debug("refill", "refill", state, "members", state.Members)
 	}
 	loaded := !n.storage.Restoring() && n.strict.Replayed()
 	restored := n.CaughtUp() || loaded && n.isSynced(v)
@@ -111,7 +92,7 @@ func (n *Node) tick(now time.Time) {
 		n.storage.Begin()
 	}
 	n.followVoteWait(now)
-	n.logNoMajority(now)
+	n.diagnose(now)
 	n.adviseVoters(now)
 	n.tokens.Tick(now)
 	n.forgetSilent(now, v)

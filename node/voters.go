@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
@@ -91,8 +92,7 @@ func (n *Node) firstStrictObstacle() string {
 	if !n.HasStrict() {
 		return ""
 	}
-	if why := n.strict.FirstLogWaitsFor(); why != "" {
-		return "this node denies all requests to strict limits, because " + why
-	}
-	return ""
+	s := n.memberFacts()
+	s.Outage = outageFacts(n.strict.FirstLogWaitsFor())
+	return findings.StrictUnavailable(s)
 }

@@ -554,6 +554,8 @@ components:
               wanted_voters: {type: integer, description: "The member's `gossip.voters`; absent if it is not set or not known."}
               stopped: {type: boolean, description: "True for an unreachable member that has shut down cleanly without leaving, and otherwise absent."}
               disk: {type: string, enum: [slow, failing], description: "Present if the cluster has strict limits, and the member's syncs take a second or more, or its disk is full, broken or hung."}
+              no_log: {type: boolean, description: "True for a voter that does not get the log of strict limits from their leader, and otherwise absent."}
+              address: {type: string, description: The gossip address that the member advertises.}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}
         wanted_voters: {type: integer, description: "This node's `gossip.voters`; absent if it is not set."}
@@ -568,6 +570,29 @@ components:
         ready: *boolean
         state: {$ref: "#/components/schemas/State"}
         store: {$ref: "#/components/schemas/Store"}
+        spare_voters: {type: integer, description: "How many more voters may fail. Negative without a majority, and absent on a node that never votes."}
+        stores:
+          type: array
+          items:
+            type: object
+            properties:
+              name: *string
+              role: {type: string, enum: [primary, fallback, local]}
+              healthy: {type: boolean, description: Whether the last write and the last other call succeeded.}
+        findings:
+          description: What is wrong, as this node sees it, the most severe first. The wording of problem and action may change.
+          type: array
+          items:
+            type: object
+            properties:
+              id: {type: string, description: "The kind of finding, such as no_majority."}
+              severity: {type: string, enum: [critical, warning, info]}
+              problem: *string
+              action: *string
+              nodes: {type: array, items: *string}
+              regions: {type: array, items: *string}
+              alert: {type: string, description: The alert under which the runbook says more.}
+              age_ms: {type: integer, description: How long it has lasted.}
     TopKey:
       type: object
       properties:

@@ -2,7 +2,7 @@
 
 import { attribute, h, number, svg, text } from "./dom.js";
 import { conditions, duration, exactRate, few, rate } from "./format.js";
-import { ago, called, names, visible } from "./wrong.js";
+import { ago, names, visible } from "./wrong.js";
 
 // each keeps one element for each item, by its key, so that nobody loses the focus or a selection. make returns {root, show}.
 export function each(root, items, key, make) {
@@ -146,12 +146,13 @@ function locked(k) {
   return { root: h("div", { class: "taken locked" }, keyName(k), left), show: (k) => text(left, "for another " + duration(k.locked_for_ms)) };
 }
 
-export function stores(root, { cluster: { store, time_ms: now }, stats }) {
-  const rows = stats.stores.length === 0 ? [["None", "State is kept only in the memory of this node and its peers."]] : [
-    ["Snapshots", `written to ${called(stats.stores[store.fallback_active ? 1 : 0])} every ${ago(1000 * stats.snapshot_every)}`],
+export function stores(root, { cluster: { store, stores: all = [], time_ms: now }, stats }) {
+  const rows = all.length === 0 ? [["None", "State is kept only in the memory of this node and its peers."]] : [
+    ["Snapshots", `written to ${all[store.fallback_active ? 1 : 0].name} every ${ago(1000 * stats.snapshot_every)}`],
     ["Latest", store.last_snapshot ? `${ago(now - Date.parse(store.last_snapshot))} old` : "none yet"],
+    ["Health", all.map((s) => `${s.name} ${s.healthy ? "works" : "is failing"}`).join(", ")],
   ];
-  if (store.pending_segments > 0) rows.push(["Pending", `${number(store.pending_segments)} segments for ${called(stats.stores[0])}`]);
+  if (store.pending_segments > 0) rows.push(["Pending", `${number(store.pending_segments)} segments for ${all[0].name}`]);
   each(root, rows, (r) => r[0], ([label]) => {
     const value = h("dd");
     return { root: h("div", {}, h("dt", {}, label), value), show: (r) => text(value, r[1]) };

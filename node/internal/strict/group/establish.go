@@ -49,10 +49,10 @@ func (g *Group) hasData() bool {
 	return e.joined || e.established && len(g.cfg.Unread(true)) == 0
 }
 
-// establish takes the next step toward making sure that this node has not missed the cluster's data. It returns what this node waits for, or "".
-func (g *Group) establish(ctx context.Context) (why string) {
+// establish takes the next step toward making sure that this node has not missed the cluster's data. It returns what this node waits for, or nil.
+func (g *Group) establish(ctx context.Context) *Outage {
 	if !g.data.Limiter.CaughtUp() {
-		return ""
+		return nil
 	}
 	e := &g.establishment
 	if !e.checked {
@@ -62,13 +62,14 @@ func (g *Group) establish(ctx context.Context) (why string) {
 		e.asking = map[uint64]bool{}
 	}
 	if g.cfg.NonVoter || g.hasData() {
-		return ""
+		return nil
 	}
 	if e.established {
-		return "it could not read the snapshots in its data directory; repair the disk"
+		return &Outage{Cause: "it could not read the snapshots in its data directory; repair the disk"}
 	}
+	var searching string
 	if !g.cfg.Isolated {
-		why = g.cfg.Peers.Searching() // called before the member list is read, so that the list has all nodes that the search found
+		searching = g.cfg.Peers.Searching() // called before the member list is read, so that the list has all nodes that the search found
 	}
 	unanswered, source := g.askMembers(ctx)
 	unread := g.cfg.Unread(false)
@@ -76,23 +77,23 @@ func (g *Group) establish(ctx context.Context) (why string) {
 	switch {
 	case source != nil:
 		g.copyToEstablish(ctx, *source)
-		return "it is copying the data from " + source.Node
-	case why != "":
-		return why
-	case tooFew != "":
+		return &Outage{Cause: "it is copying the data from " + source.Node}
+	case searching != "":
+		return &Outage{Cause: searching}
+	case tooFew != nil:
 		return tooFew
 	case len(unread) > 0:
-		return fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))
+		return &Outage{Cause: fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))}
 	case len(unanswered) > 0:
-		return fmt.Sprintf("it has no answer from %s, which may have earlier usage; %s", names(unanswered), g.startOrForget(unanswered))
+		return &Outage{Cause: fmt.Sprintf("it has no answer from %s, which may have earlier usage", names(unanswered)), Absent: unanswered}
 	}
 	e.established = true
-	return ""
+	return nil
 }
 
-// tooFewMet says why a new node waits for more of gossip.voters, or returns "". Only reachable members count, because a dead one may have
+// tooFewMet says why a new node waits for more of gossip.voters, or returns nil. Only reachable members count, because a dead one may have
 // returned under another name.
-func (g *Group) tooFewMet() string {
+func (g *Group) tooFewMet() *Outage {
 	a, wanted := g.cfg.Refill.State.Load(), int(g.cfg.Refill.Voters.Load())
 	var met, missing []string
 	for _, m := range g.cfg.Peers.View().Members {
@@ -105,14 +106,14 @@ func (g *Group) tooFewMet() string {
 		}
 	}
 	if len(met) >= wanted {
-		return ""
+		return nil
 	}
 	why := fmt.Sprintf("only %d of the %d voters in gossip.voters have met (%s), and the others may have earlier usage; "+
 		"start them and check that gossip.join and the gossip key match, or lower gossip.voters", len(met), wanted, names(met))
 	if len(missing) > 0 {
-		why += fmt.Sprintf("; it does not reach %s: %s", names(missing), g.startOrForget(missing))
+		why += "; it does not reach " + names(missing)
 	}
-	return why
+	return &Outage{Cause: why, Absent: missing}
 }
 
 // askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.

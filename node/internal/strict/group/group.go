@@ -12,6 +12,7 @@
 //	establish.go    making sure that a new node has not missed the data
 //	upgrade.go      the election of older releases
 //	outage.go       why there is no leader
+//	health.go       which voters have the log and a working disk
 //	metrics.go      the metrics of the group
 //	wire.go         the formats of statuses and of the saved state
 package group
@@ -94,7 +95,7 @@ type Group struct {
 
 	route    atomic.Pointer[currentRoute]
 	replica  atomic.Pointer[replica] // nil if no replica is running
-	why      atomic.Pointer[reason]  // see Unavailable
+	why      atomic.Pointer[Outage]  // see Group.Outage
 	replayed atomic.Bool
 	used     atomic.Bool // see Use
 	evicted  atomic.Bool // see Rejoin
@@ -119,7 +120,7 @@ type Group struct {
 	establishment establishment
 	upgrade       upgrade
 	advice        legacy.Advice
-	outage        outage
+	outageBegan   time.Time // when this node last reached a leader, or needed none; zero if it does now
 }
 
 // New returns a group whose route is Wait until it runs.
@@ -220,19 +221,6 @@ func (g *Group) DiskFailure() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.diskFailure()
-}
-
-// Disk returns "slow" or "failing" if a member reports that about its disk, and otherwise "".
-func (g *Group) Disk(writer uint64) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if writer == g.cfg.Writer {
-		return g.own.disk()
-	}
-	if p := g.peers[writer]; p != nil && p.isHeard() {
-		return p.status.disk()
-	}
-	return ""
 }
 
 func (g *Group) member(writer uint64) (gossip.Member, bool) {

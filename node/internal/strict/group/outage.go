@@ -9,91 +9,58 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
-// outage tracks a period without a leader, and the last warning about it. Some messages call the leader the coordinator, as the API does.
-type outage struct {
-	since    time.Time // when this node last reached a leader, or needed none
-	warned   string
-	warnedAt time.Time
-}
-
 const needsEveryVoter = "the first strict limit needs every voter, and it does not reach %s"
 
-// reason is why there is no leader.
-type reason struct {
-	text    string
+// Outage is why a node reaches no leader. Some causes call the leader the coordinator, as the API does.
+type Outage struct {
+	Cause     string   // continues "this node denies all requests to strict limits, because"
+	Absent    []string // the members that must return, or be forgotten
+	IsDelayed bool     // no member or disk is known to be missing
+
 	forData bool // the node waits for data that it may have missed
 }
 
-// Unavailable says why this node denies all requests to strict limits, or returns "". An ordinary election is too short to be reported.
-func (g *Group) Unavailable() string {
-	why := g.why.Load()
-	if why == nil || g.route.Load().isAvailable() {
-		return ""
+// Outage returns why this node denies all requests to strict limits, or nil. An ordinary election is too short to be reported.
+func (g *Group) Outage() *Outage {
+	if g.route.Load().isAvailable() {
+		return nil
 	}
-	return "this node denies all requests to strict limits, because " + why.text
+	return g.why.Load()
 }
 
 // waitsForData reports whether this node denies requests to strict limits because it may have missed some of their data.
 func (g *Group) waitsForData() bool {
-	why := g.why.Load()
-	return why != nil && why.forData && !g.route.Load().isAvailable()
+	why := g.Outage()
+	return why != nil && why.forData
 }
 
 // isBlocked reports whether this node has been waiting for data for longer than a request's Deadline.
-func (g *Group) isBlocked() bool { return g.waitsForData() && time.Since(g.outage.since) > Deadline }
+func (g *Group) isBlocked() bool { return g.waitsForData() && time.Since(g.outageBegan) > Deadline }
 
-// noteOutage records whether this node lacks a leader, and why. waitsFor describes the data that this node lacks, if any.
-func (g *Group) noteOutage(waitsFor string) {
+// noteOutage records whether this node lacks a leader, and why. waitsFor describes the data that this node lacks, and may be nil. The reason is
+// published once the outage has lasted longer than an election, unless this node is leaving. A wait for data is published at once.
+func (g *Group) noteOutage(waitsFor *Outage) {
 	needsLeader := g.data.Limiter.HasStrict() && g.data.Limiter.CaughtUp()
-	switch {
-	case !needsLeader:
-		g.endOutage()
-	case g.own.route.isAvailable():
-		if g.outage.warned != "" {
-			g.cfg.Log.Info("strict limits have a leader again", "coordinator", g.Coordinator())
-		}
-		g.endOutage()
-	default:
-		g.continueOutage(g.explain(waitsFor))
-	}
-}
-
-func (g *Group) endOutage() {
-	g.outage = outage{}
-	g.why.Store(nil)
-}
-
-// continueOutage publishes and logs the reason for an outage once that has lasted longer than an election, unless this node is leaving.
-// A wait for data is published at once.
-func (g *Group) continueOutage(why reason) {
-	now := time.Now()
-	if g.outage.since.IsZero() {
-		g.outage.since = now
-	}
-	switch {
-	case now.Sub(g.outage.since) > Deadline && !g.leaving:
-		g.why.Store(&why)
-		g.warnOfOutage(now)
-	case why.forData:
-		g.why.Store(&why)
-	default:
+	if !needsLeader || g.own.route.isAvailable() {
+		g.outageBegan = time.Time{}
 		g.why.Store(nil)
+		return
 	}
+	if g.outageBegan.IsZero() {
+		g.outageBegan = time.Now()
+	}
+	why := g.explain(waitsFor)
+	hasLasted := time.Since(g.outageBegan) > Deadline && !g.leaving
+	if !hasLasted && !why.forData {
+		why = nil
+	}
+	g.why.Store(why)
 }
 
-// warnOfOutage logs the published reason if it has changed, at most once per Deadline.
-func (g *Group) warnOfOutage(now time.Time) {
-	text := g.Unavailable()
-	if text != g.outage.warned && now.Sub(g.outage.warnedAt) > Deadline {
-		g.outage.warned = text
-		g.outage.warnedAt = now
-		g.cfg.Log.Warn(text)
-	}
-}
-
-func (g *Group) explain(waitsFor string) reason {
-	if waitsFor != "" {
-		return reason{waitsFor, true}
+func (g *Group) explain(waitsFor *Outage) *Outage {
+	if waitsFor != nil {
+		waitsFor.forData = true
+		return waitsFor
 	}
 	var o founding.Obstacles
 	if g.active {
@@ -102,34 +69,25 @@ func (g *Group) explain(waitsFor string) reason {
 	if !o.Met && len(o.Leavers) == 0 && g.hears(func(s *status) bool { return s.Fit }) { // a peer is about to found a log
 		o = founding.Obstacles{}
 	}
-	causes := slices.Concat(g.diskCauses(o), g.memberCauses(o))
+	memberCauses, absent := g.memberCauses(o)
+	causes := strings.Join(slices.Concat(g.diskCauses(o), memberCauses), "; ")
 	switch {
-	case len(causes) == 0 && o.Met:
-		return reason{"two clusters have met, and the voters are still merging their data", true}
-	case len(causes) == 0: // the test of rolling upgrades matches the start of this text, so keep the wording
-		return reason{text: "they have no coordinator yet: " + g.delayCause()}
+	case causes == "" && o.Met:
+		return &Outage{Cause: "two clusters have met, and the voters are still merging their data", forData: true}
+	case causes == "": // the test of rolling upgrades matches the start of this text, so keep the wording
+		return &Outage{Cause: "they have no coordinator yet: " + g.delayCause(), IsDelayed: true}
 	case o.Met:
-		return reason{"two clusters have met, and " + strings.Join(causes, "; "), true}
+		return &Outage{Cause: "two clusters have met, and " + causes, Absent: absent, forData: true}
 	}
-	return reason{"they have no leader: " + strings.Join(causes, "; "), len(o.Leavers) > 0}
+	return &Outage{Cause: "they have no leader: " + causes, Absent: absent, forData: len(o.Leavers) > 0}
 }
 
-// delayCause says why there is no leader although no member is missing. Statuses travel over UDP, but the log needs TCP.
+// delayCause says why there is no leader although no member is missing.
 func (g *Group) delayCause() string {
 	if g.cfg.NonVoter {
 		return "the voters are still starting; if this lasts, run openclaw-edge members on a voter for the reason"
 	}
-	var unconnected []string
-	for _, m := range g.view.Members {
-		hasReplica := m.Status != nil && m.Status.Runs() && m.Writer != g.cfg.Writer
-		if hasReplica && g.saved.Runs() && !g.streams.Connected(m.Writer) {
-			unconnected = append(unconnected, m.Name)
-		}
-	}
-	if len(unconnected) > 0 {
-		return fmt.Sprintf("it has no TCP connection to %s; if this lasts, check that the gossip port is open for TCP in both directions", names(unconnected))
-	}
-	return "the voters are still loading or copying their data"
+	return "the voters are still loading or copying their data; if this lasts, run openclaw-edge members on the other voters"
 }
 
 // diskCauses describes the disks and replicas that prevent the election of a leader.
@@ -146,8 +104,8 @@ func (g *Group) diskCauses(o founding.Obstacles) (causes []string) {
 	return causes
 }
 
-// memberCauses names every member whose absence prevents the election of a leader, with the reason. The last item says what to do.
-func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
+// memberCauses names every member whose absence prevents the election of a leader, with the reason. absent lists those that do not respond.
+func (g *Group) memberCauses(o founding.Obstacles) (causes, absent []string) {
 	a := g.cfg.Refill.State.Load()
 	var otherKey, silent, gone, forMajority []string
 	for _, m := range g.view.Members {
@@ -185,12 +143,9 @@ func (g *Group) memberCauses(o founding.Obstacles) (causes []string) {
 	}
 	add(forMajority, "the cluster has no majority without %s")
 	add(leavers, "several voters stopped together, and %s may have continued apart")
-	absent := slices.Concat(gone, forMajority, leavers)
-	if len(absent) > 0 {
-		slices.Sort(absent)
-		causes = append(causes, g.startOrForget(slices.Compact(absent)))
-	}
-	return causes
+	absent = slices.Concat(gone, forMajority, leavers)
+	slices.Sort(absent)
+	return causes, slices.Compact(absent)
 }
 
 // HasOnlyCopy reports whether removing a member, or a voter that has left, can lose decisions. It cannot while there is a leader, which has all of them.
@@ -212,8 +167,8 @@ func (g *Group) mayLackDecisions(o founding.Obstacles) bool {
 	return !o.Covered && !g.neverHadLog()
 }
 
-// FirstLogWaitsFor says which nodes keep the cluster from founding its first log, and what to do. It returns "" if none does, or if there has been a log.
-func (g *Group) FirstLogWaitsFor() string {
+// FirstLogWaitsFor says which nodes keep the cluster from founding its first log. It returns nil if none does, or if there has been a log.
+func (g *Group) FirstLogWaitsFor() *Outage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.establishment.checked && !g.hasData() {
@@ -227,9 +182,9 @@ func (g *Group) FirstLogWaitsFor() string {
 		}
 	}
 	if len(missing) == 0 || !g.neverHadLog() {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf(needsEveryVoter+"; %s", names(missing), g.startOrForget(missing))
+	return &Outage{Cause: fmt.Sprintf(needsEveryVoter, names(missing)), Absent: missing}
 }
 
 // neverHadLog reports whether this node has its cluster's data, and knows of no election of a leader.
@@ -239,15 +194,6 @@ func (g *Group) neverHadLog() bool {
 
 // maxNames is the maximum number of nodes that a message lists.
 const maxNames = 20
-
-// startOrForget returns the advice for missing nodes. It ends with the command, so that an operator can copy it.
-func (g *Group) startOrForget(missing []string) string {
-	command := "openclaw-edge forget " + strings.Join(missing[:min(len(missing), maxNames)], " ")
-	if !g.cfg.Refill.State.Load().Majority {
-		command += " --force"
-	}
-	return "start or reconnect the missing nodes; only if they are permanently gone, run: " + command
-}
 
 func names(all []string) string {
 	if len(all) > maxNames {

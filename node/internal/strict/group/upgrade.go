@@ -110,16 +110,16 @@ func (g *Group) legacyRoute() Route {
 
 // isUpgrading reports whether this node will soon forward to the older nodes, or take over from them.
 func (g *Group) isUpgrading() bool {
-	return g.advice.Electing || g.own.Fit && g.upgradeObstacle() == ""
+	return g.advice.Electing || g.own.Fit && g.upgradeObstacle() == nil
 }
 
-// upgradeObstacle returns the reason why the log cannot replace the election of older releases yet, or "".
-func (g *Group) upgradeObstacle() string {
+// upgradeObstacle returns the reason why the log cannot replace the election of older releases yet, or nil.
+func (g *Group) upgradeObstacle() *Outage {
 	switch a := &g.advice; {
 	case len(a.TooOld) > 0:
-		return "it cannot share them with a release before d343fc4; upgrade " + names(a.TooOld)
+		return &Outage{Cause: "it cannot share them with a release before d343fc4; upgrade " + names(a.TooOld)}
 	case len(a.Missing) > 0:
-		return fmt.Sprintf("it does not reach %s, which may have usage from before the upgrade; %s", names(a.Missing), g.startOrForget(a.Missing))
+		return &Outage{Cause: fmt.Sprintf("it does not reach %s, which may have usage from before the upgrade", names(a.Missing)), Absent: a.Missing}
 	}
-	return ""
+	return nil
 }

@@ -50,7 +50,7 @@ type status struct {
 	slow    bool  // the node's disk is slow
 }
 
-// disk returns the value for Group.Disk.
+// disk returns the value for Health.Disk.
 func (s *status) disk() string {
 	switch {
 	case s.Failing:

@@ -97,7 +97,7 @@ func (o *outbound) backOff(ctx context.Context) bool {
 }
 
 // connect dials the peer, and sends messages until the connection ends. It returns nil if this node ended the connection on purpose.
-func (o *outbound) connect(ctx context.Context) error {
+func (o *outbound) connect(ctx context.Context) (err error) {
 	t := o.t
 	peer, ok := t.member(o.to)
 	if !ok {
@@ -105,10 +105,17 @@ func (o *outbound) connect(ctx context.Context) error {
 	}
 	raw, err := t.cfg.Gossip.DialStream(ctx, peer, silenceTimeout)
 	if err != nil {
+		t.noteFailure(o.to, Blocked)
 		return err
 	}
 	c := t.watch(ctx, raw)
 	defer c.abort(nil)
+	opened := time.Now()
+	defer func() {
+		if err != nil && time.Since(opened) >= silenceTimeout/2 { // a peer that refuses the connection closes it at once
+			t.noteFailure(o.to, Stalls)
+		}
+	}()
 	cfg := t.cfg.Gossip.Config()
 	if err := c.secureClient(cfg); err != nil {
 		return err

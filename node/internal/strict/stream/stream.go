@@ -36,12 +36,13 @@ type Transport struct {
 	ctx      context.Context // nil before Run
 	out      map[uint64]*outbound
 	in       map[uint64]*inbound // the latest connection of each member
+	failures map[uint64]failure  // the recent ones of outbound connections
 	stopping bool
 }
 
 // New returns a Transport without connections.
 func New(cfg Config) *Transport {
-	return &Transport{cfg: cfg, out: make(map[uint64]*outbound), in: make(map[uint64]*inbound)}
+	return &Transport{cfg: cfg, out: make(map[uint64]*outbound), in: make(map[uint64]*inbound), failures: make(map[uint64]failure)}
 }
 
 // Run sends and receives until ctx ends. Each connection has a goroutine that reads, one that writes, and a watchdog.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -39,13 +40,13 @@ func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 			}
 			harness.Partition(net, true, last, ms[:count-1]...)
 			time.Sleep(10 * time.Second)
-			if log := first.Log.String(); !strings.Contains(log, "members are unreachable") || !strings.Contains(log, "refill.missing="+last.Config.Node) {
+			if log := first.Log.String(); !regexp.MustCompile(`(unreachable: |votes are missing \()` + last.Config.Node).MatchString(log) {
 				t.Errorf("one of %d is cut off:\n%s", count, log)
 			}
 			harness.Partition(net, false, last, ms[:count-1]...)
 			time.Sleep(10 * time.Second)
 			before := first.Log.String()
-			if strings.Count(before, "all voters are reachable again") != 1 {
+			if strings.Count(before, "resolved: ") != 1 {
 				t.Errorf("all %d are back:\n%s", count, before)
 			}
 			harness.StopAll(ms[1:]...)

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/internal/strict/group"
+	"github.com/openclaw/edge/node/internal/strict/stream"
+)
+
+// This file gathers the facts for package findings, which has the words.
+
+const diagnoseEvery = time.Second
+
+// diagnose logs the node's findings, if that is due. Only Node.tick calls it.
+func (n *Node) diagnose(now time.Time) {
+	if now.Sub(n.diagnosed) >= diagnoseEvery {
+		n.diagnosed = now
+		n.findings.Update(now, n.facts())
+	}
+}
+
+// memberFacts returns the node's readiness and what gossip knows of the members. It takes no lock of the node's other parts.
+func (n *Node) memberFacts() *findings.State {
+	v, a := n.gossip.View(), n.refill.State.Load()
+	s := &findings.State{
+		Node: n.cfg.Node, Paused: n.pauses.recent(time.Now()),
+		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.voters(), OtherKey: n.gossip.OtherKey(),
+	}
+	s.Readiness, s.WaitsFor = n.readiness()
+	for i := range v.Members {
+		m := &v.Members[i]
+		state := "unreachable"
+		if a.Reaches(m.Node) {
+			state = "alive"
+		}
+		wanted := n.refill.VotersOf(m.Node)
+		if m.Node == v.Self {
+			wanted = n.voters()
+		}
+		member := api.Member{
+			Node: m.Node, Region: m.Region, Address: m.Addr, State: state, Stopped: a.HasEnded(m.Node),
+			Voter: a.HasVote(m.Node), NeverVotes: m.NonVoter, WantedVoters: wanted,
+			LagMS: milliseconds(m.Lag), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version,
+		}
+		s.Members = append(s.Members, findings.Member{Member: member, Linked: a.HasLinkTo(m.Node), Replaced: a.IsReplaced(m.Node)})
+	}
+	return s
+}
+
+// facts returns everything that a diagnosis needs.
+func (n *Node) facts() *findings.State {
+	s := n.memberFacts()
+	health := n.strict.Health()
+	for i := range s.Members {
+		m := &s.Members[i]
+		h := health[m.Node]
+		m.Disk = h.Disk
+		m.InLog, m.NoLog = h.Votes, h.LacksLog
+		m.TCPBlocked, m.TCPStalls = h.Stream == stream.Blocked, h.Stream == stream.Stalls
+	}
+	s.Outage = outageFacts(n.strict.Outage())
+
+	stats := n.storage.Stats()
+	s.Stores, s.UsesFallback = n.storeHealth(stats), stats.FallbackActive
+	if n.storage.Enabled() {
+		s.SnapshotEvery = n.cfg.Persist.SnapshotEvery
+	}
+	if !stats.LastSnapshot.IsZero() {
+		s.SnapshotAge = max(time.Nanosecond, time.Since(stats.LastSnapshot))
+	}
+
+	s.Join = n.gossip.Seeds()
+	s.HasJWTProblems = len(n.tokens.Problems()) > 0
+	s.RefillPaused, s.Failover = n.refill.Paused.Load(), n.Failover()
+	for _, l := range n.InForce().All {
+		if n.Drift(l.Name) {
+			s.Drift = append(s.Drift, l.Name)
+		}
+	}
+	return s
+}
+
+func outageFacts(o *group.Outage) *findings.Outage {
+	if o == nil {
+		return nil
+	}
+	return &findings.Outage{Cause: o.Cause, Absent: o.Absent, IsDelayed: o.IsDelayed}
+}
+
+// pauses notices that the process did not run, from the gaps between ticks. Afterwards every peer looks silent, although none is at fault.
+type pauses struct {
+	lease time.Duration
+	last  atomic.Pointer[tickRecord]
+}
+
+type tickRecord struct {
+	due     time.Time     // when the next tick is expected
+	pause   time.Duration // the length of the latest pause
+	resumed time.Time     // its end
+}
+
+// tick records a tick, after which the next one is due in step.
+func (p *pauses) tick(now time.Time, step time.Duration) {
+	next := p.at(now)
+	next.due = now.Add(step)
+	p.last.Store(&next)
+}
+
+// at returns the record as a tick would find it. After a pause, other goroutines may run before the first tick.
+func (p *pauses) at(now time.Time) tickRecord {
+	r := p.last.Load()
+	switch {
+	case r == nil:
+		return tickRecord{}
+	case now.Sub(r.due) > p.lease/2:
+		return tickRecord{pause: now.Sub(r.due), resumed: now}
+	}
+	return *r
+}
+
+// recent returns the length of a pause that has ended too recently for all peers to have responded, or 0.
+func (p *pauses) recent(now time.Time) time.Duration {
+	if r := p.at(now); now.Sub(r.resumed) < 2*p.lease {
+		return r.pause
+	}
+	return 0
+}

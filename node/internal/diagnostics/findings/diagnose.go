@@ -1,0 +1,126 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// The severities of findings.
+const (
+	critical = "critical" // requests are denied, or data is at risk
+	warning  = "warning"
+	info     = "info" // normal during a start, a restart or an upgrade
+)
+
+// maxNames is the maximum number of nodes that a message lists.
+const maxNames = 20
+
+// finding is an api.Finding, with the rules for reporting it.
+type finding struct {
+	id, severity    string
+	problem, action string
+	nodes           []string
+	alert           string
+
+	after    time.Duration // how long it must last to be reported, because it also appears for a moment in a healthy cluster
+	isBrief  bool          // it is logged at once, because it ends within a moment
+	isLogged bool          // the part in which it arises has logged the event
+}
+
+// String returns the problem and the action on one line. A command comes last, so that an operator can copy it.
+func (f *finding) String() string {
+	if f.action == "" {
+		return f.problem
+	}
+	return f.problem + "; " + f.action
+}
+
+// diagnosis collects the findings for a state.
+type diagnosis struct {
+	*State
+	found []finding
+}
+
+func (d *diagnosis) add(f finding) { d.found = append(d.found, f) }
+
+// addFor adds a finding about nodes, unless there are none. Its problem is a format for their names.
+func (d *diagnosis) addFor(nodes []string, f finding) {
+	if len(nodes) > 0 {
+		f.nodes, f.problem = nodes, fmt.Sprintf(f.problem, d.describe(nodes))
+		d.add(f)
+	}
+}
+
+// diagnose returns all findings, the most severe ones first.
+func diagnose(s *State) []finding {
+	d := diagnosis{State: s}
+	isStarted := s.Readiness == api.Ready || s.Readiness == api.NoMajority || s.Readiness == api.OtherLimits
+	if s.Readiness != api.Ready && s.Readiness != api.NoMajority {
+		d.add(s.notReady())
+	}
+	switch {
+	case s.Readiness == api.Leaving:
+	case s.isResuming():
+		d.add(s.resuming())
+	default:
+		if isStarted {
+			d.checkMembers()
+			d.checkVoters()
+		}
+		d.checkStrict()
+	}
+	d.checkStores(isStarted)
+	d.checkSettings()
+
+	rank := func(f finding) int { return slices.Index([]string{critical, warning, info}, f.severity) }
+	slices.SortStableFunc(d.found, func(a, b finding) int { return cmp.Compare(rank(a), rank(b)) })
+	return d.found
+}
+
+// regionsOf returns the regions of nodes, sorted.
+func (s *State) regionsOf(nodes []string) (regions []string) {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Region != "" && slices.Contains(nodes, m.Node) {
+			regions = append(regions, m.Region)
+		}
+	}
+	slices.Sort(regions)
+	return slices.Compact(regions)
+}
+
+// describe lists nodes, with their regions if the cluster has several.
+func (s *State) describe(nodes []string) string { return list(nodes) + s.inRegions(nodes) }
+
+func (s *State) inRegions(nodes []string) string {
+	regions := s.regionsOf(nodes)
+	hasSeveral := slices.ContainsFunc(s.Members, func(m Member) bool { return m.Region != s.Members[0].Region })
+	switch {
+	case !hasSeveral || len(regions) == 0:
+		return ""
+	case len(regions) == 1:
+		return " in region " + regions[0]
+	}
+	return " in regions " + list(regions)
+}
+
+func list(names []string) string {
+	if len(names) > maxNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
+	}
+	return strings.Join(names, ", ")
+}
+
+// recoverMissing is the action for nodes that do not respond. No node can tell a partition from a crash, and the two need opposite steps.
+func (s *State) recoverMissing(nodes []string) string {
+	command := "openclaw-edge forget " + strings.Join(nodes[:min(len(nodes), maxNames)], " ")
+	if !s.Majority {
+		command += " --force"
+	}
+	return "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
+		"if they are down, start them with their disks; only if they are permanently gone, run: " + command
+}

@@ -1,0 +1,84 @@
+package findings
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// missedSnapshots is the number of intervals without a snapshot at which data counts as being at risk.
+const missedSnapshots = 6
+
+func (d *diagnosis) checkStores(isStarted bool) {
+	overdue := missedSnapshots * d.SnapshotEvery
+	old := finding{
+		id: "snapshot_too_old", severity: critical, alert: "OpenClawSnapshotTooOld", nodes: []string{d.Node},
+		action: "do not restart this node, because recent usage is only in its memory; run openclaw-edge snapshot for the reason",
+	}
+	switch {
+	case overdue == 0 || !isStarted:
+	case d.SnapshotAge == 0:
+		old.problem, old.after = "there is no snapshot yet, so all usage is lost if all nodes crash now", overdue
+		d.add(old)
+	case d.SnapshotAge > overdue:
+		old.problem, old.after = "the latest snapshot is too old, and the usage since then is lost if all nodes crash now", settling
+		d.add(old)
+	}
+	for _, store := range d.Stores {
+		if !store.Healthy {
+			d.add(d.failingStore(store))
+		}
+	}
+}
+
+func (s *State) failingStore(store api.StoreHealth) finding {
+	f := finding{
+		id: store.Role + "_store_failing", severity: warning, nodes: []string{s.Node}, isLogged: true,
+		problem: fmt.Sprintf("the %s store, %s, is failing", store.Role, store.Name),
+		action:  "the log has the error; repair the store, and this node uses it again within about a minute",
+	}
+	hasFallback := slices.ContainsFunc(s.Stores, func(other api.StoreHealth) bool { return other.Role == "fallback" && other.Healthy })
+	switch {
+	case store.Role == "fallback":
+		f.alert = "OpenClawReconcileStale"
+		f.problem += ", so snapshots have nowhere to go while " + s.Stores[0].Name + " fails"
+	case store.Role == "primary" && hasFallback && s.UsesFallback:
+		f.alert = "OpenClawStoreFallbackActive"
+		f.problem += ", so snapshots go to " + s.Stores[1].Name
+		f.action = "the log has the error; once the store recovers, the data is copied back automatically"
+	}
+	return f
+}
+
+// checkSettings reports what an operator has configured or switched on this node.
+func (d *diagnosis) checkSettings() {
+	add := func(applies bool, f finding) {
+		if applies {
+			f.nodes, f.isLogged = []string{d.Node}, true
+			d.add(f)
+		}
+	}
+	add(d.RefillPaused, finding{
+		id: "refill_paused", severity: critical, alert: "OpenClawTokenBucketRefillLow",
+		problem: "refill is paused on this node, so it denies requests once its buckets are empty", action: "to end that, run: openclaw-edge refill resume",
+	})
+	add(d.FileRejected, finding{
+		id: "config_rejected", severity: warning, alert: "OpenClawReloadFailed",
+		problem: "the config file could not be loaded, so the previous config remains active", action: "the log has the reason; correct the file and save it",
+	})
+	add(len(d.Drift) > 0, finding{
+		id: "config_drift", severity: warning, alert: "OpenClawConfigDrift", after: 10 * time.Second,
+		problem: "this node's config file differs from the active limits: " + list(d.Drift),
+		action:  "copy the latest file to this node; if this file is the latest, raise its version and reload",
+	})
+	add(d.HasJWTProblems, finding{
+		id: "jwt", severity: warning, alert: "OpenClawJWTMismatch",
+		problem: "some JSON Web Tokens do not count, or may stop counting, and their users are then limited as anonymous", action: "the log has the reason",
+	})
+	add(d.Failover, finding{
+		id: "failover", severity: warning,
+		problem: "backup buckets are enabled, and admit requests in addition to the limits", action: "they are disabled automatically after an hour",
+	})
+}

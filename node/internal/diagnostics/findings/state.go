@@ -1,0 +1,86 @@
+// Package findings turns a node's state into what is wrong, where, and what to do. /readyz, the command members, the status page and the log print
+// its words, and have none of their own. It does no I/O, and takes the time as a value.
+//
+//	state.go     the facts that a diagnosis needs
+//	diagnose.go  the list of findings, and the words that they share
+//	ready.go     why a node is not ready
+//	members.go   missing members, broken links and clocks
+//	voters.go    how many voters may fail, and strict limits
+//	local.go     the node's stores, config file and switches
+//	tracker.go   how long findings have lasted, and the log
+package findings
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// State is what a node knows about itself and its cluster. It has no text of an error, because the read token is enough to get the findings.
+type State struct {
+	Node      string
+	Readiness api.State
+	WaitsFor  string        // unless Readiness is api.Ready or api.NoMajority, what the node waits for or cannot do
+	Paused    time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
+
+	Members      []Member // sorted by name; includes this node once it has joined
+	Majority     bool
+	StopsRefill  bool     // the node has quorum limits that do not refill, because it has no majority
+	WantedVoters int      // gossip.voters, or 0
+	Join         []string // the join list
+	OtherKey     []string // the nodes that use a different gossip key
+
+	Outage *Outage // nil unless the node denies all requests to strict limits
+
+	Stores        []api.StoreHealth // the primary one first
+	UsesFallback  bool
+	SnapshotEvery time.Duration // 0 if nothing is stored
+	SnapshotAge   time.Duration // 0 if there is no snapshot yet
+
+	FileRejected   bool
+	Drift          []string // the limits that differ from the config file
+	HasJWTProblems bool
+	RefillPaused   bool
+	Failover       bool
+}
+
+// Member is what a node knows about a member.
+type Member struct {
+	api.Member
+	Linked   bool // this node reaches it, or reaches a node that does
+	Replaced bool // it has lost its vote
+	InLog    bool // it is a voter of the Raft log of strict limits
+
+	// Gossip's packets reach the member, but TCP connections to it keep failing.
+	TCPBlocked bool // they cannot be opened
+	TCPStalls  bool // they open, and then data is lost
+}
+
+func (m *Member) isAlive() bool { return m.State == "alive" }
+
+// Outage is why strict limits have no leader.
+type Outage struct {
+	Cause     string   // continues the word "because"
+	Absent    []string // the members whose return would end it
+	IsDelayed bool     // nothing is known to be missing, so the cause may be a broken TCP link
+}
+
+// self returns this node, which has only a name until it has joined.
+func (s *State) self() *Member {
+	for i := range s.Members {
+		if s.Members[i].Node == s.Node {
+			return &s.Members[i]
+		}
+	}
+	return &Member{Member: api.Member{Node: s.Node}}
+}
+
+// where returns the names of the members that satisfy a condition.
+func (s *State) where(condition func(*Member) bool) (nodes []string) {
+	for i := range s.Members {
+		if condition(&s.Members[i]) {
+			nodes = append(nodes, s.Members[i].Node)
+		}
+	}
+	return nodes
+}
