@@ -51,6 +51,7 @@ import (
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
+//	judge           the verdict on a config file
 //
 // Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
 func New(cfg config.Config) (*Node, error) {
@@ -101,6 +102,7 @@ func New(cfg config.Config) (*Node, error) {
 	maps.Copy(handlers, n.handlers())
 
 	n.counts = newCounts(n)
+	n.judge = n.newJudge()
 	n.warnOfOpenGossip()
 	return n, nil
 }

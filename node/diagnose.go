@@ -73,6 +73,7 @@ func (n *Node) facts() *findings.State {
 	}
 
 	s.Join = n.gossip.Seeds()
+	s.FileRejected = n.judge.Fault() != ""
 	s.HasJWTProblems = len(n.tokens.Problems()) > 0
 	s.RefillPaused, s.Failover = n.refill.Paused.Load(), n.Failover()
 	for _, l := range n.InForce().All {

@@ -78,9 +78,7 @@ func newServer(n *Node) (*server, error) {
 func (s *server) shown() api.Stats {
 	all := s.node.shown()
 	all.JWTProblems = s.node.tokens.Problems()
-	if fault := s.reload.fault.Load(); fault != nil {
-		all.FileError = *fault
-	}
+	all.FileError = s.node.judge.Fault()
 	return all
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // refillLoop calls n.tick periodically until ctx ends. It closes the channel ticks when the node can serve takes: after the first tick or, if the node has
@@ -85,7 +84,7 @@ func (n *Node) tick(now time.Time) {
 		limit.ResumeSteps(n.InForce(), n.Now())
 	}
 	if restored && !n.CaughtUp() {
-		limiter.AgreementOf(n.Limiter).CaughtUp(n.customers.PerPlan)
+		n.judge.CaughtUp()
 		n.history.Begin()
 		n.Begin()
 		n.strict.Wake()

@@ -1,12 +1,10 @@
 package node
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
@@ -56,35 +54,6 @@ func (n *Node) adviseVoters(now time.Time) {
 		advice.given = true
 		n.log.Warn("gossip.voters is not set, so each node that stops gives up its vote, and strict limits can come to depend on one disk; set it to the number of voting nodes in all regions")
 	}
-}
-
-// reloadVoters applies gossip.voters if the file has changed it, and returns a warning if a flag prevents that. Caller holds mu.
-func (r *reloader) reloadVoters(c *config.Config) (warnings []string) {
-	changed := c.Voters != r.applied.Voters
-	r.applied.Voters = c.Voters
-	switch {
-	case changed && !r.node.cfg.VotersFixed:
-		r.node.setVoters(c.Voters)
-	case r.node.cfg.VotersFixed && c.Voters != 0 && c.Voters != r.node.cfg.Voters:
-		warnings = append(warnings, fmt.Sprintf("gossip.voters: %d has no effect, because --voters or OPENCLAW_VOTERS sets it to %d; restart the node without them",
-			c.Voters, r.node.cfg.Voters))
-	}
-	return warnings
-}
-
-// reloadJoin applies gossip.join if the file has changed it, and returns a warning if the node does not follow the file. Caller holds mu.
-func (r *reloader) reloadJoin(c *config.Config) (warnings []string) {
-	switch {
-	case slices.Equal(c.Join, r.applied.Join):
-		return nil
-	case r.node.isolated():
-		return []string{"gossip.join has no effect, because this node runs without a gossip address"}
-	case r.joinFixed:
-		return []string{"gossip.join has no effect, because --join or OPENCLAW_JOIN overrides it"}
-	}
-	r.applied.Join = c.Join
-	r.node.gossip.SetSeeds(c.Join)
-	return nil
 }
 
 // firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or returns "".

@@ -13,19 +13,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
-	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
+	"github.com/openclaw/edge/node/internal/settings/reload"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -38,16 +35,12 @@ type reloader struct {
 	certs *certificates  // nil: none; read again together with the file
 	envoy *envoy.Service // told the file's rules; nil: nobody
 
-	joinFixed bool // the join list is not the file's, but that of a flag or a Go program
-
 	poller filePoller // watch owns it
 
-	mu      sync.Mutex    // one reload at a time
-	text    []byte        // as last read, good or bad: editors and config maps raise many events for one change
-	applied config.Config // what the node goes by, but for limits and Envoy's rules
-	noGRPC  bool          // Envoy's rules need a restart
-
-	fault atomic.Pointer[string] // why the last reload failed; nil: it did not
+	mu      sync.Mutex // one reload at a time
+	text    []byte     // as last read, good or bad: editors and config maps raise many events for one change
+	applier *reload.Applier
+	noGRPC  bool // Envoy's rules need a restart
 }
 
 // settle is how long the directory must be quiet before the file is read: editors write
@@ -59,17 +52,32 @@ const fileChanged = "file changed" // as a cause
 var errNoFile = &api.Refusal{Status: 409, Detail: "this node was started without a config file; start it with --config FILE"}
 
 func newReloader(n *Node) (*reloader, error) {
-	r := &reloader{node: n, file: n.cfg.File}
+	r := &reloader{node: n, file: n.cfg.File, applier: n.newApplier()}
 	if n.cfg.File == "" {
 		return r, nil
 	}
 	c, _, err := r.read()
-	r.applied = c
-	r.joinFixed = !slices.Equal(c.Join, n.cfg.Join)
+	r.applier.Applied = c
+	r.applier.JoinFixed = !slices.Equal(c.Join, n.cfg.Join)
 	if c.LimitsVersion != n.cfg.LimitsVersion || !reflect.DeepEqual(c.Limits, n.cfg.Limits) {
 		r.text = nil // it has changed since the node was configured: changed will see that
 	}
 	return r, err
+}
+
+// newJudge creates the part that accepts or rejects the limits of a config file.
+func (n *Node) newJudge() *reload.Judge {
+	return reload.NewJudge(reload.JudgeConfig{
+		Settings: &n.cfg, Limits: limiter.AgreementOf(n.Limiter), Customers: n.customers.PerPlan, Log: n.log, Accepted: n.reloaded,
+		HasMajority: func() bool { return n.refill.State.Load().Majority },
+	})
+}
+
+func (n *Node) newApplier() *reload.Applier {
+	return &reload.Applier{
+		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials,
+		Level: &n.level, Voters: n.voters, SetVoters: n.setVoters, Isolated: n.isolated(),
+	}
 }
 
 func (r *reloader) withoutGRPC() {
@@ -131,7 +139,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	c, warnings, err := r.read()
 	if err == nil {
 		var advice []string
-		advice, err = r.apply(&c, force)
+		advice, err = r.applier.Apply(&c, force)
 		warnings = append(warnings, advice...)
 	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
 		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))
@@ -140,9 +148,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.log.Warn(warning)
 	}
 	if err != nil {
-		r.node.reloaded.Set(0)
-		fault := err.Error()
-		if before := r.fault.Swap(&fault); cause == fileChanged && before != nil && *before == fault {
+		if isNew := r.node.judge.Record(err); !isNew && cause == fileChanged {
 			return done, err // a log in the same directory would wake the watch again
 		}
 		level, refusal := slog.LevelError, (*api.Refusal)(nil)
@@ -156,27 +162,11 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.envoy.Replace(c.Envoy)
 		r.warnOfOpenCharges(c.Envoy)
 	}
-	if !reflect.DeepEqual(c.Webhook, r.applied.Webhook) { // a webhook that a Go program has set stays until the file changes it
-		r.node.webhooks.Configure(c.Webhook)
-		r.applied.Webhook = c.Webhook
-	}
-	if c.JWT != nil || r.applied.JWT != nil { // likewise; an unchanged section gets its keys again
-		warnings = append(warnings, r.node.tokens.Reload(c.JWT)...)
-		r.applied.JWT = c.JWT
-	}
-	if c.LogDenials != r.applied.LogDenials { // likewise
-		r.node.denials.SetLogging(c.LogDenials)
-		r.applied.LogDenials = c.LogDenials
-	}
-	if c.CompatibilityLevel != r.applied.CompatibilityLevel { // likewise
-		r.node.level.Store(int64(c.CompatibilityLevel))
-		r.applied.CompatibilityLevel = c.CompatibilityLevel
-	}
-	r.node.reloaded.Set(1)
+	warnings = append(warnings, r.applier.ApplyLocal(&c)...)
+	r.node.judge.Record(nil)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
-	r.fault.Store(nil)
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
-	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
+	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applier.Applied, c) || r.noGRPC && c.Envoy != nil}
 	done.Warnings = withoutLabels(warnings)
 	done.StrictUnavailable = r.node.firstStrictObstacle()
 	if done.StrictUnavailable != "" {
@@ -186,53 +176,6 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
 	}
 	return done, nil
-}
-
-// apply activates the gossip settings and the limits of a file. The gossip settings apply even if its version is outdated, as in a region that
-// has not copied the newest limits yet, but not if it is rejected for a mistake. Caller holds mu.
-func (r *reloader) apply(c *config.Config, force bool) (warnings []string, err error) {
-	if err := r.checkVoters(c); err != nil {
-		return nil, err
-	}
-	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: r.mistakesOnReload(c, force)}
-	limits := limiter.AgreementOf(r.node.Limiter)
-	if err := r.checkWithoutMajority(file); err != nil {
-		return nil, err
-	}
-	if err := limits.CheckMistakes(file); err != nil {
-		return nil, err
-	}
-	if err := r.rotateKeys(c); err != nil {
-		return nil, err
-	}
-	warnings = append(r.reloadVoters(c), r.reloadJoin(c)...)
-	return warnings, limits.Reload(file, force)
-}
-
-// checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this node has a majority. The other side of a
-// partition may have assigned any plan.
-func (r *reloader) checkWithoutMajority(file agreement.File) error {
-	if len(file.Mistakes) == 0 || r.node.refill.State.Load().Majority {
-		return nil
-	}
-	set, err := crdt.NewSet(0, file.Version, file.Limits)
-	if err != nil {
-		return err
-	}
-	return mistake.Check(file.Mistakes, mistake.Working{Set: r.node.InForce().Set}, set)
-}
-
-// rotateKeys activates the gossip keys of a file. Caller holds mu.
-func (r *reloader) rotateKeys(c *config.Config) error {
-	keys := r.applied.GossipKeys
-	if len(keys) == 0 || len(c.GossipKeys) == 0 || reflect.DeepEqual(keys, c.GossipKeys) {
-		return nil
-	}
-	if err := r.node.gossip.SetKeys(c.GossipKeys); err != nil {
-		return err
-	}
-	r.applied.GossipKeys = c.GossipKeys
-	return nil
 }
 
 // withoutLabels removes the label "warning:" from the parser's warnings, because clients add their own.

@@ -26,6 +26,8 @@ type View struct {
 	Contacted bool   // frames arrived before this node knew any member, which proves that a cluster exists
 	Rejoins   int    // how often this run has joined again after an eviction. Package gossip adds the earlier runs
 	PhaseNote string // why the phase is what it is, for humans
+
+	AwaitsSync bool // a full sync is due or under way, which it can be in the phase Synced too
 }
 
 // Member is an entry of the roster, and what this node knows about the link to it.
@@ -46,7 +48,7 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
+		AwaitsSync: n.sync.needed, Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {

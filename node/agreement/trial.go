@@ -15,7 +15,7 @@ const quietReviews = 3
 
 // trial is the state of a node that has started with mistakes in its config file, that is, with invalid values that the parser ignores. Such a file must
 // not replace working limits. A reload compares the file with the active limits, but a starting node has to find those first. Until it has, the file is on
-// trial, and the node does not send it to any peer.
+// trial, and the node does not send it to any peer. At compatibility level 2, the mistake may be a removed plan.
 type trial struct {
 	file     *crdt.Set
 	mistakes []mistake.Mistake
@@ -29,6 +29,10 @@ type trial struct {
 
 	awaitsCustomers bool // the file is rejected only because the node does not know yet which plans have customers
 	caughtUpAlone   bool // the node caught up without a peer, so peers may know of more customers
+
+	needsMajority bool  // Verdict ends the trial and its caller reports a rejection, as at compatibility level 2
+	hasMajority   bool  // Verdict was told that the node has the customers of a majority
+	reason        error // why the file is rejected; nil unless isRejected
 }
 
 // standIn holds the set that peers are sent instead of a file on trial.
@@ -44,7 +48,7 @@ func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.trial = &trial{file: a.file, mistakes: mistakes, usesStores: saved == nil}
+	a.trial = &trial{file: a.file, mistakes: mistakes, usesStores: saved == nil, needsMajority: mistake.NeedsMajority(mistakes)}
 	a.updateStandIn()
 	if saved == nil {
 		return
@@ -84,13 +88,33 @@ func (a *Agreement) CaughtUp(assigned func() map[string]int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t := a.trial
-	if t == nil {
+	if t == nil || t.needsMajority {
 		return
 	}
 	t.caughtUpAlone = !t.heardPeer
 	if t.awaitsCustomers {
 		a.compareFile(t.working)
 	}
+}
+
+// Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has the limits and customers of a majority, and the
+// trial ends. Until then, every plan is assumed to have customers. If a reload or a peer's newer limits have ended the trial, there is no error.
+// Verdict is for use within this module.
+func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := a.trial
+	if t == nil {
+		return false, nil
+	}
+	if hasMajority {
+		t.hasMajority = true
+		if t.working != nil {
+			a.compareFile(t.working)
+		}
+		a.endTrial()
+	}
+	return !hasMajority, t.reason
 }
 
 // heardInTrial handles a set of limits from a peer while this node's config file is on trial (see the type trial). Caller holds mu.
@@ -100,8 +124,9 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 		return
 	}
 	t.heardPeer = true
+	mayReuseVersion := t.needsMajority && set.Edition.Number == t.file.Edition.Number
 	switch {
-	case set.Newer(t.file): // the peer's newer limits replace the file's, so its mistakes no longer matter
+	case set.Newer(t.file) && !mayReuseVersion: // the peer's newer limits replace the file's, so its mistakes no longer matter
 		a.endTrial()
 	case t.working == nil || set.Newer(t.working):
 		a.compareFile(set)
@@ -114,6 +139,9 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.isRejected
 	known := a.withCustomers(working)
+	if t.needsMajority && !t.hasMajority {
+		known.Assigned = nil
+	}
 	reason := mistake.Check(t.mistakes, known, t.file)
 	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working) && !a.hasFirstRelease()
 	unassigned := mistake.Working{Set: working, Assigned: func() map[string]int { return nil }}
@@ -124,9 +152,11 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	a.updateStandIn()
 
 	var err error
+	t.reason = nil
 	switch {
 	case t.isRejected:
-		if !t.awaitsCustomers {
+		t.reason = reason
+		if !t.awaitsCustomers && !t.needsMajority {
 			a.Log.Error("config: the limits in the file are rejected; keeping the last working limits", "version", working.Edition.Version(), "err", reason)
 		}
 		a.stopWithholding()
@@ -154,24 +184,27 @@ func isBuiltIn(set *crdt.Set) bool {
 }
 
 // reloadedInTrial handles an accepted reload while the config file is on trial (see the type trial). If the new file has mistakes and was compared only
-// with the file on trial, the trial continues with the new file. Otherwise the trial ends. Caller holds mu.
+// with the file on trial, or if that still awaits its Verdict, the trial continues with the new file. Otherwise the trial ends. Caller holds mu.
 func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
 	t := a.trial
 	if t == nil {
 		return
 	}
-	if t.isRejected || len(mistakes) == 0 {
+	switch {
+	case !t.isRejected && t.needsMajority:
+		t.file = file
+	case t.isRejected || len(mistakes) == 0:
 		a.endTrial()
-		return
+	default:
+		t.file, t.mistakes = file, mistakes
 	}
-	t.file, t.mistakes = file, mistakes
 }
 
 // reviewTrial ends the trial of the config file (see the type trial) once the peers have had time to send their limits. elapsed is the number of
 // reviewEvery intervals since the last call. A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
 func (a *Agreement) reviewTrial(elapsed int) {
 	t := a.trial
-	if t == nil || t.awaitsCustomers || a.upgrade.withheld.Load() {
+	if t == nil || t.needsMajority || t.awaitsCustomers || a.upgrade.withheld.Load() {
 		return
 	}
 	if t.isRejected && a.hasFirstRelease() { // the member's version was still unknown when its limits arrived

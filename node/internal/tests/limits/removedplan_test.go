@@ -45,18 +45,18 @@ func TestLevel2RemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 	})
 }
 
-func TestLevel2KeepsTheSavedPlansUntilAReloadOrAPeerReplacesThem(t *testing.T) {
+func TestARestartOfAllNodesRemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
-		for _, yaml := range []string{withoutPro, withoutTeam} {
-			c.restartAll(2, yaml, useLevel2)
-			c.expect(1, 50000)
+		c.restartAll(2, withoutPro, useLevel2)
+		c.expect(1, 50000)
+		for _, o := range c.nodes {
+			wantFault(o, proIsInUse)
 		}
-		last := c.nodes[2]
-		last.Stop()
-		time.Sleep(5 * time.Second)
-		mustReloadFile(c.nodes[0], 2, withoutTeam)
-		last.Start()
+		c.restartAll(2, withoutTeam, useLevel2)
 		c.expect(2, 50000)
+		for _, o := range c.nodes {
+			wantFault(o, "")
+		}
 
 		raised := strings.Replace(withoutTeam, "50000", "60000", 1)
 		c.restartAll(3, raised, useLevel2)

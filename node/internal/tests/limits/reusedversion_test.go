@@ -20,6 +20,7 @@ func TestLevel2StartsWithTheClustersLimitsIfItsFileReusesTheirVersion(t *testing
 			}
 			last.Start()
 			c.expect(1, 50000)
+			wantFault(last, "set version: 2")
 		}
 		if !strings.Contains(last.Log.String(), "same version (1); set version: 2") {
 			last.T.Error("the log does not say which version to set")

@@ -1,0 +1,132 @@
+package reload
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/settings/mistake"
+	"github.com/openclaw/edge/node/internal/webhook"
+)
+
+// Applier hands the settings of a reloaded file to the parts of a node. A setting that a flag or a Go program has set stays until the file changes it.
+// It is not safe for concurrent use.
+type Applier struct {
+	Judge     *Judge
+	Gossip    *gossip.Gossip
+	Webhooks  *webhook.Sender
+	Tokens    *jwt.Verifier
+	Denials   *denials.Service
+	Level     *atomic.Int64 // the active compatibility_level
+	Voters    func() int    // returns the active gossip.voters
+	SetVoters func(int)
+
+	Isolated  bool          // the node has no gossip address
+	JoinFixed bool          // the join list is not the file's, but that of a flag or a Go program
+	Applied   config.Config // the file that the node goes by, except for limits and Envoy's rules
+}
+
+// Apply activates a file. Its gossip settings apply even if its version is outdated, as in a region that has not copied the newest limits yet, but
+// not if it is rejected for a mistake.
+func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err error) {
+	if err := a.checkVoters(c); err != nil {
+		return nil, err
+	}
+	file, err := a.Judge.check(c, force)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.rotateKeys(c); err != nil {
+		return nil, err
+	}
+	warnings = append(a.applyVoters(c), a.applyJoin(c)...)
+	return warnings, a.Judge.Limits.Reload(file, force)
+}
+
+// ApplyLocal activates the settings that concern only this node, after Apply has accepted the file.
+func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
+	if !reflect.DeepEqual(c.Webhook, a.Applied.Webhook) {
+		a.Webhooks.Configure(c.Webhook)
+		a.Applied.Webhook = c.Webhook
+	}
+	if c.JWT != nil || a.Applied.JWT != nil { // an unchanged section gets its keys again
+		warnings = a.Tokens.Reload(c.JWT)
+		a.Applied.JWT = c.JWT
+	}
+	if c.LogDenials != a.Applied.LogDenials {
+		a.Denials.SetLogging(c.LogDenials)
+		a.Applied.LogDenials = c.LogDenials
+	}
+	if c.CompatibilityLevel != a.Applied.CompatibilityLevel {
+		a.Level.Store(int64(c.CompatibilityLevel))
+		a.Applied.CompatibilityLevel = c.CompatibilityLevel
+	}
+	return warnings
+}
+
+// checkVoters rejects a file that would leave a voter with a join list but without gossip.voters.
+func (a *Applier) checkVoters(c *config.Config) error {
+	started := a.Judge.Settings
+	if c.CompatibilityLevel < 2 || started.NoVote || a.Isolated {
+		return nil
+	}
+	join, voters := c.Join, a.Voters()
+	if a.JoinFixed {
+		join = started.Join
+	}
+	if c.Voters != a.Applied.Voters && !started.VotersFixed {
+		voters = c.Voters
+	}
+	if len(join) > 0 && voters == 0 {
+		return mistake.ErrNoVoters
+	}
+	return nil
+}
+
+// rotateKeys activates the gossip keys of a file.
+func (a *Applier) rotateKeys(c *config.Config) error {
+	keys := a.Applied.GossipKeys
+	if len(keys) == 0 || len(c.GossipKeys) == 0 || reflect.DeepEqual(keys, c.GossipKeys) {
+		return nil
+	}
+	if err := a.Gossip.SetKeys(c.GossipKeys); err != nil {
+		return err
+	}
+	a.Applied.GossipKeys = c.GossipKeys
+	return nil
+}
+
+// applyVoters applies gossip.voters if the file has changed it, and returns a warning if a flag prevents that.
+func (a *Applier) applyVoters(c *config.Config) (warnings []string) {
+	started := a.Judge.Settings
+	changed := c.Voters != a.Applied.Voters
+	a.Applied.Voters = c.Voters
+	switch {
+	case changed && !started.VotersFixed:
+		a.SetVoters(c.Voters)
+	case started.VotersFixed && c.Voters != 0 && c.Voters != started.Voters:
+		warnings = append(warnings, fmt.Sprintf("gossip.voters: %d has no effect, because --voters or OPENCLAW_VOTERS sets it to %d; restart the node without them",
+			c.Voters, started.Voters))
+	}
+	return warnings
+}
+
+// applyJoin applies gossip.join if the file has changed it, and returns a warning if the node does not follow the file.
+func (a *Applier) applyJoin(c *config.Config) (warnings []string) {
+	switch {
+	case slices.Equal(c.Join, a.Applied.Join):
+		return nil
+	case a.Isolated:
+		return []string{"gossip.join has no effect, because this node runs without a gossip address"}
+	case a.JoinFixed:
+		return []string{"gossip.join has no effect, because --join or OPENCLAW_JOIN overrides it"}
+	}
+	a.Applied.Join = c.Join
+	a.Gossip.SetSeeds(c.Join)
+	return nil
+}
