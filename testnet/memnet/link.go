@@ -27,6 +27,8 @@ const reorderAtLeast = 10 * time.Millisecond
 type lane struct {
 	own     *Link // settings of this lane; nil: the network's normal ones
 	cut     bool  // nothing passes
+	noUDP   bool  // no packet passes
+	noTCP   bool  // the streams that are dialed over this lane carry nothing, in either direction
 	packets *rand.Rand
 	streams *rand.Rand // apart, so that an open stream does not change which packets are lost
 }
@@ -115,6 +117,21 @@ func (n *Network) Cut(a, b string) { n.set(true, pair{a, b}, pair{b, a}) }
 // CutOneWay severs the direction from one address to another only.
 func (n *Network) CutOneWay(from, to string) { n.set(true, pair{from, to}) }
 
+// CutUDP drops the packets from one address to another, and leaves streams alone.
+func (n *Network) CutUDP(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lane(from, to).noUDP = true
+}
+
+// CutTCP severs the streams that one address dials to another, including open ones, like a firewall rule for the destination port. Packets still
+// pass, and so do streams that are dialed the other way.
+func (n *Network) CutTCP(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lane(from, to).noTCP = true
+}
+
 // Heal repairs both directions between a and b.
 func (n *Network) Heal(a, b string) { n.set(false, pair{a, b}, pair{b, a}) }
 
@@ -122,8 +139,14 @@ func (n *Network) set(cut bool, ways ...pair) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, w := range ways {
-		n.lane(w.from, w.to).cut = cut
+		n.lane(w.from, w.to).set(cut)
 	}
+}
+
+// set cuts or repairs the lane for both protocols.
+func (l *lane) set(cut bool) {
+	l.cut = cut
+	l.noUDP, l.noTCP = false, false
 }
 
 // HealAll repairs every cut.
@@ -131,6 +154,6 @@ func (n *Network) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range n.lanes {
-		l.cut = false
+		l.set(false)
 	}
 }

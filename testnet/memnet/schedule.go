@@ -78,7 +78,7 @@ func (n *Network) arrive() {
 // deliver hands p to the transport that listens on its address now; n.mu is held.
 func (n *Network) deliver(p *packet) {
 	to := n.transports[p.to]
-	if p.lane.cut || to == nil {
+	if p.lane.cut || p.lane.noUDP || to == nil {
 		return
 	}
 	select {

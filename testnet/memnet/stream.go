@@ -39,6 +39,7 @@ type conn struct {
 // half is one direction of a stream.
 type half struct {
 	lane    *lane
+	dialed  *lane // the lane over which the stream was opened
 	from    *conn
 	to      *conn
 	queue   []chunk // written, not arrived
@@ -86,6 +87,7 @@ func (n *Network) connect(from, to *transport) (near, far *conn) {
 	far = &conn{net: n, owner: to, local: remote, remote: local, changed: sync.NewCond(&n.mu)}
 	near.out = &half{lane: n.lane(from.addr, to.addr), from: near, to: far}
 	far.out = &half{lane: n.lane(to.addr, from.addr), from: far, to: near}
+	near.out.dialed, far.out.dialed = near.out.lane, near.out.lane
 	near.in, far.in = far.out, near.out
 	from.conns[near], to.conns[far] = struct{}{}, struct{}{}
 	return near, far
@@ -118,7 +120,7 @@ func (h *half) pump(now time.Duration) {
 	if len(h.queue) == 0 {
 		return // reset meanwhile
 	}
-	if h.lane.cut {
+	if h.lane.cut || h.dialed.noTCP {
 		if !h.waiting {
 			h.waiting, h.stalled = true, now
 		}

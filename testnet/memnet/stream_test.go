@@ -235,3 +235,48 @@ func TestSlowStartDoublesTheBytesOfEachRoundTrip(t *testing.T) {
 		})
 	}
 }
+
+func TestACutOfUDPSparesStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		network.CutUDP(a, b)
+		near, far, ta, tb := dialed(t, network)
+		send(t, ta, b, 1)
+		send(t, tb, a, 2)
+		near.Write([]byte("ping"))
+		near.Close()
+		if got, err := io.ReadAll(far); string(got) != "ping" || err != nil {
+			t.Errorf("read %q, %v", got, err)
+		}
+		time.Sleep(time.Second)
+		if there, back := received(tb), received(ta); len(there) != 0 || len(back) != 1 {
+			t.Errorf("packets %v passed the cut, and %v came back", there, back)
+		}
+	})
+}
+
+func TestACutOfTCPSparesPacketsAndTheStreamsOfTheOtherSide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		near, far, ta, tb := dialed(t, network)
+		network.CutTCP(a, b)
+		send(t, ta, b, 1)
+		far.Write([]byte("pong"))
+		if got, err := io.ReadAll(near); len(got) != 0 || !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("the open stream: read %q, %v", got, err)
+		}
+		if _, err := ta.DialTimeout(b, time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("a new stream: %v", err)
+		}
+		if _, err := tb.DialTimeout(a, time.Second); err != nil {
+			t.Errorf("a stream from the other side: %v", err)
+		}
+		if got := received(tb); len(got) != 1 {
+			t.Errorf("packets %v arrived, want one", got)
+		}
+		network.HealAll()
+		if _, err := ta.DialTimeout(b, time.Second); err != nil {
+			t.Errorf("after the heal: %v", err)
+		}
+	})
+}

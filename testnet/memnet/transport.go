@@ -66,7 +66,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	l := n.lane(t.addr, addr)
 	link := n.link(l)
 	fate := link.draw(l.packets)
-	if l.cut || fate.lost {
+	if l.cut || l.noUDP || fate.lost {
 		return time.Now(), nil
 	}
 	n.send(&packet{t, addr, l, bytes.Clone(b)}, fate.delay)
@@ -139,7 +139,7 @@ func (t *transport) handshake(addr string) (trip time.Duration, ok bool) {
 	n := t.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	ok = true
+	ok = !n.lane(t.addr, addr).noTCP
 	for _, way := range []pair{{t.addr, addr}, {addr, t.addr}} {
 		l := n.lane(way.from, way.to)
 		link := n.link(l)
@@ -161,7 +161,7 @@ func (t *transport) open(addr string) (net.Conn, error) {
 	switch {
 	case t.closed:
 		return nil, dialError(addr, net.ErrClosed)
-	case there.cut || back.cut:
+	case there.cut || back.cut || there.noTCP:
 		return nil, nil
 	case to == nil:
 		return nil, dialError(addr, os.NewSyscallError("connect", syscall.ECONNREFUSED))
