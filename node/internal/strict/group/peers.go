@@ -128,10 +128,10 @@ func (g *Group) watches(p *peer, settled bool) bool {
 func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 	request, to := g.messageFor(p, watched), p.Member
 	p.calls++
-	p.calledAt = time.Now()
-	if p.waitingSince.IsZero() {
-		p.waitingSince = p.calledAt
+	if p.waitingSince.IsZero() || time.Since(p.calledAt) > silence { // the failure of much earlier calls says nothing about the link today
+		p.waitingSince = time.Now()
 	}
+	p.calledAt = time.Now()
 	g.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, max(silence/2, 4*to.RTT))
 		defer cancel()

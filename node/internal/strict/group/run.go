@@ -76,6 +76,7 @@ func (g *Group) tick(ctx context.Context) time.Duration {
 	g.setRoute(g.findRoute())
 	g.wakeForNewRole()
 	g.updateDetour()
+	g.updateSilent()
 	g.publish()
 	g.sendStatuses(ctx)
 	if g.isSettled() {

@@ -20,8 +20,9 @@ const (
 // detours route Raft's messages through a third node if the link between a follower and the leader is broken. Without them, the follower
 // would fall behind, and if the leader then failed, nothing could be committed until the follower had caught up.
 type detours struct {
-	mu  sync.Mutex
-	via map[uint64]detour // by the writer ID of the destination
+	mu     sync.Mutex
+	via    map[uint64]detour // by the writer ID of the destination
+	silent []uint64          // the writer IDs of the peers that get Raft's messages only through a relay; see updateSilent
 }
 
 type detour struct {
@@ -53,6 +54,26 @@ func (g *Group) updateDetour() {
 	}
 }
 
+// updateSilent withholds Raft's messages from the peers that do not respond to calls, so that a link without UDP is as broken for Raft as it is for
+// routes and gossip. Otherwise a leader that has only TCP would keep its followers, although no request, record or limit reaches it.
+func (g *Group) updateSilent() {
+	d := &g.detours
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.silent = d.silent[:0]
+	for writer, p := range g.peers {
+		if p.calls > 0 && p.isSilent() { // a peer that is no longer called may have recovered
+			d.silent = append(d.silent, writer)
+		}
+	}
+}
+
+func (d *detours) isSilent(to uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Contains(d.silent, to)
+}
+
 // Send sends a message to the Machine of a peer, on the stream of the log. It does not block.
 func (g *Group) Send(to uint64, msg []byte) {
 	g.streams.Send(to, slices.Concat([]byte{forMachine}, msg))
@@ -67,7 +88,9 @@ func (g *Group) sendToReplica(node string, msg []byte) {
 		g.streams.Send(relay, append(codec.Writer{toForward}.Uint(m.Writer), msg...))
 		return
 	}
-	g.streams.Send(m.Writer, slices.Concat([]byte{forReplica}, msg))
+	if !g.detours.isSilent(m.Writer) {
+		g.streams.Send(m.Writer, slices.Concat([]byte{forReplica}, msg))
+	}
 }
 
 func (g *Group) receive(from uint64, msg []byte) {
