@@ -25,9 +25,24 @@ func TestAHealthyMajorityDecides(t *testing.T) {
 	seeds.Run(t, count, playRecovery)
 }
 
-func playRecovery(t *testing.T, seed uint64) {
+// The same holds if broken links lose only UDP, only TCP, or each one of the two.
+func TestAHealthyMajorityDecidesIfLinksLoseOneProtocol(t *testing.T) {
+	count := 6
+	if seeds.Long() {
+		count = 30
+	}
+	for name, cuts := range map[string][]cut{"UDP": {cutUDP}, "TCP": {cutTCP}, "either": {cutUDP, cutTCP}} {
+		t.Run(name, func(t *testing.T) {
+			seeds.Run(t, count, func(t *testing.T, seed uint64) { playRecoveryWith(t, seed, cuts) })
+		})
+	}
+}
+
+func playRecovery(t *testing.T, seed uint64) { playRecoveryWith(t, seed, nil) }
+
+func playRecoveryWith(t *testing.T, seed uint64, cuts []cut) {
 	nodes := []int{3, 5, 3, 4, 3}[seed/3%5]
-	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, startsYAML, func(c *strictCluster) {
+	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0, cuts: cuts}, seed, nodes, startsYAML, func(c *strictCluster) {
 		c.Net.Default(betweenRegions)
 		c.watchPromise()
 		c.loaded = true

@@ -65,12 +65,22 @@ func (c *strictCluster) partition() {
 		a, b = b, a
 		fallthrough
 	case 2:
-		c.CutOneWay(a, b)
+		c.sever(a, b)
 		c.note("cut from %v to %v", machineNames(a), machineNames(b))
 		return
 	}
-	c.Cut(a, b)
+	c.sever(a, b)
+	c.sever(b, a)
 	c.note("cut between %v and %v", machineNames(a), machineNames(b))
+}
+
+// sever cuts the links from one group to another. If the test has set strictCluster.cuts, each link loses what one of them drops.
+func (c *strictCluster) sever(from, to []*sim.Machine) {
+	if c.cuts == nil {
+		c.CutOneWay(from, to)
+		return
+	}
+	c.CutWith(func(from, to string) { oneOf(c, c.cuts...)(c.Net, from, to) }, from, to)
 }
 
 func machineNames(machines []*sim.Machine) (names []string) {

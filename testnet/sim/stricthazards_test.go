@@ -24,7 +24,8 @@ func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successo
 
 func (c *strictCluster) isolate(m *sim.Machine) {
 	c.note("isolate %s", m.Name)
-	c.Cut([]*sim.Machine{m}, c.Machines)
+	c.sever([]*sim.Machine{m}, c.Machines)
+	c.sever(c.Machines, []*sim.Machine{m})
 }
 
 // leaveBehind isolates a node until its streams have closed. Otherwise they would deliver later entries as soon as the link is healed.

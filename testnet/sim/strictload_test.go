@@ -46,6 +46,7 @@ type strictCluster struct {
 	slowDisks bool                 // each start gets a disk of a random speed
 	voters    int                  // gossip.voters of each start
 	retune    func(*config.Config) // changes the config of the next start
+	cuts      []cut                // the ways in which partition and isolate break a link; nil: it loses everything
 	outside   []*sim.Machine       // machines that the load balancer does not know yet
 
 	mu      sync.Mutex   // guards what follows
