@@ -30,6 +30,7 @@ type Model struct {
 	takes    []Reservation     // takes with an idempotency key that have not been refunded
 	erased   []Customer
 	behind   time.Duration   // how much time the refill clock may have lost in restarts
+	stalled  time.Time       // until when a bucket from the log of strict limits may be ahead of the refill clock: see mayStall
 	crowded  map[string]bool // limits that have reached max_buckets
 
 	unsettledUntil time.Time // until this time, nodes may still be adapting buckets to an override that has ended
@@ -86,7 +87,7 @@ func New(cfg Config, now time.Time) *Model {
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
-		erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
+		erased: m.erased, behind: m.behind, stalled: m.stalled, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
 		takes: slices.Clone(m.takes), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
@@ -191,6 +192,7 @@ func (m *Model) StopAll() {
 	}
 	m.PauseClock(time.Second * 5 / 4)
 	m.behind += time.Second * 5 / 4
+	m.stalled = m.Now.Add(time.Second * 5 / 4)
 	for _, b := range m.buckets {
 		b.mayOwe = true // Used misses some refill while the logged takes expire on time, so Used may exceed their sum
 		m.reach(SlidingStopped, len(b.log) > 0)

@@ -72,9 +72,8 @@ var banOperations = []weightedOperation{
 	{3, reset},
 }
 
-// newBanHistory leaves out crashNode, after which ordinary limits differ from the model in rare sequences.
 func newBanHistory(seed uint64, nodes int) history {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes))), nodes: nodes, noCrash: true}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes))), nodes: nodes}
 	g.config, g.callers = g.newConfig(), g.newCallers()
 	g.callers[2][model.AddressKey] = "127.0.0.1" // a trusted proxy
 	for _, name := range []string{"p", "q", "r"} {

@@ -19,7 +19,6 @@ type generator struct {
 	callers []model.Keys
 	nodes   int
 	sliding bool // most limits are sliding windows
-	noCrash bool // crashNode does nothing
 }
 
 func pick[T any](g *generator, options ...T) T { return options[g.IntN(len(options))] }

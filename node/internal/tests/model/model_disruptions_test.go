@@ -86,7 +86,7 @@ func (w *world) crashAndRestart() {
 // crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot had must survive.
 func crashNode(w *world, g *generator) {
 	c, ok := w.callFor(g, takable)
-	if !ok || g.noCrash {
+	if !ok {
 		return
 	}
 	w.awaitSnapshot()

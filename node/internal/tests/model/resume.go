@@ -24,6 +24,9 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance {
 		return false
 	}
+	if used > 0 && m.mayStall(b) {
+		return false
+	}
 	if m.Config.Limit(b.Limit).Sliding > 0 {
 		m.resumeSliding(b, used)
 		return true
@@ -35,4 +38,11 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	b.Margin = min(used, tolerance)
 	b.Unknown = false
 	return true
+}
+
+// mayStall reports whether a bucket may have yet to lose the refill that StopAll allows for. The log of strict limits also has the ordinary buckets of
+// a group's take, but not their clock. After a crash, such a bucket does not refill until the clock is back at the time of that take.
+func (m *Model) mayStall(b *Bucket) bool {
+	l := m.Config.Limit(b.Limit)
+	return m.Now.Before(m.stalled) && m.Config.HasStrict() && l.Rate > 0 && !l.Strict
 }
