@@ -13,6 +13,9 @@ import (
 // advertised returns the address and port at which peers reach the node, or "" and 0 to use the listening address and port. A node that listens on all
 // interfaces prefers a private address, because nodes in one network should not communicate over the internet.
 func (c *Config) advertised(ctx context.Context) (addr string, port int, err error) {
+	if c.advertisesName() { // see chooseAddress
+		return "", 0, nil
+	}
 	if c.Advertise != "" {
 		as, err := resolve(ctx, c.Advertise)
 		if err != nil {
@@ -31,6 +34,14 @@ func (c *Config) advertised(ctx context.Context) (addr string, port int, err err
 		addr, err = public(all, strings.HasPrefix(c.Bind, "["))
 	}
 	return addr, 0, err
+}
+
+func (r *runner) logAddress() {
+	log := r.g.cfg.Logger
+	if r.g.cfg.advertisesName() {
+		log = log.With("name", r.g.cfg.Advertise)
+	}
+	log.Info("advertising the gossip address", "addr", r.addr())
 }
 
 // bindsAll reports whether a listener with this address listens on all addresses of the machine.

@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -122,17 +124,27 @@ func settings(node string, writer uint64) gossip.Protocol {
 
 func address(i int) string { return fmt.Sprintf("10.0.0.%d:7946", i+1) }
 
-// start runs a node at addr.
-func (c *cluster) start(addr string, cfg gossip.Config) *node {
+func (c *cluster) listen(addr string) memberlist.NodeAwareTransport {
 	c.t.Helper()
 	tr, err := c.net.Listen(addr)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.Transport = tr
+	return tr
+}
+
+// start runs a node at addr.
+func (c *cluster) start(addr string, cfg gossip.Config, prepare ...func(*gossip.Gossip)) *node {
+	c.t.Helper()
+	if cfg.Transport == nil {
+		cfg.Transport = c.listen(addr)
+	}
 	g, err := gossip.New(cfg)
 	if err != nil {
 		c.t.Fatal(err)
+	}
+	for _, f := range prepare {
+		f(g)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{Gossip: g, toy: cfg.State.(*toy), addr: addr, rosterFile: cfg.RosterFile, cancel: cancel, done: make(chan error, 1)}

@@ -36,3 +36,12 @@ func (g *Gossip) Unlearn(m Member) {
 	defer r.versions.mu.Unlock()
 	delete(r.versions.byNode, m.Node)
 }
+
+// ResolveWith replaces DNS for the advertised name. Call it before Run.
+func (g *Gossip) ResolveWith(lookup lookupFunc) { g.lookup = lookup }
+
+// LiveAddr is the address at which memberlist considers a member alive, or "".
+func (g *Gossip) LiveAddr(m Member) string {
+	n, _ := g.runner.Load().liveNode(m.Node, m.Writer)
+	return n.addr
+}

@@ -45,7 +45,7 @@ type Config struct {
 	Protocol // default of AuditEvery: 3m
 
 	Bind      string   // host:port to listen on; port 0 picks one; ignored with Transport
-	Advertise string   // host:port at which peers reach it; default: the bound address
+	Advertise string   // host:port at which peers reach it; a name is resolved again while none does; default: the bound address
 	Seeds     []string // host:port of nodes to join; may contain this node
 	Keys      [][]byte // 16, 24 or 32 bytes; the first encrypts, all decrypt; none: no encryption
 
@@ -80,6 +80,7 @@ const (
 type Gossip struct {
 	cfg     Config
 	keyring *memberlist.Keyring // nil: no encryption
+	lookup  lookupFunc          // resolves the name in Config.Advertise
 	stays   atomic.Bool         // see Stay
 	started chan struct{}
 	addr    string // valid once started is closed
@@ -99,7 +100,7 @@ func New(cfg Config) (*Gossip, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	g := &Gossip{cfg: cfg, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
+	g := &Gossip{cfg: cfg, lookup: net.DefaultResolver.LookupNetIP, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
 	g.seeds.Store(&cfg.Seeds)
 	g.counts.init()
 	if len(cfg.Keys) > 0 {

@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net"
@@ -22,7 +23,26 @@ const (
 	probeInterval = 1500 * time.Millisecond
 	probeTimeout  = 700 * time.Millisecond
 	tcpTimeout    = 5 * time.Second
+
+	resolveTimeout = 2 * time.Second
 )
+
+// endpoint is a memberlist and the address that it advertises. memberlist cannot change that address, so moveTo replaces both.
+type endpoint struct {
+	*memberlist.Memberlist
+	addr   string
+	hidden bool // it sends and answers pings, but knows no node, not even itself, and so announces none
+}
+
+var errHidden = errors.New("this node is still testing its address")
+
+// hide is the memberlist.AliveDelegate of a hidden endpoint.
+type hide struct{}
+
+func (hide) NotifyAlive(*memberlist.Node) error { return errHidden }
+
+// addr returns the address at which peers reach this node.
+func (r *runner) addr() string { return r.ml.Load().addr }
 
 // open binds the addresses and makes memberlist listen.
 func (r *runner) open(ctx context.Context) error {
@@ -59,14 +79,54 @@ func (r *runner) open(ctx context.Context) error {
 	}
 	t := newTransport(inner, r.g.counts.drop)
 	t.streams.acceptRaw = r.g.acceptRaw
-	c.Transport, r.transport = t, t
-	if r.ml, err = memberlist.Create(c); err != nil {
+	c.Transport, r.transport = sharedTransport{t}, t
+	r.mlConfig = *c
+	if err := r.startMemberlist(*c, cfg.advertisesName()); err != nil {
 		_ = t.Shutdown()
+		return err
+	}
+	r.g.addr = cmp.Or(listening, r.addr())
+	if cfg.advertisesName() {
+		r.bound, _ = netip.ParseAddrPort(r.addr()) // startMemberlist has formatted it
+	} else if r.sockets != nil {
+		r.logAddress()
+	}
+	return nil
+}
+
+func (r *runner) startMemberlist(c memberlist.Config, hidden bool) error {
+	ip, port, err := c.Transport.FinalAdvertiseAddr(c.AdvertiseAddr, c.AdvertisePort)
+	if err != nil {
+		return fmt.Errorf("gossip: advertise address: %w", err)
+	}
+	if hidden {
+		c.Alive = hide{}
+	}
+	ml, err := memberlist.Create(&c)
+	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
-	r.addr = r.liveNodes()[c.Name]
-	r.g.addr = cmp.Or(listening, r.addr)
+	r.ml.Store(&endpoint{ml, net.JoinHostPort(ip.String(), strconv.Itoa(port)), hidden})
 	return nil
+}
+
+// moveTo replaces the endpoint with one at a. The roster keeps the previous address until takeName.
+func (r *runner) moveTo(a netip.AddrPort, hidden bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.ml.Load()
+	if r.node == nil || old.addr == a.String() && old.hidden == hidden {
+		return nil
+	}
+	r.liveMu.Lock()
+	clear(r.live)
+	r.liveMu.Unlock()
+	c := r.mlConfig
+	c.AdvertiseAddr, c.AdvertisePort = a.Addr().String(), int(a.Port())
+	if err := r.startMemberlist(c, hidden); err != nil {
+		return err
+	}
+	return old.Shutdown()
 }
 
 // NodeMeta implements memberlist.Delegate. It announces our version.
@@ -180,6 +240,13 @@ func nodeName(name string) string {
 
 // resolve looks up the addresses of a host:port.
 func resolve(ctx context.Context, hostport string) ([]netip.AddrPort, error) {
+	return lookupFunc(net.DefaultResolver.LookupNetIP).resolve(ctx, hostport, resolveTimeout)
+}
+
+// lookupFunc is net.Resolver.LookupNetIP.
+type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
+
+func (lookup lookupFunc) resolve(ctx context.Context, hostport string, timeout time.Duration) ([]netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(hostport)
 	if err != nil {
 		return nil, err
@@ -188,9 +255,9 @@ func resolve(ctx context.Context, hostport string) ([]netip.AddrPort, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", cmp.Or(host, "0.0.0.0")) // the host is empty in an address such as ":7946"
+	ips, err := lookup(ctx, "ip", cmp.Or(host, "0.0.0.0")) // the host is empty in an address such as ":7946"
 	as := make([]netip.AddrPort, len(ips))
 	for i, ip := range ips {
 		as[i] = netip.AddrPortFrom(ip.Unmap(), uint16(n))

@@ -22,31 +22,30 @@ var hostName = regexp.MustCompile(`^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$`)
 // lookupFunc is net.Resolver.LookupNetIP.
 type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// resolveAdvertise replaces the name in c.Advertise with its address, so that the node needs no second lookup, which could fail. The config file may
-// change during the wait, so it reads c again. Anything but a name is left for the node to use or reject.
+// resolveAdvertise waits until the name in c.Advertise resolves, because the node rejects one that does not exist. The config file may change during
+// the wait, so it reads c again. Anything but a name is left for the node to use or reject.
 func (f *flags) resolveAdvertise(ctx context.Context, c *config.Config, log *slog.Logger, lookup lookupFunc) error {
-	host, port, _ := net.SplitHostPort(c.Advertise) // f.config has checked it
+	host, _, _ := net.SplitHostPort(c.Advertise) // f.config has checked it
 	if !hostName.MatchString(host) {
 		return nil
 	}
-	ip, err := awaitName(ctx, host, log, lookup)
+	err := awaitName(ctx, host, log, lookup)
 	if err != nil {
 		return fmt.Errorf("--advertise %q: not resolved within %.0f s: %w; correct the name or repair DNS", c.Advertise, dnsPatience.Seconds(), err)
 	}
 	*c, _, err = f.config()
-	c.Advertise = net.JoinHostPort(ip.String(), port)
 	return err
 }
 
 // awaitName looks up host every second, until it has an address, dnsPatience has passed or ctx ends. It logs the first failure.
-func awaitName(ctx context.Context, host string, log *slog.Logger, lookup lookupFunc) (netip.Addr, error) {
+func awaitName(ctx context.Context, host string, log *slog.Logger, lookup lookupFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsPatience)
 	defer cancel()
 	var cause error
 	for ctx.Err() == nil {
-		ips, err := lookup(ctx, "ip", host)
+		_, err := lookup(ctx, "ip", host)
 		if err == nil {
-			return ips[0].Unmap(), nil
+			return nil
 		}
 		if ctx.Err() != nil { // the error of an interrupted lookup says nothing about DNS
 			break
@@ -60,5 +59,5 @@ func awaitName(ctx context.Context, host string, log *slog.Logger, lookup lookup
 		case <-time.After(time.Second):
 		}
 	}
-	return netip.Addr{}, cmp.Or(cause, ctx.Err())
+	return cmp.Or(cause, ctx.Err())
 }

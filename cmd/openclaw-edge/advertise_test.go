@@ -59,9 +59,9 @@ func TestANodeWaitsForItsAdvertisedName(t *testing.T) {
 		took                  time.Duration
 		warnings              int
 	}{
-		"known":        {"edge-1.example:7946", 0, 0, never, "192.0.2.1:7946", 0, 0},
-		"late":         {"edge-1:7946", 59 * s, 0, never, "192.0.2.1:7946", 59 * s, 1},
-		"slow":         {"1.edge.example.:7946", 0, 8 * s, never, "192.0.2.1:7946", 8 * s, 0},
+		"known":        {"edge-1.example:7946", 0, 0, never, "edge-1.example:7946", 0, 0},
+		"late":         {"edge-1:7946", 59 * s, 0, never, "edge-1:7946", 59 * s, 1},
+		"slow":         {"1.edge.example.:7946", 0, 8 * s, never, "1.edge.example.:7946", 8 * s, 0},
 		"unknown":      {"edge-1.example:7946", never, 7500 * time.Millisecond, never, "within 60 s: no such host", 60 * s, 1},
 		"hanging":      {"edge-1.example:7946", 0, never, never, "deadline exceeded", 60 * s, 0},
 		"stopped":      {"edge-1.example:7946", never, 0, s / 2, "no such host", s / 2, 1},

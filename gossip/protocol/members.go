@@ -119,6 +119,9 @@ func (n *Node) Join(now time.Time) {
 	n.merge([]Entry{{Node: n.cfg.Node, Region: n.cfg.Region, Addr: n.cfg.Addr, Writer: n.cfg.Writer, Counter: n.roster.next(), State: Joined}})
 }
 
+// SetAddr replaces Config.Addr. The next Join announces it.
+func (n *Node) SetAddr(addr string) { n.cfg.Addr = addr }
+
 // Forget removes another node from the cluster, also one that was only evicted so far. A non-voter may return.
 func (n *Node) Forget(now time.Time, node string) error {
 	n.now = now
