@@ -55,12 +55,13 @@ func TestMetricsCountWhatAStoreHasReceived(t *testing.T) {
 func TestStoresWithTheSameNameShareTheirSeries(t *testing.T) {
 	var s StoreStats
 	s.Stores = []persist.StoreStats{
-		{Name: "kv", Written: 1, WrittenBytes: 100, Deleted: 10},
+		{Name: "kv", Written: 1, WrittenBytes: 100, Deleted: 10, Failing: true},
 		{Name: "kv", Written: 2, WrittenBytes: 200, Deleted: 20},
 	}
 	got := map[*prometheus.Desc]float64{}
-	s.collectUsage(func(d *prometheus.Desc, v float64, _ ...string) { got[d] = v })
-	want := map[*prometheus.Desc]float64{descWrittenValues: 3, descWrittenBytes: 300, descDeletedValues: 30}
+	record := func(d *prometheus.Desc, v float64, _ ...string) { got[d] = v }
+	s.collectUsage(record, record)
+	want := map[*prometheus.Desc]float64{descStoreHealthy: 0, descWrittenValues: 3, descWrittenBytes: 300, descDeletedValues: 30}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -3,6 +3,7 @@ package page_test
 import (
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -54,7 +55,16 @@ func TestTheRunbookHasWhatThePageNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alerts := regexp.MustCompile(`OpenClaw[A-Z]\w+`).FindAllString(fetched(t)["wrong.js"].Body.String(), -1)
+	text := fetched(t)["wrong.js"].Body.String()
+	findings, _ := filepath.Glob("../internal/diagnostics/findings/*.go") // the page shows those too
+	for _, path := range findings {
+		source, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += string(source)
+	}
+	alerts := regexp.MustCompile(`OpenClaw[A-Z]\w+`).FindAllString(text, -1)
 	for _, alert := range alerts {
 		if !strings.Contains(string(runbook), "\n## "+alert+"\n") {
 			t.Errorf("the runbook has no section %s", alert)

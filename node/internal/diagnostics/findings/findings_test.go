@@ -124,6 +124,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"no snapshot at all", func(s *State) { s.SnapshotAge = 0 }, "snapshot_too_old", 1, "no snapshot yet", ""},
 
 		{"it is joining", func(s *State) { s.Readiness, s.WaitsFor, s.SnapshotAge = api.Joining, "looking for other nodes", 0 }, "not_ready", 1, "joining: looking.*check that its --join", "snapshot"},
+		{"its name leads elsewhere", func(s *State) { s.Readiness, s.WaitsFor = api.Joining, "cannot advertise eu-1:7946; correct DNS" }, "not_ready", 1, "correct DNS", "gossip key"},
 		{"it cannot apply the limits", func(s *State) { s.Readiness, s.WaitsFor = api.OtherLimits, "their format is newer" }, "not_ready", 1, "format is newer.*upgrade it", "a start takes"},
 		{"a mistake in the file", func(s *State) { s.FileRejected = true }, "config_rejected", 1, "previous config remains active", ""},
 		{"an outdated file", func(s *State) { s.Drift = []string{"api"} }, "config_drift", 1, "active limits: api", ""},

@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -27,6 +28,9 @@ func (s *State) notReady() finding {
 		f.action = "it keeps enforcing its previous limits; if it runs an older release than the other nodes, upgrade it"
 	case api.Joining, api.Syncing:
 		f.problem = string(s.Readiness) + ": " + s.WaitsFor
+		if strings.Contains(s.WaitsFor, "; ") { // gossip knows the cause, and has added what to do
+			break
+		}
 		unreached := s.where(func(m *Member) bool { return !m.isAlive() && !m.NeverVotes && (m.Linked || !m.Replaced) })
 		if len(unreached) > 0 {
 			f.problem += "; this node has not reached " + s.describe(unreached)
