@@ -51,7 +51,7 @@ var strictBreakages = []breakage{
 	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
 		file: "node/votewait.go", from: "case votes && (!n.HasStrict() || n.strict.Counts()):", to: "case !n.HasStrict() || !votes || n.strict.Counts():"},
 	{name: "a new node ignores its join list", law: "exceeded: ", story: "TestANewNodeInAPartitionWaitsForItsJoinList",
-		file: "node/internal/strict/group/establish.go", from: `case why != "":`, to: "case false:"},
+		file: "node/internal/strict/group/establish.go", from: `case searching != "":`, to: "case false:"},
 	{name: "a node without a join list does not wait", law: "exceeded: ", story: "TestAWipedSeedIsFoundBeforeItDecides",
 		file: "gossip/discovery.go", from: "case !namesOthers && ", to: "case false && !namesOthers && "},
 	{name: "members do not probe their seeds", law: "exceeded: ", story: "TestAWipedSeedIsFoundBeforeItDecides",
