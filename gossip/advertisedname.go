@@ -122,7 +122,8 @@ func (r *runner) chooseAddress(ctx context.Context) error {
 			return r.moveTo(a, false)
 		}
 	}
-	if cause == nil {
+	wasReached := slices.ContainsFunc(r.view().Members, func(m Member) bool { return m.Node != r.g.cfg.Node && !m.ProvenAt.IsZero() })
+	if cause == nil || wasReached { // then a loopback address has not been in the way
 		if len(own) > 0 { // the address is not what keeps the peers away
 			return r.moveTo(own[0], false)
 		}

@@ -37,7 +37,7 @@ var (
 	ErrForgotten = protocol.ErrForgotten
 	ErrUnknown   = protocol.ErrUnknown
 	// ErrDuplicate is wrapped by Run's error when a live node already has our name.
-	ErrDuplicate = errors.New("gossip: a running node already has this name; choose another with --node")
+	ErrDuplicate = errors.New("gossip: a running node already has this name; stop that node if this one replaces it, or choose another name with --node")
 )
 
 // Config describes a node. Required are Protocol, Logger, and either Bind or Transport.
