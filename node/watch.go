@@ -39,6 +39,7 @@ type reloader struct {
 
 	mu      sync.Mutex // one reload at a time
 	text    []byte     // as last read, good or bad: editors and config maps raise many events for one change
+	version uint64     // of the limits in text; 0 once retryIfActive has used it
 	applier *reload.Applier
 	noGRPC  bool // Envoy's rules need a restart
 }
@@ -70,6 +71,7 @@ func (n *Node) newJudge() *reload.Judge {
 	return reload.NewJudge(reload.JudgeConfig{
 		Settings: &n.cfg, Limits: limiter.AgreementOf(n.Limiter), Customers: n.customers.PerPlan, Log: n.log, Accepted: n.reloaded,
 		HasMajority: func() bool { return n.refill.State.Load().Majority },
+		HasAllData:  func() bool { return !n.HasStrict() || n.strict.Available() },
 	})
 }
 
@@ -94,7 +96,9 @@ func (r *reloader) read() (c config.Config, warnings []string, err error) {
 		return c, nil, fmt.Errorf("config: %w", err)
 	}
 	r.text = text
-	return config.Parse(r.file, text)
+	c, warnings, err = config.Parse(r.file, text)
+	r.version = c.LimitsVersion
+	return c, warnings, err
 }
 
 // now reloads, whether or not the files have changed. With force the limits hold whatever the cluster's version is.
@@ -131,6 +135,16 @@ func (r *reloader) changed() {
 	}
 	if text, err := config.ReadFile(r.file); err != nil || !bytes.Equal(text, r.text) {
 		_, _ = r.reload(fileChanged, false) // it logs
+	}
+}
+
+// retryIfActive reloads a rejected file once its version has become active through another node, so that the rejection does not outlive its reason.
+func (r *reloader) retryIfActive() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.version != 0 && r.node.judge.Fault() != "" && r.version == r.node.InForce().Set.Edition.Version() {
+		_, _ = r.reload(fileChanged, false) // it logs
+		r.version = 0
 	}
 }
 
@@ -271,6 +285,7 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 			if r.poller.poll() {
 				r.changed()
 			}
+			r.retryIfActive()
 		case <-quiet.C:
 			first = time.Time{}
 			r.changed()

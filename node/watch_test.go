@@ -197,3 +197,10 @@ func serverWithWatchedFiles(t *testing.T) (*server, *program.Output) {
 	fixture.WriteFile(t, c.File, watchedFile)
 	return newTestServer(t, c), log
 }
+
+// Another node may accept the same file later, for example once a plan's last customer has moved.
+func TestARejectionEndsOnceTheFilesVersionIsActive(t *testing.T) {
+	n := startNode(t, fixture.FileConfig(t, fixture.GoodFile))
+	n.judge.Record(errors.New("the plan has customers"))
+	nodetest.Eventually(t, "the file is accepted", func() bool { return n.judge.Fault() == "" })
+}

@@ -23,6 +23,7 @@ type JudgeConfig struct {
 	Settings    *config.Config // what the node was started with, including its flags
 	Limits      *agreement.Agreement
 	HasMajority func() bool
+	HasAllData  func() bool           // reports false while strict limits have no leader, because a majority may then lack what an empty disk has lost
 	Customers   func() map[string]int // returns the number of customers of each plan
 	Log         *slog.Logger
 	Accepted    prometheus.Gauge // set to 0 while there is a Fault, and otherwise to 1
@@ -86,7 +87,7 @@ func (j *Judge) check(c *config.Config, force bool) (agreement.File, error) {
 // checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this node has a majority. The other side of a
 // partition may have assigned any plan.
 func (j *Judge) checkWithoutMajority(file agreement.File) error {
-	if len(file.Mistakes) == 0 || j.HasMajority() {
+	if len(file.Mistakes) == 0 || j.HasMajority() && j.HasAllData() {
 		return nil
 	}
 	set, err := crdt.NewSet(0, file.Version, file.Limits)

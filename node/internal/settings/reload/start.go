@@ -96,7 +96,7 @@ func (j *Judge) isInformed(now time.Time, needsCustomers bool) bool {
 		s.cutOffAt, s.unsyncedAt = now, now
 		return false
 	}
-	if v.AwaitsSync {
+	if v.AwaitsSync || !j.HasAllData() {
 		s.unsyncedAt = now
 	}
 	switch {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -213,5 +214,34 @@ func TestAMinorityThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 		for _, o := range nodes {
 			wantVersion(o, 2)
 		}
+	})
+}
+
+// A node with an empty disk and one that was down are a majority, but neither knows the subscriber. Strict limits wait for the third node.
+func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
+	seeds.SkipSlow(t)
+	strict := func(yaml string) string {
+		return strings.Replace(yaml, "counts: tokens", "counts: tokens, strict: true", 1)
+	}
+	harness.Story(t, 3, strict(withUnusedPlan), func(_ *memnet.Network, nodes []*harness.Operator) {
+		emptied, informed, stale := nodes[0], nodes[1], nodes[2]
+		for _, o := range nodes {
+			nodetest.SetVoters(o.Node, 3)
+			o.Config.CompatibilityLevel, o.Config.Voters = 2, 3
+		}
+		time.Sleep(10 * time.Second)
+		stopForFile(stale, 2, strict(withoutTeam))
+		emptied.OK(`PUT /-/plans/org=ann?confirm=majority {"plan":"team"}`)
+		harness.Kill(emptied.Machine, informed.Machine)
+		emptied.Config = fixture.WithFile(emptied.T, emptied.Config, harness.AccountsFile(2, strict(withoutTeam)))
+		emptied.Config.DataDir, emptied.Config.Join = emptied.T.TempDir(), []string{stale.Addr}
+		harness.StartAll(emptied.Machine, stale.Machine)
+		time.Sleep(time.Minute)
+		informed.Start()
+		time.Sleep(time.Minute)
+		for _, o := range nodes {
+			wantVersion(o, 1)
+		}
+		wantFault(stale, "removes the plan team")
 	})
 }
