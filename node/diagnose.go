@@ -1,6 +1,8 @@
 package node
 
 import (
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -50,16 +52,25 @@ func (n *Node) memberFacts() *findings.State {
 	return s
 }
 
+var linkFaults = map[stream.Fault]findings.Fault{stream.Blocked: findings.TCPBlocked, stream.Stalls: findings.TCPStalls}
+
 // facts returns everything that a diagnosis needs.
 func (n *Node) facts() *findings.State {
 	s := n.memberFacts()
+	for _, h := range n.hearings() {
+		for _, to := range h.Misses {
+			s.Broken = append(s.Broken, findings.Link{From: h.Node, To: to, Fault: findings.NoUDP})
+		}
+	}
 	health := n.strict.Health()
 	for i := range s.Members {
 		m := &s.Members[i]
 		h := health[m.Node]
 		m.Disk = h.Disk
 		m.InLog, m.NoLog = h.Votes, h.LacksLog
-		m.TCPBlocked, m.TCPStalls = h.Stream == stream.Blocked, h.Stream == stream.Stalls
+		for _, to := range slices.Sorted(maps.Keys(h.Streams)) {
+			s.Broken = append(s.Broken, findings.Link{From: m.Node, To: to, Fault: linkFaults[h.Streams[to]]})
+		}
 	}
 	s.Outage = outageFacts(n.strict.Outage())
 

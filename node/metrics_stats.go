@@ -54,7 +54,7 @@ var (
 	descStopped  = desc("cluster_member_stopped", "1 if the peer has shut down cleanly and is still a member, otherwise 0.", "peer")
 	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
 	descSpare    = desc("cluster_spare_voters", "How many more voters may fail before the majority is lost. Negative if this node has no majority, or no leader for its strict limits. Not exported by non-voting members.")
-	descImpaired = desc("cluster_impaired_voters", "Voters that this node does not reach, or that have a failing disk or do not get the log of strict limits. Not exported by non-voting members.")
+	descImpaired = desc("cluster_impaired_voters", "Voters that are unreachable, have a failing disk, or do not get the log of strict limits. One of two voters with a broken link counts too. Not exported by non-voting members.")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")

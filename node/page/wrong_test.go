@@ -43,6 +43,7 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"; s.cluster.findings = [{ id: "config_rejected", problem: "rejected" }]`, "Reason: edge.yaml:4:32", "well"},
 		{"without a token", `delete s.cluster; Object.assign(s, { ready: false, state: "no_majority", reason: "no majority: 2 of 3 votes are missing; repair the network; or wait" })`,
 			"No majority: 2 of 3 votes are missing. Repair the network. Or wait.", ";"},
+		{"strict limits deny, without a token", `delete s.cluster; s.strict = "this node denies; start edge-2"`, "This node denies. Start edge-2.", ";"},
 		{"a node that is not ready has no slow refill", `s.ready = false; s.limits[0].refill = 0`, "", "."},
 		{"one of two is dead", `s.members.pop(); s.limits[0].refill = 5;` + away, "per-user 50 %|share of the unreachable members", "short of CPU"},
 		{"one of three is dead, and its part is done", `s.members.pop();` + away, "", "."},

@@ -29,7 +29,7 @@ async function look() {
   s.answers = answers !== null;
   if (answers) {
     const [ready, ...more] = answers;
-    Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "" });
+    Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "", strict: ready.body.strict_unavailable });
     if (token === session.token) learn(...more);
   }
   show();

@@ -28,11 +28,11 @@ function member({ node }, forget) {
   const button = h("button", { type: "button", "aria-label": "Forget " + node, click: () => forget(node) }, "Forget");
   const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, vote, " ", word, " ", hears), button);
   return { root, show(m) {
-    const alive = m.state === "alive";
-    attribute(root, "class", "member " + (!alive ? (m.never_votes || m.stopped ? "note" : "bad") : m.misses?.length ? "note" : "good"));
-    text(sign, !alive ? "✕" : m.misses?.length ? "◐" : "●");
+    const alive = m.state === "alive", trouble = m.disk ? `${m.disk} disk` : m.no_log ? "gets no log" : "";
+    attribute(root, "class", "member " + (!alive ? (m.never_votes || m.stopped ? "note" : "bad") : m.misses?.length || trouble ? "note" : "good"));
+    text(sign, !alive ? "✕" : m.misses?.length || trouble ? "◐" : "●");
     text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.stopped ? "stopped" : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
-    text(hears, !m.misses ? "" : m.misses.length ? "cannot reach " + names(m.misses) : "reaches all members");
+    text(hears, m.misses?.length ? "cannot reach " + names(m.misses) : trouble || (m.misses ? "reaches all members" : ""));
     role.hidden = !m.coordinates;
     vote.hidden = !m.never_votes;
     button.hidden = alive || Boolean(m.witness);

@@ -43,10 +43,14 @@ export function wrong(s) {
     refill(s, say);
     denials(s, say);
     backup(s, say);
-  } else if (!s.ready) { // without the operator token, there is only /readyz
-    const [problem, ...action] = s.reason.split("; ");
-    say("ready", "bad", sentences(problem), action.map(sentences).join(" "), s.state === "no_majority" ? "OpenClawClusterSplit" : "");
+    return list;
   }
+  const fromReadyz = (id, message, alert) => { // without the operator token, there is nothing else
+    const [problem, ...action] = message.split("; ");
+    say(id, "bad", sentences(problem), action.map(sentences).join(" "), alert);
+  };
+  if (!s.ready) fromReadyz("ready", s.reason, s.state === "no_majority" ? "OpenClawClusterSplit" : "");
+  else if (s.strict) fromReadyz("strict", s.strict, "OpenClawStrictUnavailable");
   return list;
 }
 

@@ -36,12 +36,21 @@ func healthy() *State {
 func lose(s *State, members ...int) {
 	for _, i := range members {
 		s.Members[i].State, s.Members[i].Linked = "unreachable", false
+		breaks(s, NoUDP, "eu-1 "+s.Members[i].Node)
 	}
 }
 
 func cutOff(s *State) {
 	lose(s, ap, us)
 	s.Readiness, s.Majority, s.StopsRefill = api.NoMajority, false, true
+}
+
+// breaks adds broken links, each as "FROM TO".
+func breaks(s *State, fault Fault, links ...string) {
+	for _, link := range links {
+		from, to, _ := strings.Cut(link, " ")
+		s.Broken = append(s.Broken, Link{from, to, fault})
+	}
 }
 
 func alone(s *State) {
@@ -92,18 +101,22 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"it resumes from a pause", func(s *State) { cutOff(s); noLeader(s); s.Paused = time.Minute }, "paused", -1, "paused for 1m0s", "forget|network"},
 		{"it resumes, and one peer has answered", func(s *State) { lose(s, us); s.Paused = time.Minute }, "paused", 0, "paused", "forget|us-1"},
 
-		{"a voter's TCP is blocked, on the leader", func(s *State) { s.Members[us].NoLog, s.Members[us].TCPBlocked = true, true }, "tcp_blocked no_log", 0,
-			`(?s)no TCP connection to us-1 in region us.*open for TCP.*before you stop another voter`, "MTU"},
-		{"the same, on another node", func(s *State) { s.Members[us].NoLog = true }, "no_log", 0, "to us-1 in region us.*open for TCP", ""},
-		{"large packets vanish", func(s *State) { delayed(s); s.Members[us].TCPStalls = true }, "strict_unavailable", -1, "no coordinator yet: TCP connections to us-1.*MTU", "port|loading"},
-		{"they vanish on one link", func(s *State) { s.Members[us].NoLog, s.Members[us].TCPStalls = true, true }, "tcp_stalls no_log", 0, "MTU", "port"},
-		{"TCP is blocked everywhere", func(s *State) { delayed(s); s.Members[us].TCPBlocked = true }, "strict_unavailable", -1, "open for TCP", "MTU"},
+		{"a voter's TCP is blocked", func(s *State) { s.Members[us].NoLog = true; breaks(s, TCPBlocked, "ap-1 us-1", "eu-1 us-1") }, "tcp_blocked no_log", 0,
+			`(?s)no TCP connection from ap-1 to us-1 in region us, from eu-1.*open for TCP.*before you stop another voter`, "MTU"},
+		{"TCP is blocked between the followers", func(s *State) { breaks(s, TCPBlocked, "ap-1 us-1", "us-1 ap-1") }, "tcp_blocked", 0, "from ap-1 to us-1", "eu-1"},
+		{"the followers have no link", func(s *State) { breaks(s, NoUDP, "ap-1 us-1", "us-1 ap-1") }, "link_failing", 0, "from ap-1 to us-1", "eu-1"},
+		{"this node has no UDP to the leader", func(s *State) {
+			s.Members[us].State, s.Members[eu].NoLog = "unreachable", true
+			breaks(s, NoUDP, "eu-1 us-1")
+		}, "link_failing no_log", 0, "from eu-1 to us-1.*open between these nodes for UDP", "forget"},
+		{"large packets vanish", func(s *State) { delayed(s); breaks(s, TCPStalls, "eu-1 us-1") }, "strict_unavailable", -1, "no coordinator yet: TCP connections from eu-1 to us-1.*MTU", "port|loading"},
+		{"they vanish on one link", func(s *State) { s.Members[us].NoLog = true; breaks(s, TCPStalls, "eu-1 us-1") }, "tcp_stalls no_log", 0, "MTU", "port"},
+		{"TCP is blocked everywhere", func(s *State) { delayed(s); breaks(s, TCPBlocked, "eu-1 us-1") }, "strict_unavailable", -1, "open for TCP", "MTU"},
 		{"a full disk", func(s *State) { s.Members[us].Disk, s.Members[us].NoLog = "failing", true }, "disk_failing", 0, "disk of us-1.*before you stop another voter", "second"},
 		{"a slow disk", func(s *State) { s.Members[ap].Disk = "slow" }, "disk_slow", 1, "ap-1 in region ap takes a second or more", "full"},
 		{"a new voter is not in the log yet", func(s *State) { s.Members[ap].InLog = false }, "", 0, "", ""},
 
 		{"a region is lost", func(s *State) { lose(s, us) }, "members_missing", 0, `unreachable: us-1 in region us.*forget us-1 \[`, "--force"},
-		{"one link is broken", func(s *State) { s.Members[us].State = "unreachable" }, "link_failing", 0, "cannot reach us-1.*other nodes can", "forget"},
 		{"a peer has another key", func(s *State) { lose(s, us); s.OtherKey = []string{"us-1"} }, "other_key", 0, "correct gossip.keys", "forget"},
 		{"a restart", func(s *State) { lose(s, us); s.Members[us].Stopped = true }, "member_stopped", 0, "stopped: us-1.*lower gossip.voters", "unreachable|forget"},
 		{"a lagging peer", func(s *State) { s.Members[us].LagMS = 6000 }, "replication_lag", 1, "to us-1", ""},
@@ -115,7 +128,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"this clock", func(s *State) { s.Members[ap].ClockSkewMS, s.Members[us].ClockSkewMS = -3000, -3000 }, "clock_skew", 1, "this machine's clock is off by 3s", "apart"},
 		{"a peer's clock", func(s *State) { s.Members[ap].ClockSkewMS = 3000 }, "", 1, "", ""},
 
-		{"the fallback is dead", func(s *State) { s.Stores[1].Healthy = false }, "fallback_store_failing", 1, "Redis, is failing.*while Cloudflare KV fails", "snapshots go to"},
+		{"the fallback is dead", func(s *State) { s.Stores[1].Healthy = false }, "fallback_store_failing", 1, "Redis, is failing.*if Cloudflare KV failed", "snapshots go to"},
 		{"KV is down", func(s *State) { s.Stores[0].Healthy, s.UsesFallback = false, true }, "primary_store_failing", 1, "Cloudflare KV, is failing.*snapshots go to Redis", "old"},
 		{"both stores are down", func(s *State) {
 			s.Stores[0].Healthy, s.Stores[1].Healthy = false, false
@@ -182,6 +195,8 @@ func TestTheLogHasEachLastingFindingOnce(t *testing.T) {
 		{60, func(*State) {}, `^.* level=INFO msg="resolved: unreachable: ap-1 in region ap" finding=members_missing\n$`},
 		{1, func(s *State) { cutOff(s); s.Paused = time.Minute }, `^.* level=WARN msg="this node was paused.*\n$`},
 		{60, func(*State) {}, `^$`},
+		{60, func(s *State) { lose(s, us) }, `unreachable`},
+		{5, func(s *State) { lose(s, us); s.Readiness = api.Leaving }, `^$`},
 	} {
 		if got := play(step.seconds, step.change); !regexp.MustCompile(step.want).MatchString(got) {
 			t.Errorf("step %d logs %q, want %q", i, got, step.want)

@@ -43,7 +43,7 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 	switch {
 	case store.Role == "fallback":
 		f.alert = "OpenClawReconcileStale"
-		f.problem += ", so snapshots have nowhere to go while " + s.Stores[0].Name + " fails"
+		f.problem += ", so snapshots would have nowhere to go if " + s.Stores[0].Name + " failed"
 	case store.Role == "primary" && hasFallback && s.UsesFallback:
 		f.alert = "OpenClawStoreFallbackActive"
 		f.problem += ", so snapshots go to " + s.Stores[1].Name
@@ -66,7 +66,7 @@ func (d *diagnosis) checkSettings() {
 	})
 	add(d.FileRejected, finding{
 		id: "config_rejected", severity: warning, alert: "OpenClawReloadFailed",
-		problem: "the config file could not be loaded, so the previous config remains active", action: "the log has the reason; correct the file and save it",
+		problem: "the config file could not be loaded, so the previous config remains active", action: "the log says why, and what to do",
 	})
 	add(len(d.Drift) > 0, finding{
 		id: "config_drift", severity: warning, alert: "OpenClawConfigDrift", after: 10 * time.Second,

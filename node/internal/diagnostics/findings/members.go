@@ -32,11 +32,7 @@ func (d *diagnosis) checkMembers() {
 		id: "member_stopped", severity: info, alert: "OpenClawMemberStopped",
 		problem: "stopped: %s", action: "if this is not a restart, start the node, replace it, or lower gossip.voters",
 	})
-	d.addFor(d.where(func(m *Member) bool { return !m.isAlive() && m.Linked && !m.NeverVotes }), finding{
-		id: "link_failing", severity: warning, alert: "OpenClawLinkFailing", after: settling,
-		problem: "this node cannot reach %s, but other nodes can, and relay the updates",
-		action:  "check that the gossip port is open between these nodes for UDP and TCP, in both directions",
-	})
+	d.found = append(d.found, d.checkLinks(NoUDP)...)
 	d.addFor(d.where(func(m *Member) bool { return m.isAlive() && m.LagMS > float64(maxLag.Milliseconds()) }), finding{
 		id: "replication_lag", severity: warning, alert: "OpenClawLinkFailing", after: settling,
 		problem: "replication to %s is lagging", action: "check for packet loss, a saturated link, or a peer that is short of CPU",

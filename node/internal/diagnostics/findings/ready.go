@@ -29,13 +29,15 @@ func (s *State) notReady() finding {
 	case api.Joining, api.Syncing:
 		f.problem = string(s.Readiness) + ": " + s.WaitsFor
 		if strings.Contains(s.WaitsFor, "; ") { // gossip knows the cause, and has added what to do
+			f.severity = warning
 			break
 		}
 		unreached := s.where(func(m *Member) bool { return !m.isAlive() && !m.NeverVotes && (m.Linked || !m.Replaced) })
 		if len(unreached) > 0 {
 			f.problem += "; this node has not reached " + s.describe(unreached)
 		}
-		f.action = "a start takes a few seconds; if this lasts, check that its --join, gossip key and cluster name match those of the other nodes"
+		f.action = "a start takes a few seconds; if this lasts, check that its --join, gossip key and cluster name match those of the other nodes, " +
+			"and that the network carries UDP and TCP to them, with packets of 1,280 bytes"
 	}
 	return f
 }

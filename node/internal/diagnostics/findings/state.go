@@ -4,13 +4,16 @@
 //	state.go     the facts that a diagnosis needs
 //	diagnose.go  the list of findings, and the words that they share
 //	ready.go     why a node is not ready
-//	members.go   missing members, broken links and clocks
+//	members.go   missing members and clocks
+//	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
 //	local.go     the node's stores, config file and switches
 //	tracker.go   how long findings have lasted, and the log
 package findings
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -24,6 +27,7 @@ type State struct {
 	Paused    time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
 
 	Members      []Member // sorted by name; includes this node once it has joined
+	Broken       []Link
 	Majority     bool
 	StopsRefill  bool     // the node has quorum limits that do not refill, because it has no majority
 	WantedVoters int      // gossip.voters, or 0
@@ -50,11 +54,23 @@ type Member struct {
 	Linked   bool // this node reaches it, or reaches a node that does
 	Replaced bool // it has lost its vote
 	InLog    bool // it is a voter of the Raft log of strict limits
-
-	// Gossip's packets reach the member, but TCP connections to it keep failing.
-	TCPBlocked bool // they cannot be opened
-	TCPStalls  bool // they open, and then data is lost
 }
+
+// Link is a broken link, as the node at its start reports it. The other node may simply be down.
+type Link struct {
+	From, To string
+	Fault    Fault
+}
+
+// Fault is how a link is broken.
+type Fault int
+
+// The faults.
+const (
+	NoUDP      Fault = iota + 1 // gossip's packets are lost
+	TCPBlocked                  // they arrive, but no connection can be opened
+	TCPStalls                   // connections open, and then data is lost
+)
 
 func (m *Member) isAlive() bool { return m.State == "alive" }
 
@@ -65,14 +81,12 @@ type Outage struct {
 	IsDelayed bool     // nothing is known to be missing, so the cause may be a broken TCP link
 }
 
-// self returns this node, which has only a name until it has joined.
-func (s *State) self() *Member {
-	for i := range s.Members {
-		if s.Members[i].Node == s.Node {
-			return &s.Members[i]
-		}
+// member returns the member with a name. One that is not in the list, such as this node before it has joined, has nothing else.
+func (s *State) member(node string) *Member {
+	if i, ok := slices.BinarySearchFunc(s.Members, node, func(m Member, node string) int { return strings.Compare(m.Node, node) }); ok {
+		return &s.Members[i]
 	}
-	return &Member{Member: api.Member{Node: s.Node}}
+	return &Member{Member: api.Member{Node: node}}
 }
 
 // where returns the names of the members that satisfy a condition.

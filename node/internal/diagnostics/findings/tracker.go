@@ -31,7 +31,10 @@ func NewTracker(log *slog.Logger) *Tracker { return &Tracker{log: log, open: map
 
 // Update diagnoses a state, and logs the changes. Call it about once a second.
 func (t *Tracker) Update(now time.Time, s *State) {
-	begun, ended := t.record(now, diagnose(s))
+	if s.Readiness == api.Leaving { // it no longer looks at its peers, so their problems would seem to end
+		return
+	}
+	begun, ended := t.record(now, diagnose(s), !s.isResuming())
 	for _, f := range ended {
 		t.log.Info("resolved: "+f.problem, "finding", f.id)
 	}
@@ -45,11 +48,12 @@ func (t *Tracker) Update(now time.Time, s *State) {
 }
 
 // record returns the findings to log: those that have lasted and are new or have changed, and the logged ones that have ended.
-func (t *Tracker) record(now time.Time, found []finding) (begun, ended []finding) {
+// None ends unless the list is complete.
+func (t *Tracker) record(now time.Time, found []finding, isComplete bool) (begun, ended []finding) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(t.open)) {
-		if slices.ContainsFunc(found, func(f finding) bool { return f.id == id }) {
+		if !isComplete || slices.ContainsFunc(found, func(f finding) bool { return f.id == id }) {
 			continue
 		}
 		if logged := t.open[id].logged; logged.id != "" && !logged.isBrief {

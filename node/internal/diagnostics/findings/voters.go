@@ -2,38 +2,38 @@ package findings
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-const (
-	repairFirst = "repair that before you stop another voter"
-	openTCP     = "check that the gossip port is open for TCP in both directions"
-	lowerMTU    = "large packets are probably lost on the way, as in a tunnel that drops ICMP; lower the MTU of the interface, or clamp the TCP MSS"
-)
+const repairFirst = "repair that before you stop another voter"
 
-// Voters counts the voters that do not work, and how many more may fail before the majority is lost. spare is negative if it is lost already. ok is
-// false on a node that never votes, because the voters do not tell it about their logs.
+// Voters counts the voters that do not work, and how many more may fail, whichever they are, before the majority is lost. Of two voters with a
+// broken link, only one counts. spare is negative if the majority is lost already. ok is false on a node that never votes, because the voters do not
+// tell it about their logs.
 func Voters(s *State) (impaired, spare int, ok bool) {
-	works := func(m *Member) bool { return m.isAlive() && m.Disk != "failing" && !m.NoLog }
+	isVoter := func(m *Member) bool { return m.Voter || m.InLog }
+	working := s.fullyLinked(s.where(func(m *Member) bool { return isVoter(m) && m.Linked && m.Disk != "failing" && !m.NoLog }))
 	spareOf := func(votes func(*Member) bool) int {
-		working := s.where(func(m *Member) bool { return votes(m) && works(m) })
-		return len(working) - (len(s.where(votes))/2 + 1)
+		counted := s.where(func(m *Member) bool { return votes(m) && slices.Contains(working, m.Node) })
+		return len(counted) - (len(s.where(votes))/2 + 1)
 	}
 	spare = spareOf(func(m *Member) bool { return m.Voter })
 	inLog := func(m *Member) bool { return m.InLog }
 	if len(s.where(inLog)) > 0 { // the log's voters follow those of the cluster with a delay
 		spare = min(spare, spareOf(inLog))
 	}
-	if !s.Majority || s.Outage != nil {
+	if s.Majority && s.Outage == nil {
+		spare = max(spare, 0)
+	} else {
 		spare = min(spare, -1)
 	}
-	impaired = len(s.where(func(m *Member) bool { return (m.Voter || m.InLog) && !works(m) }))
-	return impaired, spare, !s.self().NeverVotes
+	return len(s.where(isVoter)) - len(working), spare, !s.member(s.Node).NeverVotes
 }
 
 // checkVoters compares the cluster with gossip.voters.
 func (d *diagnosis) checkVoters() {
-	if d.self().NeverVotes {
+	if d.member(d.Node).NeverVotes {
 		return
 	}
 	if voters := len(d.where(func(m *Member) bool { return m.Voter })); d.Majority && voters < d.WantedVoters {
@@ -75,30 +75,13 @@ func (d *diagnosis) checkStrict() {
 		id: "disk_slow", severity: warning, alert: "OpenClawStrictDiskSlow",
 		problem: "the disk of %s takes a second or more to sync", action: repairFirst + ", or strict requests may time out",
 	})
-	links := d.brokenTCP()
 	if d.Outage == nil || !d.Outage.IsDelayed {
-		d.found = append(d.found, links...)
+		d.found = append(d.found, d.checkLinks(TCPBlocked, TCPStalls)...)
 	}
-	noLog := finding{
-		id: "no_log", severity: warning, after: settling,
-		problem: "the log of strict limits does not get from the leader to %s, so that vote does not count", action: repairFirst,
-	}
-	if len(links) == 0 { // only the node that dials can tell the cause
-		noLog.action += "; " + openTCP + ", or run openclaw-edge members on the leader for the cause"
-	}
-	d.addFor(d.where(func(m *Member) bool { return m.NoLog && m.Disk != "failing" }), noLog)
-}
-
-// brokenTCP returns the findings about links that carry UDP but not TCP.
-func (s *State) brokenTCP() []finding {
-	d := diagnosis{State: s}
-	d.addFor(s.where(func(m *Member) bool { return m.isAlive() && m.TCPBlocked }), finding{
-		id: "tcp_blocked", severity: warning, problem: "this node has no TCP connection to %s, although UDP works", action: openTCP,
+	d.addFor(d.where(func(m *Member) bool { return m.NoLog && m.Disk != "failing" }), finding{
+		id: "no_log", severity: warning, after: 2 * settling, // by then, a broken link has its own finding
+		problem: "the log of strict limits does not get from the leader to %s directly, so that vote cannot be relied on", action: repairFirst,
 	})
-	d.addFor(s.where(func(m *Member) bool { return m.isAlive() && m.TCPStalls }), finding{
-		id: "tcp_stalls", severity: warning, problem: "TCP connections to %s open, but then stall", action: lowerMTU,
-	})
-	return d.found
 }
 
 // StrictUnavailable says why a node denies all requests to strict limits and what to do, or returns "".
@@ -113,7 +96,7 @@ func StrictUnavailable(s *State) string {
 func (s *State) outage() finding {
 	o := s.Outage
 	f := finding{id: "strict_unavailable", severity: critical, alert: "OpenClawStrictUnavailable", problem: o.Cause, nodes: o.Absent}
-	links := s.brokenTCP()
+	links := s.checkLinks(TCPBlocked, TCPStalls)
 	switch {
 	case s.isResuming():
 		paused := s.resuming()

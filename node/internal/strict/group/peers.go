@@ -95,8 +95,9 @@ func (g *Group) sendStatuses(ctx context.Context) {
 		p := g.peerOf(m)
 		watched := g.watches(p, settled)
 		due := watched && time.Since(p.calledAt) >= statusEvery
-		if due && !settled && g.saved.Runs() && !p.NonVoter {
-			g.streams.Send(p.Writer, nil) // open the stream now, so that an election does not have to connect first
+		mayElect := due && !settled // an election should not have to connect first
+		if g.saved.Runs() && !p.NonVoter && (mayElect || g.testsStream(p)) {
+			g.streams.Send(p.Writer, nil) // opens the stream
 		}
 		interested := watched || time.Since(p.polledAt) < silence
 		if due || interested && p.told != g.serial && p.calls < 2 {
@@ -106,10 +107,10 @@ func (g *Group) sendStatuses(ctx context.Context) {
 }
 
 // watches reports whether this node polls a peer for its status. While the parameter settled is true (see isSettled), a node polls only the next node on
-// its route to the leader. A node with a bad disk polls everyone, so that all of them can report it.
+// its route to the leader. A node with a bad disk or stream polls everyone, so that all of them can report it.
 func (g *Group) watches(p *peer, settled bool) bool {
 	switch {
-	case g.own.disk() != "":
+	case g.own.disk() != "", len(g.own.broken) > 0:
 		return true
 	case p.NonVoter:
 		return !settled && !g.cfg.NonVoter && !g.own.route.isAvailable()

@@ -114,6 +114,7 @@ func (g *Group) updateStatus() {
 	own := &g.own
 	own.Failing = g.diskFailure() != nil
 	own.slow = g.replicaStatus().Slow
+	own.broken = g.brokenStreams()
 	own.Leaving = g.leaving
 	own.Led = g.replicaStatus().Leader != ""
 	if g.canShowSaved() {

@@ -9,13 +9,14 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/stream"
 )
 
 // The formats are listed below. Numbers are varints, and strings and lists are prefixed with their length. Later versions may append fields
 // to message, status and saved.
 //
 //	message  from, serial, knows, clock, flags, status or nothing
-//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader
+//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …] unless empty
 //	saved    voter, log, [seal: log …], [met: log …], flags
 //	log      ballot, [origin …], [voter …], base, flags
 //	ballot   number, writer
@@ -48,6 +49,7 @@ type status struct {
 	route   Route // route.To is not sent to peers
 	overdue bool  // the node to which the route leads has not responded in time
 	slow    bool  // the node's disk is slow
+	broken  []brokenStream
 }
 
 // disk returns the value for Health.Disk.
@@ -68,7 +70,11 @@ func (s *status) flags() []*bool {
 func (s *status) encode() []byte {
 	w := make(codec.Writer, 0, 256).Bytes(encodeSaved(&s.Saved)).Uint(s.Last.Term, s.Last.Index)
 	w = appendList(w, s.Configs, appendVoters).Uint(s.Term).Flags(s.flags()...)
-	return w.Uint(uint64(s.route.Way), s.route.Term.Log, s.route.Term.Number, s.route.Leader)
+	w = w.Uint(uint64(s.route.Way), s.route.Term.Log, s.route.Term.Number, s.route.Leader)
+	if len(s.broken) == 0 {
+		return w
+	}
+	return appendList(w, s.broken, func(w codec.Writer, b brokenStream) codec.Writer { return w.Uint(b.to, uint64(b.fault)) })
 }
 
 func decodeStatus(b []byte) (*status, error) {
@@ -80,6 +86,11 @@ func decodeStatus(b []byte) (*status, error) {
 	s.Term = r.UpTo(math.MaxInt64)
 	r.Flags(s.flags()...)
 	s.route = Route{Way: Way(r.UpTo(uint64(Legacy))), Term: Term{Log: r.Uint(), Number: r.Uint()}, Leader: r.Uint()}
+	if len(r.Rest()) > 0 {
+		s.broken = readList(r, func(r *codec.Reader) brokenStream {
+			return brokenStream{to: r.Uint(), fault: stream.Fault(r.UpTo(math.MaxUint8))}
+		})
+	}
 	return s, cmp.Or(err, r.Err())
 }
 

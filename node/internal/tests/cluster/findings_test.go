@@ -49,11 +49,8 @@ func TestEveryNodeReportsAVoterWhoseTCPPortIsClosed(t *testing.T) {
 		network.CutTCP(leader.Addr, closed.Addr)
 		network.CutTCP(other.Addr, closed.Addr)
 		time.Sleep(20 * time.Second)
-		wantFindings(leader, "tcp_blocked no_log", 0)
-		for _, o := range []*harness.Operator{other, closed} {
-			if c := o.Cluster(); *c.SpareVoters != 0 || !strings.Contains(fmt.Sprint(c.Findings), "from the leader to "+closed.Config.Node) {
-				o.T.Errorf("%s has %d spare voters, and the findings %+v", c.Node, *c.SpareVoters, c.Findings)
-			}
+		for _, o := range nodes {
+			wantFindings(o, "tcp_blocked no_log", 0)
 		}
 		network.HealAll()
 		time.Sleep(20 * time.Second)
@@ -61,6 +58,21 @@ func TestEveryNodeReportsAVoterWhoseTCPPortIsClosed(t *testing.T) {
 			wantFindings(o, "", 1)
 		}
 	})
+}
+
+// Nothing fails until the leader does, so every node must say that it may not.
+func TestEveryNodeReportsABrokenLinkBetweenFollowers(t *testing.T) {
+	for id, cut := range map[string]func(*memnet.Network, string, string){"tcp_blocked": (*memnet.Network).CutTCP, "link_failing": (*memnet.Network).Cut} {
+		harness.Story(t, 3, strictYAML, func(network *memnet.Network, nodes []*harness.Operator) {
+			leaderFirst(nodes)
+			cut(network, nodes[1].Addr, nodes[2].Addr)
+			time.Sleep(20 * time.Second)
+			for _, o := range nodes {
+				wantFindings(o, id, 0)
+			}
+			network.HealAll()
+		})
+	}
 }
 
 // tunnel is a transport whose connections open, but lose everything after their first bytes while isNarrow is set.
