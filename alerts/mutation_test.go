@@ -54,7 +54,9 @@ func TestEveryMutationIsCaught(t *testing.T) {
 	cases := testCases(t, all)
 	for _, r := range all {
 		for _, m := range mutate(r) {
-			if name := r.name() + ": " + m.what; survivor[name] == "" {
+			// TestEveryAlertSaysWhatItIsAbout checks that every alert keeps the label of its cluster.
+			dropsCluster := strings.Contains(m.what, "node, region, edge_cluster is node, region (")
+			if name := r.name() + ": " + m.what; survivor[name] == "" && !dropsCluster {
 				if n++; seeds.Long() || n%oneOf == 0 {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()

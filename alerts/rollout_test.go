@@ -63,6 +63,8 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 		`openclaw_build_info{cluster="c",region="eu",node="` + p.name + `",`: 1,
 
 		`openclaw_cluster_members{state="alive",`:           alive,
+		`openclaw_cluster_spare_voters{`:                    alive - (rolloutPods/2 + 1),
+		`openclaw_cluster_impaired_voters{`:                 max(0, rolloutPods-alive),
 		`openclaw_ready{`:                                   ready,
 		`openclaw_token_bucket_refill_rate{`:                ready,
 		`openclaw_token_bucket_config_refill_rate{`:         1,

@@ -152,6 +152,11 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawDataDropped":                0,                // the same
 		"OpenClawHandlerPanics":              0,                // the same
 		"OpenClawJWTKeysStale":               16 * time.Minute, // its threshold, and a scrape
+		"OpenClawRegionCutOff":               time.Minute,      // the window of its recording rules
+		"OpenClawMajorityLost":               time.Minute,      // the same
+		"OpenClawMajorityAtRisk":             time.Minute,      // the same
+		"OpenClawClusterSplit":               time.Minute,      // the same
+		"OpenClawStoreFallbackFailing":       7 * time.Minute,  // a reconciliation, its retry, and a scrape
 		"OpenClawTokenBucketEmpty":           30 * time.Second,
 		"OpenClawTokenBucketRejectionSpike":  3 * time.Minute, // the window of its recording rules
 	}
@@ -194,6 +199,9 @@ func TestEveryAlertSaysWhatItIsAbout(t *testing.T) {
 			if strings.Contains(r.Expr, from) && !strings.Contains(said, "$labels."+label) {
 				t.Errorf("%s: its description names no %s", r.Alert, label)
 			}
+		}
+		if strings.Contains(r.Expr, "group_left (node, region)") {
+			t.Errorf("%s: without edge_cluster, two clusters of one job share its notifications", r.Alert)
 		}
 		if strings.Contains(r.Expr, "job=") {
 			t.Errorf("%s: a hard-coded job", r.Alert)

@@ -87,12 +87,23 @@ func (n *Node) facts() *findings.State {
 	s.FileRejected = n.judge.Fault() != ""
 	s.HasJWTProblems = len(n.tokens.Problems()) > 0
 	s.RefillPaused, s.Failover = n.refill.Paused.Load(), n.Failover()
+	s.HasBackups = n.backupLimits() > 0
 	for _, l := range n.InForce().All {
 		if n.Drift(l.Name) {
 			s.Drift = append(s.Drift, l.Name)
 		}
 	}
 	return s
+}
+
+// backupLimits counts the limits that have a backup.
+func (n *Node) backupLimits() (count int) {
+	for _, l := range n.InForce().All {
+		if l.Backup != nil {
+			count++
+		}
+	}
+	return count
 }
 
 func outageFacts(o *group.Outage) *findings.Outage {

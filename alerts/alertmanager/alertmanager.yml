@@ -20,7 +20,7 @@ templates: [templates/*.tmpl]
 
 route:
   receiver: tell
-  group_by: [alertname, job]
+  group_by: [alertname, job, edge_cluster]
   group_wait: 10s
   group_interval: 1m
   repeat_interval: 4h
@@ -56,6 +56,12 @@ route:
       repeat_interval: 30m
       continue: true
 
+    # A partition or a lost majority is one incident for each cluster, together with its symptoms. Other critical
+    # alerts, such as those about data, have their own, so that they cannot hide in one that is already open.
+    - matchers: [alertname =~ "OpenClawRegionCutOff|OpenClawMajorityLost|OpenClawClusterSplit|OpenClawNotReady|OpenClawTokenBucketRefillLow|OpenClawStrictUnavailable|OpenClawStrictUndecided"]
+      receiver: page
+      group_by: [job, edge_cluster]
+
     - matchers: [severity = critical]
       receiver: page
 
@@ -67,7 +73,7 @@ inhibit_rules:
     equal: [job]
   - source_matchers: [alertname = OpenClawNodeDown]
     target_matchers: [alertname = OpenClawMembersMissing]
-    equal: [job]
+    equal: [job, edge_cluster]
   - source_matchers: [alertname = OpenClawClusterSplit]
     target_matchers: [alertname =~ "OpenClawMembersMissing|OpenClawLinkFailing|OpenClawNodesDisagree"]
     equal: [job, instance]
@@ -82,12 +88,15 @@ inhibit_rules:
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawTokenBucketOverflowInUse]
     target_matchers: [alertname = OpenClawGossipFramesDropped, reason = no_memory]
-    equal: [job]
+    equal: [job, edge_cluster]
   - source_matchers: [alertname = OpenClawReloadFailed]
     target_matchers: [alertname = OpenClawConfigDrift]
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawSnapshotTooOld]
     target_matchers: [alertname =~ "OpenClawStoreFallbackActive|OpenClawReconcileStale"]
+    equal: [job, instance]
+  - source_matchers: [alertname = OpenClawStoreFallbackFailing]
+    target_matchers: [alertname = OpenClawReconcileStale]
     equal: [job, instance]
 
 receivers:

@@ -22,10 +22,17 @@ func onNode(expr string) string {
 	return "(" + expr + `) * on (job, instance) group_left (node, region) openclaw:node:info{job="$job",region=~"$region",node=~"$node"}`
 }
 
+func storeLatency(store string) string {
+	return `sum by (le) (` + onNode(`rate(openclaw_store_operation_duration_seconds_bucket{job="$job",store="`+store+`"}[$__rate_interval])`) + `)`
+}
+
 func from(v float64) *float64 { return &v }
 
 var panels = []panel{
-	{kind: "timeseries", title: "Effective and configured refill rate: $bucket", unit: "short", width: 24, height: 10, from0: true,
+	{kind: "timeseries", title: "Refill of all limits", unit: "percentunit", width: 12, height: 10, from0: true,
+		says:    "Effective refill rate as a share of the configured one, for each limit on the slowest node of each region. A partition shows here first.",
+		queries: []query{{expr: `min by (region, bucket) (openclaw:bucket:refill_ratio{job="$job",region=~"$region",node=~"$node"})`, legend: "{{region}} {{bucket}}"}}},
+	{kind: "timeseries", title: "Effective and configured refill rate: $bucket", unit: "short", width: 12, height: 10, from0: true,
 		says: "Effective refill rate on each node, in tokens per second. The dashed line is the configured rate. A node below it is partitioned, or its refill has stopped.",
 		queries: []query{
 			{expr: onNode(`openclaw_token_bucket_refill_rate{job="$job",bucket="$bucket"}`), legend: "{{node}}"},
@@ -136,9 +143,12 @@ var panels = []panel{
 		says:    "Gossip frames dropped per second, by node and reason. A few are normal after a restart.",
 		queries: []query{{expr: onNode(`rate(openclaw_gossip_frames_dropped_total{job="$job"}[$__rate_interval]) > 0`), legend: "{{node}} {{reason}}"}}},
 
-	{kind: "heatmap", title: "Store latency", unit: "s", width: 12, height: 8,
-		says:    "Latency of KV and Redis operations on the selected nodes.",
-		queries: []query{{expr: `sum by (le) (` + onNode(`rate(openclaw_store_operation_duration_seconds_bucket{job="$job",store!="disk"}[$__rate_interval])`) + `)`, legend: "{{le}}"}}},
+	{kind: "heatmap", title: "KV latency", unit: "s", width: 6, height: 8,
+		says:    "Latency of KV operations on the selected nodes. The local backend also appears here.",
+		queries: []query{{expr: storeLatency("kv"), legend: "{{le}}"}}},
+	{kind: "heatmap", title: "Redis latency", unit: "s", width: 6, height: 8,
+		says:    "Latency of Redis operations on the selected nodes.",
+		queries: []query{{expr: storeLatency("redis"), legend: "{{le}}"}}},
 	{kind: "timeseries", title: "Store errors", unit: "short", width: 12, height: 8, from0: true,
 		says:    "Failed store operations per second, by store and result.",
 		queries: []query{{expr: `sum by (store, result) (` + onNode(`rate(openclaw_store_operations_total{job="$job",result!="ok"}[$__rate_interval])`) + `) > 0`, legend: "{{store}} {{result}}"}}},

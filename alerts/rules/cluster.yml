@@ -24,7 +24,7 @@ groups:
       - alert: OpenClawNotReady
         expr: |
           (max_over_time(openclaw_ready[1m]) == 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: critical
@@ -53,7 +53,7 @@ groups:
       - alert: OpenClawMembersMissing
         expr: |
           (min without (state) (min_over_time(openclaw_cluster_members{state="unreachable"}[1m])) > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning
@@ -67,7 +67,7 @@ groups:
       - alert: OpenClawMemberStopped
         expr: |
           (min_over_time(openclaw_cluster_member_stopped[1m]) == 1)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 4m
         labels:
           severity: warning
@@ -78,16 +78,14 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemberstopped
 
       # Fires when a node reaches fewer nodes than are up. A crash or a rollout lowers both numbers, so it does not fire.
-      # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
-      # The exporter also detects partitions among nodes that this Prometheus does not scrape.
+      # The exporter also detects partitions among nodes that this Prometheus does not scrape. It has another job, so it
+      # stays silent about one that its nodes report, which would otherwise open a second incident.
       - alert: OpenClawClusterSplit
         expr: |
-          (
-            max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
-              * on (job, instance) group_left (node, region, cluster) openclaw:node:info
-          ) < on (job, cluster) group_left () openclaw:job:nodes_established
+          openclaw:node:split
             or
           min_over_time(openclaw_exporter_split_groups[1m]) > 1
+            unless on (job, instance) (openclaw_exporter_node_group and on (node) openclaw:node:split)
         for: 1m
         labels:
           severity: critical
@@ -108,7 +106,7 @@ groups:
               rate(openclaw_gossip_frames_received_total[2m]) == 0
                 and on (job, instance, peer) last_over_time(openclaw_replication_lag_seconds[1m])
             ) unless on (job, peer) label_replace(openclaw:node:down, "peer", "$1", "node", "(.+)")
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning
@@ -125,7 +123,7 @@ groups:
             sum by (job, instance, reason) (
               rate(openclaw_gossip_frames_dropped_total{reason!~"backlog|later|receipt|send|stale_writer|unknown"}[3m])
             ) > 0.1
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 2m
         labels:
           severity: warning
@@ -143,7 +141,7 @@ groups:
             abs(quantile by (job, instance) (
               0.5, avg_over_time(openclaw_clock_skew_seconds[2m]) or 0 * openclaw:node:info
             )) > 0.5
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 3m
         labels:
           severity: warning
@@ -161,7 +159,7 @@ groups:
             max without (state) (changes(openclaw_cluster_members{state="unreachable"}[10m])) > 4
               or
             changes(process_start_time_seconds[10m]) > 3 # enabling encryption takes three restarts
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 0s
         labels:
           severity: warning
@@ -196,7 +194,7 @@ groups:
       - alert: OpenClawConfigDrift
         expr: |
           (min_over_time(openclaw_config_drift[5m]) > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 5m
         labels:
           severity: warning
@@ -212,7 +210,7 @@ groups:
             max_over_time(openclaw_config_last_reload_successful[1m]) == 0
               or
             max_over_time(openclaw_tls_last_reload_successful[1m]) == 0
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning
@@ -225,7 +223,7 @@ groups:
       - alert: OpenClawConfigMistake
         expr: |
           (min_over_time(openclaw_config_mistakes[1m]) > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning
@@ -240,7 +238,7 @@ groups:
       - alert: OpenClawCertificateExpiring
         expr: |
           (last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning

@@ -14,11 +14,12 @@ groups:
 
       # Always 1. Maps each target to its node, region and cluster, for 24 hours after its last scrape.
       # If a target was renamed, only the newest name is kept, because two names would break every join.
+      # Alerts carry the cluster as edge_cluster, so that they do not override an external label named cluster.
       - record: openclaw:node:info
         expr: |
-          group by (job, instance, node, region, cluster) (
+          label_replace(group by (job, instance, node, region, cluster) (
             topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds[1d]))
-          )
+          ), "edge_cluster", "$1", "cluster", "(.*)")
 
       # Always 1. Present for each target that had gossip.vote: false when it was last scraped. Its loss needs no action.
       - record: openclaw:node:non_voter
@@ -42,10 +43,40 @@ groups:
       - record: openclaw:node:down
         expr: |
           (
-            (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region) openclaw:node:info
+            (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
               or on (job, instance)
             (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info
           ) unless on (job, instance) openclaw:node:non_voter
+
+      # Present for each node that has reached fewer nodes than are up for a minute. The value is how many it reaches.
+      # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
+      - record: openclaw:node:split
+        expr: |
+          (
+            max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
+              * on (job, instance) group_left (node, region, cluster, edge_cluster) openclaw:node:info
+          ) < on (job, cluster) group_left () openclaw:job:nodes_established
+
+      # The most spare voters that each node has seen in the last minute. Negative without a majority.
+      - record: openclaw:node:spare_voters
+        expr: |
+          max_over_time(openclaw_cluster_spare_voters[1m])
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+
+      # The part of `openclaw:node:spare_voters` for the nodes that have been missing a voter for the whole minute. They must
+      # have run before that, or the starts of a rollout would add up to a partition.
+      - record: openclaw:node:degraded
+        expr: |
+          openclaw:node:spare_voters
+            and on (job, instance) min_over_time(openclaw_cluster_impaired_voters[1m]) > 0
+            and on (job, instance) last_over_time(openclaw_cluster_impaired_voters[1m] offset 1m)
+
+      # Present for each cluster that has a majority, but misses voters and would lose it with one more. It is absent
+      # during a partition and for two minutes afterwards, because that has its own incident.
+      - record: openclaw:cluster:no_spare_voter
+        expr: |
+          group by (job, edge_cluster) (openclaw:node:degraded == 0)
+            unless on (job, edge_cluster) min_over_time(openclaw:node:degraded[2m]) < 0
 
       # Effective refill rate divided by the configured rate, per node and limit.
       - record: openclaw:bucket:refill_ratio
@@ -101,3 +132,10 @@ groups:
       # Denials per second on each node, by limit and reason, over three minutes.
       - record: openclaw:bucket:denial_rate
         expr: rate(openclaw_denials_total[3m])
+
+      # The part of `openclaw:node:caller_denial_rate` that bans have denied, or 0. Only limits with count_when count requests.
+      - record: openclaw:node:ban_rate
+        expr: |
+          sum by (job, instance) (
+            openclaw:bucket:denial_rate{reason="rate_limited"} and ignoring (reason) last_over_time(openclaw_token_bucket_counted_total[3m])
+          ) or 0 * openclaw:node:caller_denial_rate

@@ -7,7 +7,7 @@ groups:
       - alert: OpenClawStoreFallbackActive
         expr: |
           (min_over_time(openclaw_store_fallback_active[3m]) > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 2m
         labels:
           severity: warning
@@ -16,6 +16,23 @@ groups:
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) cannot write all snapshots to KV and is using Redis instead. Segments waiting for KV: {{ with printf \"sum(openclaw_store_pending_segments{job='%s',instance='%s'})\" $labels.job $labels.instance | query }}{{ . | first | value }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackactive
+
+      # Nothing is written to an idle fallback, so only reconciliations notice. A failed one is retried after a minute.
+      - alert: OpenClawStoreFallbackFailing
+        expr: |
+          (
+            max without (store) (max_over_time(openclaw_store_healthy{store="redis"}[1m])) == 0
+              and on (job, instance) max_over_time(openclaw_store_healthy{store="kv"}[1m]) == 1
+              and on (job, instance) changes(openclaw_reconcile_runs_total{result="failed"}[15m]) >= 2
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The Redis fallback of {{ $labels.node }} is failing"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has failed to reach Redis in two reconciliations. Its primary store works, but snapshots would have nowhere to go if that failed too."
+          promised: 7m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackfailing
 
       # Measures from the last success, or from process start if there was none (the metric is then 0).
       # With the default interval of 10s, the threshold is one minute.
@@ -26,7 +43,7 @@ groups:
               last_over_time(openclaw_snapshot_last_success_timestamp_seconds[1m]) > 0
                 or last_over_time(process_start_time_seconds[1m])
             ) > 6 * (last_over_time(openclaw_snapshot_interval_seconds[1m]) > 0)
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 2m
         labels:
           severity: critical
@@ -44,7 +61,7 @@ groups:
               last_over_time(openclaw_reconcile_last_success_timestamp_seconds[1m]) > 0
                 or last_over_time(process_start_time_seconds[1m])
             ) > 4 * (last_over_time(openclaw_reconcile_interval_seconds[1m]) > 0)
-          ) * on (job, instance) group_left (node, region) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 5m
         labels:
           severity: warning
@@ -58,7 +75,7 @@ groups:
       - alert: OpenClawDiskStalled
         expr: |
           (min_over_time(openclaw_disk_stalled_seconds[1m]) > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: warning
@@ -72,7 +89,7 @@ groups:
       - alert: OpenClawJournalFailing
         expr: |
           (max_over_time(openclaw_journal_healthy[1m]) == 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
         for: 1m
         labels:
           severity: critical

@@ -46,8 +46,8 @@ tests:
       - expr: 'group without (alertstate, job) (ALERTS{alertname!="OpenClawWatchdog",alertstate="firing"})'
         eval_time: 10m20s
         exp_samples:
-          - {labels: '{alertname="OpenClawClusterSplit",instance="n4",node="edge-1",region="eu",cluster="b",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawClusterSplit",instance="n5",node="edge-2",region="us",cluster="b",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawClusterSplit",instance="n4",node="edge-1",region="eu",cluster="b",edge_cluster="b",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawClusterSplit",instance="n5",node="edge-2",region="us",cluster="b",edge_cluster="b",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawNodesDisagree",instance="n1",node="edge-1",region="eu",cluster="a",bucket="more",severity="warning"}', value: 1}
           - {labels: '{alertname="OpenClawNodesDisagree",instance="n1",node="edge-1",region="eu",cluster="a",bucket="most",severity="warning"}', value: 1}
           - {labels: '{alertname="OpenClawNodesDisagree",instance="n3",node="edge-3",region="ap",cluster="a",bucket="rate",severity="warning"}', value: 1}

@@ -8,7 +8,8 @@ rule_files:
   - ../rules/stores.yml
   - ../rules/data.yml
   - ../rules/strict.yml
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data, openclaw-strict] # as they are evaluated in any order otherwise
+  - ../rules/majority.yml
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data, openclaw-strict, openclaw-majority] # as they are evaluated in any order otherwise
 evaluation_interval: 15s
 
 tests:

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // reloadFile is POST /-/reload?force=true.
@@ -77,7 +79,11 @@ func (s *API) failover(w http.ResponseWriter, r *http.Request, _ string) (int, e
 	}
 	s.Limiter.SetFailover(on)
 	s.record(r, audit.Event{Action: audit.Failover, Details: []any{"on", on}})
-	return reply(w, map[string]bool{"failover": on})
+	body := map[string]bool{"failover": on}
+	if on && !slices.ContainsFunc(s.Limiter.InForce().All, func(l *limiter.Limit) bool { return l.Backup != nil }) {
+		body["no_backup"] = true
+	}
+	return reply(w, body)
 }
 
 func readWebhook(w http.ResponseWriter, r *http.Request) (firing bool, err error) {

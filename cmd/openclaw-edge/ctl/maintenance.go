@@ -51,14 +51,18 @@ openclaw-edge failover off`
 
 func (c *failoverCmd) Run(s *session) error {
 	var body struct {
-		On bool `json:"failover"`
+		On       bool `json:"failover"`
+		NoBackup bool `json:"no_backup"`
 	}
 	if _, err := s.ask("POST", fmt.Sprintf("/-/failover?on=%v", c.Action == "on"), &body); err != nil {
 		return err
 	}
-	if body.On {
+	switch {
+	case body.NoBackup:
+		s.say("on: this has no effect, because no limit has a backup; add backup to the limits that must keep serving")
+	case body.On:
 		s.say("on: backup buckets are active for one hour, or until you run \"openclaw-edge failover off\"")
-	} else {
+	default:
 		s.say("off")
 	}
 	return nil

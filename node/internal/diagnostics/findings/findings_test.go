@@ -142,7 +142,9 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a mistake in the file", func(s *State) { s.FileRejected = true }, "config_rejected", 1, "previous config remains active", ""},
 		{"an outdated file", func(s *State) { s.Drift = []string{"api"} }, "config_drift", 1, "active limits: api", ""},
 		{"tokens do not count", func(s *State) { s.HasJWTProblems = true }, "jwt", 1, "limited as anonymous", ""},
-		{"an operator's switches", func(s *State) { s.Failover, s.RefillPaused = true, true }, "refill_paused failover", 1, "refill resume", ""},
+		{"refill is paused", func(s *State) { s.RefillPaused = true }, "refill_paused", 1, "refill resume", ""},
+		{"failover", func(s *State) { s.Failover, s.HasBackups = true, true }, "failover", 1, "in addition to the limits", "no effect"},
+		{"failover without a backup", func(s *State) { s.Failover = true }, "failover", 1, "no limit has a backup", "in addition"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := healthy()

@@ -77,7 +77,10 @@ func (d *diagnosis) checkSettings() {
 		id: "jwt", severity: warning, alert: "OpenClawJWTMismatch",
 		problem: "some JSON Web Tokens do not count, or may stop counting, and their users are then limited as anonymous", action: "the log has the reason",
 	})
-	add(d.Failover, finding{
+	add(d.Failover && !d.HasBackups, finding{
+		id: "failover", severity: warning, problem: "failover is on, but has no effect, because no limit has a backup", action: "add backup to the limits that must keep serving",
+	})
+	add(d.Failover && d.HasBackups, finding{
 		id: "failover", severity: warning,
 		problem: "backup buckets are enabled, and admit requests in addition to the limits", action: "they are disabled automatically after an hour",
 	})

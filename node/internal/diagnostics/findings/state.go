@@ -45,6 +45,7 @@ type State struct {
 	Drift          []string // the limits that differ from the config file
 	HasJWTProblems bool
 	RefillPaused   bool
+	HasBackups     bool // some limit has a backup
 	Failover       bool
 }
 

@@ -8,7 +8,7 @@ import (
 
 const repairFirst = "repair that before you stop another voter"
 
-// Voters counts the voters that do not work, and how many more may fail, whichever they are, before the majority is lost. Of two voters with a
+// Voters counts the voters that do not work or are lacking, and how many more may fail, whichever they are, before the majority is lost. Of two voters with a
 // broken link, only one counts. spare is negative if the majority is lost already. ok is false on a node that never votes, because the voters do not
 // tell it about their logs.
 func Voters(s *State) (impaired, spare int, ok bool) {
@@ -28,7 +28,7 @@ func Voters(s *State) (impaired, spare int, ok bool) {
 	} else {
 		spare = min(spare, -1)
 	}
-	return len(s.where(isVoter)) - len(working), spare, !s.member(s.Node).NeverVotes
+	return max(len(s.where(isVoter)), s.WantedVoters) - len(working), spare, !s.member(s.Node).NeverVotes
 }
 
 // checkVoters compares the cluster with gossip.voters.

@@ -1,0 +1,210 @@
+# One case for each row of the table in the manual's page on monitoring. Trouble begins at 5m. The first query of each case lists every alert that
+# has fired, which TestEachSituationOpensItsIncidents gives to Alertmanager. Cluster b is healthy, and shares the job and the names of cluster a.
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
+evaluation_interval: 15s
+
+tests:
+  - name: a region is cut off
+    interval: 15s
+    input_series:
+      # For 20 minutes. The majority is scraped before the repair shows there.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '1x120'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="m1"}', values: '0x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x79 1x20'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x79 0x20'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n2"}', values: '1x19 0x80 1x19'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n2"}', values: '0x19 1x80 0x19'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n3"}', values: '1x19 0x80 1x19'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n3"}', values: '0x19 1x80 0x19'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n1",state="alive"}', values: '3x19 1x79 3x20'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n2",state="alive"}', values: '3x19 2x79 3x20'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n3",state="alive"}', values: '3x19 2x79 3x20'}
+      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '1x19 0x79 1x20'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x79 1x20'}
+      - {series: 'openclaw_token_bucket_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x19 0x79 10x20'}
+      - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x120'}
+      - {series: 'openclaw_exporter_split_groups{job="exporter",instance="x"}', values: '1x19 2x79 1x20'}
+      - {series: 'openclaw_exporter_node_group{job="exporter",instance="x",node="edge-1"}', values: '1x120'}
+    promql_expr_test:
+      - expr: &ever 'group without (alertstate) (last_over_time(ALERTS{alertname!="OpenClawWatchdog",alertstate="firing"}[1h]))'
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OpenClawRegionCutOff",job="edge",edge_cluster="a",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n2",node="edge-2",region="us",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n3",node="edge-3",region="ap",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawStrictUnavailable",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
+      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m20s}
+      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m50s, exp_samples: [{labels: '{}', value: 1}]}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: OpenClawRegionCutOff
+        exp_alerts:
+          - exp_labels: {job: edge, edge_cluster: a, region: eu, severity: critical}
+            exp_annotations:
+              summary: "Network partition in region eu: 1 node(s) cut off from the majority"
+              description: "In region eu, these nodes of cluster a are running, but cannot reach its majority: edge-1. They do not refill quorum limits, and deny requests to strict limits. Repair the network, and do not restart them."
+              promised: 1m45s
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregioncutoff
+
+  - name: the majority is lost
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '1x120'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="m1"}', values: '0x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x19 stale'}
+      - {series: 'up{job="edge",instance="n2"}', values: '1x19 0x100'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n2"}', values: '1x19 stale'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n2"}', values: '0x19 stale'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",cluster="a"}', values: '1x19 stale'}
+      - {series: 'up{job="edge",instance="n3"}', values: '1x19 0x100'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n3"}', values: '1x19 stale'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n3"}', values: '0x19 stale'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x100'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x100'}
+      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '1x19 0x100'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x100'}
+      - {series: 'openclaw_token_bucket_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x19 0x100'}
+      - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x120'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OpenClawMajorityLost",job="edge",edge_cluster="a",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawStrictUnavailable",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n2",node="edge-2",region="us",severity="warning"}', value: 1}
+          - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m20s}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m50s, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a region is lost
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '1x120'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="m1"}', values: '0x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",cluster="a"}', values: '1x19 stale'}
+      - {series: 'up{job="edge",instance="n3"}', values: '1x19 0x100'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n3"}', values: '1x19 stale'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n3"}', values: '0x19 stale'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 0x100'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 1x100'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n2"}', values: '1x19 0x100'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n2"}', values: '0x19 1x100'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OpenClawNoSpareVoter",job="edge",edge_cluster="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="OpenClawMajorityAtRisk",job="edge",edge_cluster="a",severity="critical"}', value: 1}
+          - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
+      - {expr: 'count(ALERTS{alertname="OpenClawNoSpareVoter",alertstate="firing"})', eval_time: 7m35s}
+      - {expr: 'count(ALERTS{alertname="OpenClawNoSpareVoter",alertstate="firing"})', eval_time: 8m5s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityAtRisk",alertstate="firing"})', eval_time: 19m35s}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityAtRisk",alertstate="firing"})', eval_time: 20m5s, exp_samples: [{labels: '{}', value: 1}]}
+    alert_rule_test:
+      - eval_time: 21m
+        alertname: OpenClawMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {job: edge, edge_cluster: a, severity: critical}
+            exp_annotations:
+              summary: "Cluster a has been one failure away from losing its majority for 15 minutes"
+              description: "Voters of cluster a are missing or impaired. edge-3 in region ap is down. Do not stop another node. Run openclaw-edge members for the cause."
+              promised: 15m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmajorityatrisk
+
+  - name: a voter gets no log
+    interval: 15s
+    input_series:
+      # For ten minutes. Cluster b has five voters, and can spare another one.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 0x39 1x60'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 1x39 0x60'}
+      - {series: 'openclaw_cluster_member_stopped{job="edge",instance="n1",peer="edge-2"}', values: '0x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '2x19 1x100'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="m1"}', values: '0x19 1x100'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OpenClawNoSpareVoter",job="edge",edge_cluster="a",severity="warning"}', value: 1}
+
+  - name: the fallback is dead
+    interval: 15s
+    input_series:
+      # n2 has lost KV too, and the Redis of n3 has recovered.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n1",store="kv"}', values: '1x120'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n1",store="redis"}', values: '1x19 0x100'}
+      - {series: 'openclaw_reconcile_runs_total{job="edge",instance="n1",result="failed"}', values: '0x19 1x7 2x92'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n2",store="kv"}', values: '1x19 0x100'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n2",store="redis"}', values: '1x19 0x100'}
+      - {series: 'openclaw_reconcile_runs_total{job="edge",instance="n2",result="failed"}', values: '0x19 1x7 2x92'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n3",store="kv"}', values: '1x120'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n3",store="redis"}', values: '1x19 0x1 1x98'}
+      - {series: 'openclaw_reconcile_runs_total{job="edge",instance="n3",result="failed"}', values: '0x19 1 2x99'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="OpenClawStoreFallbackFailing",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
+      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing",alertstate="firing"})', eval_time: 6m50s}
+      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing",alertstate="firing"})', eval_time: 7m5s, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a scanner is banned
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="200"}', values: '0+90x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+900x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+900x120'}
+      - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '2x120'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 10m
+
+  - name: a banned scanner hides no spike
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="200"}', values: '0+90x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+910x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+900x120'}
+      - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '2x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="api",reason="rate_limited"}', values: '0+10x120'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OpenClawTokenBucketRejectionSpike",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
+
+  - name: a slow restart and a missed scrape
+    interval: 15s
+    input_series:
+      # A peer is stopped for four minutes. Cluster b is a lone node.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x25 stale 1x93'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 0x5 stale 0x8 1x84'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 1x5 stale 1x8 0x84'}
+      - {series: 'openclaw_cluster_member_stopped{job="edge",instance="n1",peer="edge-2"}', values: '0x19 1x5 stale 1x8 0x84'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x120'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '0x120'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="m1"}', values: '0x120'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 30m
