@@ -41,7 +41,9 @@ func (r *rule) name() string { return r.Alert + r.Record }
 // rules are all rules, those of recording.yml first.
 func rules(t *testing.T) (all []rule) {
 	t.Helper()
-	for _, file := range glob(t, "rules/*.yml") {
+	const shared = "rules/recording.yml"
+	others := slices.DeleteFunc(glob(t, "rules/*.yml"), func(file string) bool { return file == shared })
+	for _, file := range append([]string{shared}, others...) {
 		var f ruleFile
 		if err := yaml.UnmarshalWithOptions([]byte(read(t, file)), &f, yaml.Strict()); err != nil {
 			t.Fatalf("%s: %v", file, err)

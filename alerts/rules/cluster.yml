@@ -77,6 +77,15 @@ groups:
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemberstopped
 
+      # Present for each node that has reached fewer nodes than are up for a minute. The value is how many it reaches.
+      # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
+      - record: openclaw:node:split
+        expr: |
+          (
+            max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
+              * on (job, instance) group_left (node, region, cluster, edge_cluster) openclaw:node:info
+          ) < on (job, cluster) group_left () openclaw:job:nodes_established
+
       # Fires when a node reaches fewer nodes than are up. A crash or a rollout lowers both numbers, so it does not fire.
       # The exporter also detects partitions among nodes that this Prometheus does not scrape. It has another job, so it
       # stays silent about one that its nodes report, which would otherwise open a second incident.

@@ -48,36 +48,6 @@ groups:
             (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info
           ) unless on (job, instance) openclaw:node:non_voter
 
-      # Present for each node that has reached fewer nodes than are up for a minute. The value is how many it reaches.
-      # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
-      - record: openclaw:node:split
-        expr: |
-          (
-            max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
-              * on (job, instance) group_left (node, region, cluster, edge_cluster) openclaw:node:info
-          ) < on (job, cluster) group_left () openclaw:job:nodes_established
-
-      # The most spare voters that each node has seen in the last minute. Negative without a majority.
-      - record: openclaw:node:spare_voters
-        expr: |
-          max_over_time(openclaw_cluster_spare_voters[1m])
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
-
-      # The part of `openclaw:node:spare_voters` for the nodes that have been missing a voter for the whole minute. They must
-      # have run before that, or the starts of a rollout would add up to a partition.
-      - record: openclaw:node:degraded
-        expr: |
-          openclaw:node:spare_voters
-            and on (job, instance) min_over_time(openclaw_cluster_impaired_voters[1m]) > 0
-            and on (job, instance) last_over_time(openclaw_cluster_impaired_voters[1m] offset 1m)
-
-      # Present for each cluster that has a majority, but misses voters and would lose it with one more. It is absent
-      # during a partition and for two minutes afterwards, because that has its own incident.
-      - record: openclaw:cluster:no_spare_voter
-        expr: |
-          group by (job, edge_cluster) (openclaw:node:degraded == 0)
-            unless on (job, edge_cluster) min_over_time(openclaw:node:degraded[2m]) < 0
-
       # Effective refill rate divided by the configured rate, per node and limit.
       - record: openclaw:bucket:refill_ratio
         expr: |

@@ -41,8 +41,8 @@ tests:
           - {labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawStrictUnavailable",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
-      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m20s}
-      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m50s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m5s}
+      - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m35s, exp_samples: [{labels: '{}', value: 1}]}
     alert_rule_test:
       - eval_time: 10m
         alertname: OpenClawRegionCutOff
@@ -51,7 +51,7 @@ tests:
             exp_annotations:
               summary: "Network partition in region eu: 1 node(s) cut off from the majority"
               description: "In region eu, these nodes of cluster a are running, but cannot reach its majority: edge-1. They do not refill quorum limits, and deny requests to strict limits. Repair the network, and do not restart them."
-              promised: 1m45s
+              promised: 1m30s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregioncutoff
 
   - name: the majority is lost
@@ -85,8 +85,8 @@ tests:
           - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n2",node="edge-2",region="us",severity="warning"}', value: 1}
           - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
-      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m20s}
-      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m50s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m5s}
+      - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m35s, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: a region is lost
     interval: 15s
