@@ -99,6 +99,7 @@ var layers = map[string][]string{
 	"alerts":  {"node/..."},
 	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/...", "persist/datafile"},
 
+	"cmd/openclaw-testnet":                 {"crdt", "node/...", "testnet/...", "alerts/...", "cmd/..."},
 	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }

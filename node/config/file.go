@@ -132,11 +132,24 @@ func reasonOnly(err error) error {
 	return err
 }
 
+// ReadWithoutSecrets is like Read, but does not read the environment variables, key files and certificates that the file names. The result lacks
+// their values, so it describes a node but cannot start one.
+func ReadWithoutSecrets(path string) (c Config, warnings []string, err error) {
+	text, err := ReadFile(path)
+	if err != nil {
+		return Default(), nil, fmt.Errorf("config: %w", err)
+	}
+	return (&reader{file: path, noSecrets: true}).parse(text)
+}
+
 func Parse(path string, text []byte) (Config, []string, error) {
+	return (&reader{file: path}).parse(text)
+}
+
+func (r *reader) parse(text []byte) (Config, []string, error) {
 	c := Default()
-	c.File = path
+	c.File = r.file
 	var f fileSchema
-	r := &reader{file: path}
 	r.read(text, &f)
 	if len(r.problems) > 0 && reflect.ValueOf(f).IsZero() {
 		return c, nil, r.err() // no YAML at all

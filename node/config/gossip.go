@@ -30,7 +30,7 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 		c.Join = append(c.Join, a.value)
 	}
 	r.keys(f, c)
-	r.encryption(g.Encryption, c)
+	r.encryption(g, c)
 	c.MaxExtrapolation = g.MaxExtrapolation.or(c.MaxExtrapolation)
 	c.Lease = g.Lease.or(c.Lease)
 	c.ForgetAfter = g.ForgetAfter.or(c.ForgetAfter)
@@ -56,7 +56,7 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 // keys reads gossip.keys, then gossip.keys_file: the first key encrypts, all decrypt.
 func (r *reader) keys(f *fileSchema, c *Config) {
 	for i, a := range f.Gossip.Keys {
-		if !a.good {
+		if !a.good || r.skips(a) {
 			continue
 		}
 		text := a.value
@@ -73,7 +73,7 @@ func (r *reader) keys(f *fileSchema, c *Config) {
 		c.GossipKeys = append(c.GossipKeys, key)
 	}
 	file := f.Gossip.KeysFile
-	if !file.good {
+	if !file.good || r.noSecrets {
 		return
 	}
 	path := file.value
@@ -104,9 +104,11 @@ var comment = regexp.MustCompile(`#.*`)
 // betweenKeys is what people write around keys, and no key has.
 func betweenKeys(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r) }
 
-func (r *reader) encryption(a at[string], c *Config) {
+func (r *reader) encryption(g *gossipSchema, c *Config) {
+	a := g.Encryption
+	skipped := r.noSecrets && (len(g.Keys) > 0 || g.KeysFile.set)
 	c.GossipEncryption = gossip.Encryption(a.or(""))
-	if a.good && len(c.GossipKeys) == 0 {
+	if a.good && len(c.GossipKeys) == 0 && !skipped {
 		r.fail(a.pos, "gossip.encryption: requires a gossip key; set gossip.keys or gossip.keys_file, or remove it")
 	}
 }

@@ -121,11 +121,13 @@ func (r *reader) keysURL(section *jwtSchema) Secret {
 		return ""
 	}
 	text, err := expand(given.value)
-	if err != nil {
+	switch {
+	case r.skips(given):
+		text = ""
+	case err != nil:
 		r.fail(given.pos, "jwt.jwks_url: %v", err)
 		return ""
-	}
-	if !jwks.IsSecureURL(text) {
+	case !jwks.IsSecureURL(text):
 		r.fail(given.pos, "jwt.jwks_url: must be an HTTPS URL, unless its host is loopback; use one such as `\"https://id.example/.well-known/jwks.json\"`")
 	}
 	if section.Issuer == nil {
@@ -135,7 +137,7 @@ func (r *reader) keysURL(section *jwtSchema) Secret {
 }
 
 func (r *reader) keysFile(given at[string]) string {
-	if !given.good {
+	if !given.good || r.noSecrets {
 		return ""
 	}
 	path := given.value
@@ -153,7 +155,7 @@ func (r *reader) keysFile(given at[string]) string {
 }
 
 func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
-	if !name.good {
+	if !name.good || r.noSecrets && variableName.MatchString(name.value) {
 		return nil
 	}
 	// The messages do not quote the setting: a user may have written the secret itself there, and it can look like a variable name.

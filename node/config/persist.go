@@ -94,6 +94,8 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 	switch {
 	case c.TokenEnv == "" || c.AccountID == "" || c.NamespaceID == "":
 		return
+	case r.noSecrets:
+		token = "not-known"
 	case token == "":
 		r.fail(kv.TokenEnv.pos, "persist.kv.token_env: this environment variable is empty or not set; set it to a Cloudflare API token with the permission \"Workers KV Storage: Edit\", and keep the token itself out of the file")
 		token = "not-known"
@@ -115,6 +117,9 @@ func (r *reader) redis(section *redisSchema, c *Persist) {
 		r.fail(section.position, "persist.redis.url: missing; add the address of the server, such as `url: \"redis://redis.example:6379\"`")
 		return
 	case !section.URL.good:
+		return
+	case r.skips(section.URL):
+		c.RedisURL = Secret(section.URL.value)
 		return
 	}
 	address, err := expand(section.URL.value)

@@ -57,6 +57,9 @@ func expand(text string) (string, error) {
 	return out, nil
 }
 
+// skips reports whether a value refers to an environment variable that this reader does not read.
+func (r *reader) skips(a at[string]) bool { return r.noSecrets && variable.MatchString(a.value) }
+
 // exposed warns of keys and passwords in a file that every user of the machine can read or change.
 func (r *reader) exposed(f *fileSchema) {
 	info, err := os.Stat(r.file)

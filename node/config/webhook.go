@@ -42,7 +42,7 @@ func (r *reader) webhookURL(section *webhookSchema) Secret {
 	if !given.set {
 		r.fail(section.position, "webhook.url: missing; add the address of the receiver, such as `url: \"https://billing.example/edge\"`")
 	}
-	if !given.good {
+	if !given.good || r.skips(given) {
 		return ""
 	}
 	text, err := expand(given.value)
@@ -71,6 +71,8 @@ func (r *reader) webhookKeys(section *webhookSchema) (keys []Secret) {
 		return nil
 	case strings.HasPrefix(name.value, "whsec_") || !variableName.MatchString(name.value):
 		r.fail(name.pos, "webhook.secret_env: expected the name of an environment variable, such as `EDGE_WEBHOOK_SECRET`; keep the secret itself out of the file")
+		return nil
+	case r.noSecrets:
 		return nil
 	}
 	const howTo = "set it to whsec_ followed by the output of `openssl rand -base64 32`"

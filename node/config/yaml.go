@@ -50,6 +50,8 @@ type reader struct {
 	level         int      // the file's compatibility_level
 	levelWarnings []string // see Config.LevelWarnings
 
+	noSecrets bool // see ReadWithoutSecrets
+
 	tag reflect.StructTag // of the setting that is being read
 }
 
