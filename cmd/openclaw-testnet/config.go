@@ -23,7 +23,7 @@ func loadConfig(path string) (*userConfig, error) {
 		return nil, err
 	}
 	tune := func(c *config.Config) { copyDecisionSettings(c, &file) }
-	return &userConfig{Limits: file.Limits, Tune: tune, Ignored: ignored(&file), Warnings: warnings}, nil
+	return &userConfig{Limits: file.Limits, Tune: tune, Ignored: ignored(&file), Warnings: append(warnings, file.LevelWarnings()...)}, nil
 }
 
 // copyDecisionSettings copies the settings that affect decisions and responses. It is an allow-list, and nothing on it may hold an address,
@@ -33,7 +33,7 @@ func copyDecisionSettings(c, file *config.Config) {
 	c.RoundRegion, c.RoundWAN = file.RoundRegion, file.RoundWAN
 	c.ForgetAfter = file.ForgetAfter
 	c.LegacyHeaders, c.NoFastPath = file.LegacyHeaders, file.NoFastPath
-	c.Envoy, c.RatingsLimit = file.Envoy, file.RatingsLimit
+	c.RatingsLimit = file.RatingsLimit
 	c.TrustedProxies = slices.Concat(file.TrustedProxies, config.Default().TrustedProxies) // the user's proxy runs on this machine
 
 	c.CompatibilityLevel = file.CompatibilityLevel
@@ -62,6 +62,7 @@ func ignored(file *config.Config) (sentences []string) {
 	add(file.JWT != nil && !file.JWT.VerifiedByGateway, "The keys of jwt are ignored: the issuer is not contacted, and signatures are not checked.")
 	add(file.TLS.Cert != "", "tls is ignored: the nodes serve plain HTTP on loopback.")
 	add(cmp.Or(file.APITokenEnv, file.APIReadTokenEnv, file.AdminTokenEnv) != "", "api and admin are ignored: your tokens are not needed.")
+	add(file.Envoy != nil, "envoy is ignored: applications reach the testnet through the HTTP API.")
 	add(file.LogDenials, "log_denials is ignored: the nodes write no log.")
 	return sentences
 }

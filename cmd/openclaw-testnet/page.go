@@ -8,9 +8,12 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/page"
 )
@@ -18,6 +21,7 @@ import (
 // pageCmd is the command without arguments: a cluster in this process, load on it, and a page.
 type pageCmd struct {
 	Listen string `default:"127.0.0.1:8088" help:"Address of the web page (default ${default}). If the port is in use, the next free port is used."`
+	Config string `placeholder:"FILE" help:"Run the limits, groups and plans of this config file (default: four example limits). Its peers, stores, issuers and webhooks are never contacted."`
 	Nodes  int    `default:"2" help:"Number of nodes in each of the three regions (default ${default})."`
 	Seed   uint64 `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
 }
@@ -36,18 +40,28 @@ func (c *pageCmd) play(ctx context.Context, out io.Writer) (err error) {
 	if c.Nodes < 1 || c.Nodes > mostNodes {
 		return fmt.Errorf("--nodes=%d: must be 1 to %d per region", c.Nodes, mostNodes)
 	}
+	user := &userConfig{}
+	if c.Config != "" {
+		if user, err = loadConfig(c.Config); err != nil {
+			return err
+		}
+	}
 	l, taken, err := listenOn(c.Listen)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	testnet, err := local.New(local.Config{Seed: c.Seed, Endless: true, KnownSize: true,
+	testnet, err := local.New(local.Config{Seed: c.Seed, Endless: true, KnownSize: true, Limits: user.Limits, Tune: user.Tune,
 		Regions: []local.Region{{Name: "eu", Nodes: c.Nodes}, {Name: "us", Nodes: c.Nodes}, {Name: "ap", Nodes: c.Nodes}}})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, testnet.Close()) }()
 	c.greet(out, l.Addr().String(), taken, testnet)
+	for _, sentence := range slices.Concat(user.Warnings, user.Ignored, loadNotes(user.Limits)) {
+		fmt.Fprintln(out, sentence)
+	}
+	fmt.Fprintln(out, "Press Ctrl-C to stop.")
 	err = page.Run(ctx, testnet, l)
 	fmt.Fprintln(out, "Stopping.")
 	return err
@@ -64,7 +78,32 @@ func (c *pageCmd) greet(out io.Writer, addr string, taken bool, testnet *local.T
 	for _, m := range testnet.Machines() {
 		fmt.Fprintf(out, "  %-6s API http://%s  metrics http://%s/metrics\n", m.Name, m.HTTP, m.Metrics)
 	}
-	fmt.Fprintln(out, "Press Ctrl-C to stop.")
+	fmt.Fprintln(out, "Point your application at a region, and then cut that region off on the page. Takes and checks need no token.")
+	for first := range slices.Chunk(testnet.Machines(), c.Nodes) {
+		fmt.Fprintf(out, "  %-6s http://%s\n", first[0].Region, first[0].HTTP)
+	}
+	fmt.Fprintf(out, "For operator commands, such as plan set: export OPENCLAW_ADMIN_TOKEN=%s\n", testnet.OperatorToken)
+}
+
+// loadNotes says how the page's load differs from real traffic on these limits.
+func loadNotes(limits []crdt.Definition) (sentences []string) {
+	note := func(format string, selects func(d *crdt.Definition) bool) {
+		var names []string
+		for i := range limits {
+			if !limits[i].PlanEntry && selects(&limits[i]) {
+				names = append(names, limits[i].Name)
+			}
+		}
+		if len(names) > 0 {
+			sentences = append(sentences, fmt.Sprintf(format, strings.Join(names, ", ")))
+		}
+	}
+	note("The load cannot test the conditions of %s: all of its requests count as matching. Your own requests are matched as usual.",
+		func(d *crdt.Definition) bool { return len(d.When)+len(d.Unless) > 0 })
+	note("The load cannot test count_when of %s: it charges each ban directly.", func(d *crdt.Definition) bool { return d.CountWhen != nil })
+	note("The load uses up %s, which your application shares. To keep the tokens, turn the load off on the page.",
+		func(d *crdt.Definition) bool { return d.Key == "global" && d.Capacity != crdt.Unlimited })
+	return sentences
 }
 
 // nextPorts is how many ports after a taken one are tried.

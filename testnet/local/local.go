@@ -2,6 +2,7 @@ package local
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -72,6 +73,8 @@ func Limits() []crdt.Definition {
 type Testnet struct {
 	*sim.Cluster
 
+	OperatorToken string // valid on all nodes; "" unless the testnet is Endless
+
 	cfg    Config
 	stores *stores // nil in virtual time
 	dir    string
@@ -118,6 +121,7 @@ func New(cfg Config) (_ *Testnet, err error) {
 	t.Cluster = sim.New(sim.Config{Seed: cfg.Seed, Dir: t.dir, Limits: cfg.Limits, Real: !cfg.Virtual, Tune: t.tune})
 	if cfg.Endless {
 		t.Observed.Endless()
+		t.OperatorToken = rand.Text()
 	}
 	for _, r := range cfg.Regions {
 		for i := range r.Nodes {
@@ -162,6 +166,12 @@ func (t *Testnet) tune(c *config.Config) error {
 	if t.stores != nil {
 		if err := t.stores.connect(c); err != nil {
 			return err
+		}
+	}
+	if t.OperatorToken != "" {
+		err := errors.Join(os.MkdirAll(c.DataDir, 0o700), os.WriteFile(c.DataFile("operator.token"), []byte(t.OperatorToken), 0o600))
+		if err != nil {
+			return fmt.Errorf("local: %w", err)
 		}
 	}
 	if t.cfg.Tune != nil {

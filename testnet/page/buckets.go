@@ -21,8 +21,12 @@ func (h *hub) lookAtBuckets(s *sight) {
 		return
 	}
 	began := time.Now()
-	h.w.Look()
-	h.buckets = h.busiest(s)
+	if h.traffic != nil {
+		h.buckets = h.traffic.buckets(s)
+	} else {
+		h.w.Look()
+		h.buckets = h.busiest(s)
+	}
 	h.lookAgain = s.at + rest*time.Since(began)
 }
 
@@ -31,7 +35,7 @@ func (h *hub) busiest(s *sight) (list []bucketState) {
 		ids := h.w.Observed.Busiest(d.Name, keysShown)
 		slices.SortFunc(ids, func(a, b judge.ID) int { return cmp.Compare(a.Key, b.Key) }) // so that rows do not move when the load changes
 		for _, id := range ids {
-			b := bucketState{Limit: d.Name, Key: id.Key, Ideal: round(h.w.Observed.Left(id, s.at), 10)}
+			b := bucketState{Limit: d.Name, Key: id.Key, Capacity: capacityOf(&d), Ideal: round(h.w.Observed.Left(id, s.at), 10)}
 			for _, n := range s.nodes {
 				b.Levels = append(b.Levels, levelOn(n, h.w.Observed.Holdings[id]))
 			}

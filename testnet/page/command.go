@@ -73,6 +73,9 @@ func (h *hub) do(c command) (done string, err error) {
 		h.faults.slow = c.On
 		err = h.cutOrMend()
 	case "flood":
+		if c.On && h.traffic != nil && h.traffic.flood == nil {
+			return "", mistaken("a flood needs a limit that is not global, strict or a concurrency limit")
+		}
 		h.load.flooding = c.On
 		done = "flood of new keys started"
 		if !c.On {

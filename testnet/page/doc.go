@@ -3,6 +3,7 @@
 //	browser ◀── SSE: hello, points, log, state ──── newest frame ◀──┐
 //	        ──▶ POST /do: one command ──▶ orders ─────────────────▶ hub ──▶ local.Testnet: Run 100 ms, State, Look
 //	                                                                 ├ faults   switches → Cut, Heal, Link
+//	                                                                 ├ traffic  a user's limits → requests, also to one ideal node
 //	                                                                 ├ watch    what changed → event log
 //	                                                                 └ why      what is seen → words
 //

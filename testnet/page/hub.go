@@ -28,6 +28,7 @@ type hub struct {
 
 	faults    *faults
 	load      *load
+	traffic   *traffic                 // replaces the flows of load; nil with the demo's limits
 	stores    map[string]string        // fault by store
 	starting  map[string]time.Duration // nodes to start, since when
 	watch     *watch
@@ -63,7 +64,12 @@ func (h *hub) run(ctx context.Context) {
 
 // turn lets some time pass, does what is due, and tells the browsers.
 func (h *hub) turn() {
-	if err := h.w.Run(turnFor, h.load.now()); err != nil {
+	flows := h.load.now()
+	if h.traffic != nil {
+		flows = nil
+		h.traffic.send(h.load)
+	}
+	if err := h.w.Run(turnFor, flows); err != nil {
 		h.saw(fmt.Sprintf("the testnet failed: %v", err), bad)
 	}
 	for more := true; more; {
@@ -103,14 +109,17 @@ func (h *hub) converged() {
 		}
 	}
 	h.agreeing = false
-	h.saw(fmt.Sprintf("converged %d ms after the network was repaired: every node has all earlier usage. %s", after.Milliseconds(), h.overdrafts()), good)
+	h.saw(fmt.Sprintf("converged %d ms after the network was repaired: every node has all earlier usage.%s", after.Milliseconds(), h.overdrafts()), good)
 }
 
 // overdrafts says how far over the limits the cluster ever was.
 func (h *hub) overdrafts() string {
+	if h.traffic != nil {
+		return ""
+	}
 	var each []string
 	for _, d := range h.w.Limits() {
 		each = append(each, fmt.Sprintf("%s by %.0f tokens", d.Name, h.w.Observed.Tallies[d.Name].Overdraft))
 	}
-	return "Peak overshoot so far: " + strings.Join(each, ", ")
+	return " Peak overshoot so far: " + strings.Join(each, ", ")
 }

@@ -5,6 +5,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
+const floodPerSecond = 500
+
 // load is the takes that are asked of the cluster. It belongs to the hub.
 type load struct {
 	flows    []*sim.Flow
@@ -19,7 +21,7 @@ func newLoad() *load {
 	flow := func(limit, key string, perSecond float64, keys int, zipf float64) *sim.Flow {
 		return &sim.Flow{ID: judge.ID{Limit: limit, Key: key}, PerSecond: perSecond, Keys: keys, Zipf: zipf}
 	}
-	l := &load{times: 1, flood: flow("per-ip", "stranger-", 500, 0, 0), flows: []*sim.Flow{
+	l := &load{times: 1, flood: flow("per-ip", "stranger-", floodPerSecond, 0, 0), flows: []*sim.Flow{
 		flow("per-user", "user-", 90, 4, 1.5), flow("tenant", "tenant-", 260, 4, 1.3), flow("per-ip", "10.0.0.", 120, 50, 1.4)}}
 	l.flood.New = true
 	for _, f := range l.flows {

@@ -18,14 +18,20 @@ const (
 	idle       = time.Minute
 )
 
-// Run plays a testnet of local.Limits, under load, and serves the page on l until ctx ends. Until then the testnet
+// Run plays a testnet under a load that fits its limits, and serves the page on l until ctx ends. Until then the testnet
 // is the page's, then its maker closes it. When Run returns, nothing that it started is alive.
 //
 //	part   owns                              leaves
 //	hub    the testnet, and what is known    when ctx ends, or serve has failed
 //	serve  the listener, a request each      when the hub has left, which ends all event streams
-func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) error {
+func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) (err error) {
 	h := newHub(testnet)
+	if !isDemo(testnet.Limits()) {
+		if h.traffic, err = newTraffic(testnet); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, h.traffic.close()) }()
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	server := &http.Server{Handler: h.handler(), ReadHeaderTimeout: readHeader, IdleTimeout: idle, ErrorLog: log.New(io.Discard, "", 0)}

@@ -35,7 +35,7 @@ func (n *nodeSight) joined() bool { return n.Up && n.Cluster.ExpectedMembers > 0
 
 // sight asks every node.
 func (h *hub) sight() *sight {
-	s := &sight{at: h.w.Now(), limits: h.w.Limits(), lease: 3 * time.Second}
+	s := &sight{at: h.w.Now(), limits: withoutPlans(h.w.Limits()), lease: 3 * time.Second}
 	for _, name := range h.faults.names {
 		s.regions = append(s.regions, &regionSight{name: name, cut: h.faults.regions[name]})
 	}

@@ -21,7 +21,7 @@ func (h *hub) look() {
 	now := point{Seq: h.seq, At: st.At, sums: map[string]judge.Sum{}}
 	for i, d := range s.limits {
 		now.Rates = append(now.Rates, st.Limits[i].Rates)
-		now.sums[d.Name] = h.w.Observed.Tallies[d.Name].Sum
+		now.sums[d.Name] = judge.Sum{Admitted: st.Limits[i].Admitted, Ideal: st.Limits[i].Ideal}
 	}
 	h.points = added(h.points, now, maxPoints)
 	f := &frame{points: h.points, log: h.log}
@@ -38,14 +38,17 @@ func (h *hub) look() {
 
 func (h *hub) hello() hello {
 	m := hello{Regions: h.faults.names, Nodes: h.machines, Links: h.faults.pairs(), Loads: loads, Flood: h.load.flood.PerSecond}
-	for _, d := range h.w.Limits() {
-		m.Limits = append(m.Limits, helloLimit{d.Name, d.Policy.String(), float64(d.Capacity) / float64(crdt.Token), d.Rate.PerSecond(), d.Interval().String(), d.Backup != nil})
+	for _, d := range withoutPlans(h.w.Limits()) {
+		m.Limits = append(m.Limits, describe(&d))
 	}
 	return m
 }
 
 func (h *hub) state(s *sight) *state {
 	st := &state{Seq: h.seq, At: s.at.Seconds(), Why: why(s), Slow: h.faults.slow, Flood: h.load.flooding, Load: h.load.times, Offered: h.load.perSecond()}
+	if h.traffic != nil {
+		st.Offered = h.traffic.perSecond(h.load)
+	}
 	for _, r := range s.regions {
 		word, tone := r.word()
 		st.Regions = append(st.Regions, regionState{r.name, r.cut.how, word, tone})
@@ -116,11 +119,17 @@ func (h *hub) node(n *nodeSight) nodeState {
 func (h *hub) limits(s *sight) (list []limitState) {
 	minute := minuteBefore(s.at.Seconds(), h.points)
 	for _, d := range s.limits {
-		total, before := h.w.Observed.Tallies[d.Name], minute[d.Name]
-		l := limitState{
-			Admitted: total.Admitted, Ideal: total.Ideal, Offered: total.Offered, Backup: total.Backup, Overdraft: round(total.Overdraft, 10),
-			MinuteTaken: total.Admitted - before.Admitted, MinuteIdeal: total.Ideal - before.Ideal,
+		var l limitState
+		total, before := h.w.Observed.Tallies[d.Name].Sum, minute[d.Name]
+		if h.traffic != nil {
+			total, l.Remark = h.traffic.tally(d.Name)
+		} else {
+			overdraft := round(h.w.Observed.Tallies[d.Name].Overdraft, 10)
+			l.Overdraft = &overdraft
 		}
+		l.Admitted, l.Ideal = total.Admitted, total.Ideal
+		l.Offered, l.Backup = total.Offered, total.Backup
+		l.MinuteTaken, l.MinuteIdeal = total.Admitted-before.Admitted, total.Ideal-before.Ideal
 		for _, r := range s.regions {
 			l.Rates = append(l.Rates, h.shown(s, r, &d))
 		}
@@ -131,12 +140,12 @@ func (h *hub) limits(s *sight) (list []limitState) {
 
 // shown is a limit's figure for a region: what it refills, or what is left of a quota; nil: no node runs.
 func (h *hub) shown(s *sight, r *regionSight, d *crdt.Definition) *float64 {
-	if d.Window == crdt.NoWindow {
+	if rate := refillRate(d); rate > 0 {
 		v, ok := r.refill(d.Name)
 		if !ok {
 			return nil
 		}
-		v = round(v, 100)
+		v = round(v/rate, 10_000) * rate // a rate may be one token a day
 		return &v
 	}
 	b := slices.IndexFunc(h.buckets, func(b bucketState) bool { return b.Limit == d.Name })

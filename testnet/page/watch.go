@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/openclaw/edge/crdt"
 )
 
 // watch notices what changed between two sights, and says it once. It belongs to the hub.
@@ -148,12 +146,12 @@ func (s *sight) collect(byRegion map[string][]string) string {
 func (w *watch) refill(s *sight, r *regionSight, say func(text, tone string)) {
 	var fell, back []string
 	for _, d := range s.limits {
-		if d.Window != crdt.NoWindow {
+		if refillRate(&d) == 0 {
 			continue
 		}
 		rate, ok := r.refill(d.Name)
 		key := pair{r.name, d.Name}
-		switch share := rate / d.Rate.PerSecond(); {
+		switch share := rate / refillRate(&d); {
 		case !ok || w.last == s:
 		case share < fallen && !w.low[key]:
 			w.low[key] = true
@@ -164,10 +162,10 @@ func (w *watch) refill(s *sight, r *regionSight, say func(text, tone string)) {
 		}
 	}
 	if len(fell) > 0 {
-		say(fmt.Sprintf("refill in %s fell below 20 %%: %s", r.name, enumerate(fell)), bad)
+		say(fmt.Sprintf("refill in %s fell below 20 %%: %s", r.name, abridge(fell)), bad)
 	}
 	if len(back) > 0 {
-		say(fmt.Sprintf("refill in %s recovered: %s", r.name, enumerate(back)), good)
+		say(fmt.Sprintf("refill in %s recovered: %s", r.name, abridge(back)), good)
 	}
 }
 

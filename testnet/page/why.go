@@ -106,8 +106,16 @@ func (s *sight) minority(regions []string, reachable, members int) string {
 	if names := s.limitsOf(crdt.Open, false); names != "" {
 		fmt.Fprintf(&b, "Open limits (%s) refill at the full rate, so each side admits the whole limit. ", names)
 	}
-	b.WriteString("The nodes return 503 from /readyz, so load balancers send traffic elsewhere.")
-	return b.String()
+	if names := s.limitsWhere(countsApart); names != "" {
+		fmt.Fprintf(&b, "Limits without a refill rate (%s) do not see the other side's usage, so both sides can spend what was left. ", names)
+	}
+	if names := s.limitsWhere(func(d *crdt.Definition) bool { return d.Strict }); names != "" {
+		fmt.Fprintf(&b, "Strict limits (%s) deny requests. ", names)
+	}
+	if !slices.ContainsFunc(s.region(regions[0]).nodes, func(n *nodeSight) bool { return n.Ready }) {
+		b.WriteString("The nodes return 503 from /readyz, so load balancers send traffic elsewhere.")
+	}
+	return strings.TrimSpace(b.String())
 }
 
 // carries says how a side with a majority refills.
@@ -130,7 +138,7 @@ func (s *sight) carries(region string, reachable, members int) string {
 // broken, a third region passes on what the two do.
 func (s *sight) full(region string, p crdt.Policy) bool {
 	for _, d := range s.limits {
-		if rate, ok := s.region(region).refill(d.Name); ok && d.Policy == p && d.Window == crdt.NoWindow && rate < recovered*d.Rate.PerSecond() {
+		if rate, ok := s.region(region).refill(d.Name); ok && d.Policy == p && rate < recovered*refillRate(&d) {
 			return false
 		}
 	}
@@ -139,13 +147,39 @@ func (s *sight) full(region string, p crdt.Policy) bool {
 
 // limitsOf names the limits of a policy: those that refill, or the quotas.
 func (s *sight) limitsOf(p crdt.Policy, quotas bool) string {
+	return s.limitsWhere(func(d *crdt.Definition) bool {
+		if quotas {
+			return d.Policy == p && !d.Strict && resets(d)
+		}
+		return d.Policy == p && !d.Strict && refillRate(d) > 0
+	})
+}
+
+func resets(d *crdt.Definition) bool { return d.Window != crdt.NoWindow && d.Window != crdt.Lifetime }
+
+// countsApart selects the limits that no sentence about a policy covers.
+func countsApart(d *crdt.Definition) bool {
+	isShared := d.Policy == crdt.Share && resets(d)
+	return refillRate(d) == 0 && !d.Strict && !isShared && d.Capacity != crdt.Unlimited
+}
+
+func (s *sight) limitsWhere(selects func(*crdt.Definition) bool) string {
 	var list []string
-	for _, d := range s.limits {
-		if d.Policy == p && quotas == (d.Window != crdt.NoWindow) {
-			list = append(list, d.Name)
+	for i := range s.limits {
+		if selects(&s.limits[i]) {
+			list = append(list, s.limits[i].Name)
 		}
 	}
-	return enumerate(list)
+	return abridge(list)
+}
+
+// abridge is enumerate for a list that may be long.
+func abridge(names []string) string {
+	const most = 4
+	if len(names) > most+1 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return enumerate(names)
 }
 
 // enumerate joins names as people do.

@@ -17,8 +17,12 @@ type helloLimit struct {
 	Policy   string  `json:"policy"`
 	Capacity float64 `json:"capacity"` // tokens
 	Rate     float64 `json:"rate"`     // tokens a second
-	Window   string  `json:"window"`   // of a quota, which has no rate: minute, …
+	Window   string  `json:"window"`   // of a limit without a rate: per minute, at once, …
 	Backup   bool    `json:"backup"`
+
+	Unit      string   `json:"unit"`
+	Unlimited bool     `json:"unlimited"`
+	Traits    []string `json:"traits"`
 }
 
 // state is everything that changes, as of one moment.
@@ -75,14 +79,17 @@ type limitState struct {
 	Backup      int64      `json:"backup"`
 	MinuteTaken int64      `json:"minute_admitted"`
 	MinuteIdeal int64      `json:"minute_ideal"`
-	Overdraft   float64    `json:"overdraft"` // tokens over the limit, the worst so far
+	Overdraft   *float64   `json:"overdraft"` // tokens over the limit, the worst so far; null: not measured
+	Remark      string     `json:"remark"`
 }
 
 type bucketState struct {
-	Limit  string     `json:"limit"`
-	Key    string     `json:"key"`
-	Ideal  float64    `json:"ideal"`  // tokens that one bucket would hold, had it admitted the same
-	Levels []*float64 `json:"levels"` // tokens, by node; null: it does not know the bucket, or does not run
+	Limit    string     `json:"limit"`
+	Key      string     `json:"key"`
+	Plan     string     `json:"plan"`
+	Capacity float64    `json:"capacity"`
+	Ideal    float64    `json:"ideal"`  // tokens that one bucket would hold, had it admitted the same
+	Levels   []*float64 `json:"levels"` // tokens, by node; null: it does not know the bucket, or does not run
 }
 
 type storeState struct {

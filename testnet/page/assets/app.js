@@ -43,6 +43,7 @@ function greet(hello) {
   if (views.length > 0) return location.reload(); // the testnet is another one now
   const node = new Node($("node"), hello, act);
   const log = new Log($("log"));
+  document.body.classList.toggle("many", hello.limits.length > 4);
   const limits = new Limits($("limits"), hello, log);
   views = [
     new WorldMap($("map"), hello, act, node),
@@ -89,6 +90,9 @@ function listen() {
   };
 }
 
+$("filter").addEventListener("input", ({ target }) => {
+  for (const e of document.querySelectorAll("#limits > *, #buckets > *")) e.hidden = !e.dataset.name.includes(target.value.trim().toLowerCase());
+});
 $("repair").addEventListener("click", () => act({ do: "repair" }));
 $("help").addEventListener("click", () => $("keys").showModal());
 listen();

@@ -16,6 +16,11 @@ export class Limits {
     this.cards = hello.limits.map((limit, i) => this.card(limit, i));
     root.replaceChildren(...this.cards.map((c) => c.root));
     this.cards.forEach((c, i) => (c.plot = this.plot(c, hello.limits[i], i)));
+    // Only the charts in view are drawn, because there may be many.
+    const inView = new IntersectionObserver((changes) => {
+      for (const e of changes) this.cards.find((c) => c.root === e.target).inView = e.isIntersecting;
+    });
+    this.cards.forEach((c) => inView.observe(c.root));
     this.colours();
     dark.onchange = () => this.colours();
   }
@@ -26,7 +31,7 @@ export class Limits {
     this.hello.regions.forEach((region, r) => {
       const t = { rate: h("b", { class: "rate" }), share: h("span", { class: "share" }) };
       t.root = h("div", { class: "tile", "data-limit": limit.name, "data-region": region },
-        h("span", { class: "region-name ink" + (r % 6) }, swatch(r), region), h("span", { class: "figure" }, t.rate, limit.window ? "" : " /s"), t.share);
+        h("span", { class: "region-name ink" + (r % 6) }, swatch(r), region), h("span", { class: "figure" }, t.rate, limit.window ? "" : " /" + period(limit).name), t.share);
       tiles.append(t.root);
       c.tiles.push(t);
     });
@@ -34,12 +39,13 @@ export class Limits {
     c.chart = h("div", { class: "chart", role: "img",
       "aria-label": `${limit.window ? "Remaining quota" : "Refill rate"} of ${limit.name} in each region over the last two minutes. The latest values are shown above.` });
     c.sum = { admitted: h("span"), ratio: h("b"), minute: h("b"), over: h("b"), backup: h("b") };
+    c.peak = h("span", {}, "peak overshoot: ", c.sum.over);
+    c.remark = h("p", { class: "aside" });
+    tiles.hidden = c.chart.hidden = limit.unlimited || limit.capacity === 0;
     c.sums = h("p", { class: "sum" }, c.sum.admitted, h("span", {}, c.sum.ratio, " of ideal, last minute ", c.sum.minute),
-      h("span", {}, "peak overshoot: ", c.sum.over), limit.backup ? h("span", {}, "served by backup: ", c.sum.backup) : "");
-    const comes = limit.window ? ` per ${limit.window}, shown for one key` : `, ${number(limit.rate, limit.rate % 1 ? 2 : 0)}/s`;
-    const terms = `${number(limit.capacity)} tokens${comes}${limit.backup ? ", backup bucket" : ""}`;
-    c.root = h("article", { class: "limit", "aria-label": "limit " + limit.name },
-      h("h3", {}, limit.name, " ", h("span", { class: "policy" }, limit.policy), h("small", {}, terms), c.hover), tiles, c.chart, c.sums);
+      c.peak, limit.backup ? h("span", {}, "served by backup: ", c.sum.backup) : "");
+    c.root = h("article", { class: "limit", "aria-label": "limit " + limit.name, "data-name": limit.name },
+      h("h3", {}, limit.name, " ", h("span", { class: "policy" }, limit.policy), h("small", {}, terms(limit)), c.hover), tiles, c.chart, c.sums, c.remark);
     return c;
   }
 
@@ -50,10 +56,10 @@ export class Limits {
     const options = {
       width: Math.max(120, c.chart.clientWidth), height: tall(), legend: { show: false }, padding: [index === 0 ? 16 : 6, 12, 0, 0],
       cursor: { sync: { key: "limits" }, y: false, drag: { x: false, y: false }, points: { show: false } },
-      scales: { x: { time: false, range: () => this.span() }, y: { range: [0, full(limit) * 1.12] } },
+      scales: { x: { time: false, range: () => this.span() }, y: { range: [0, (full(limit) || 1) * 1.12] } },
       axes: [
         { ...axis, size: 22, space: 60, incrs: [10, 20, 30, 60], values: (_, list) => list.map((t) => (t < 0 ? "" : clock(t))) },
-        { ...axis, size: 38, space: 26, values: (_, list) => list.map((v) => number(v, v % 1 ? 1 : 0)) },
+        { ...axis, size: 42, space: 26, values: (_, list) => list.map((v) => compact.format(v * period(limit).seconds)) },
       ],
       series: [
         {},
@@ -87,6 +93,7 @@ export class Limits {
   points(news) {
     this.history = this.history.concat(news).filter((p) => p.t >= news[news.length - 1].t - shown - 2);
     this.cards.forEach((c, i) => {
+      if (c.inView === false) return;
       const data = [this.history.map((p) => p.t), this.history.map(() => full(this.hello.limits[i]))];
       this.hello.regions.forEach((_, r) => data.push(this.history.map((p) => p.rates[i][r])));
       c.plot.setData(data);
@@ -126,30 +133,35 @@ export class Limits {
     const i = u.cursor.idx;
     const p = u.cursor.left >= 0 && i != null ? this.history[i] : null;
     const at = this.cards.indexOf(c);
-    text(c.hover, p ? `at ${clock(p.t)}: ` + this.hello.regions.map((r, k) => `${r} ${rate(p.rates[at][k])}`).join(", ") : "");
+    text(c.hover, p ? `at ${clock(p.t)}: ` + this.hello.regions.map((r, k) => `${r} ${figure(p.rates[at][k], this.hello.limits[at])}`).join(", ") : "");
   }
 
   show(s) {
     s.limits.forEach((now, i) => {
       const c = this.cards[i], limit = this.hello.limits[i];
-      now.rates.forEach((v, r) => this.tile(c.tiles[r], v, limit));
+      now.rates.forEach((v, r) => this.tile(c.tiles[r], v, limit, s.regions[r]));
       const ratio = (a, b) => (b > 0 ? number(a / b, 3) : "–");
       text(c.sum.admitted, `admitted ${number(now.admitted)}, ideal ${number(now.ideal)}`);
       text(c.sum.ratio, ratio(now.admitted, now.ideal));
       text(c.sum.minute, ratio(now.minute_admitted, now.minute_ideal));
-      text(c.sum.over, number(now.overdraft) + " tokens");
+      c.peak.hidden = now.overdraft === null;
+      c.remark.hidden = !now.remark;
+      text(c.remark, now.remark);
+      text(c.sum.over, number(now.overdraft ?? 0) + " tokens");
       text(c.sum.backup, number(now.backup));
     });
   }
 
-  tile(t, value, limit) {
+  tile(t, value, limit, region) {
     if (limit.window && value < 0) value = 0; // a few are late
-    const share = value === null ? 0 : value / full(limit);
+    const share = value === null ? 0 : value / (full(limit) || 1);
+    const denies = limit.policy === "strict" && region.word === "no majority";
     const [word, tone] = value === null ? ["all nodes down", "bad"]
+      : denies ? ["denies all", "bad"]
       : limit.window ? (value < 1 ? ["left (exhausted)", "note"] : ["left", "good"])
       : share >= 0.95 ? ["", "good"] : share >= 0.2 ? ["of full rate", "note"] : ["▼ stopped", "bad"];
-    text(t.rate, rate(value));
-    text(t.share, value === null ? word : `${number(100 * share)} % ${word}`);
+    text(t.rate, figure(value, limit));
+    text(t.share, value === null || denies ? word : `${number(100 * share)} % ${word}`);
     attribute(t.root, "class", "tile " + tone);
     attribute(t.root, "data-share", share.toFixed(4));
   }
@@ -161,7 +173,28 @@ const full = (limit) => (limit.window ? limit.capacity : limit.rate);
 // tall is a chart's height: four of them, and what belongs to them, fill a large screen.
 const tall = () => (innerWidth >= 1180 ? 100 : 90);
 
-const rate = (v) => (v === null ? "–" : number(v, v < 100 ? 1 : 0));
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+const periods = [{ name: "s", seconds: 1 }, { name: "min", seconds: 60 }, { name: "h", seconds: 3600 }, { name: "day", seconds: 86400 }];
+
+// period is the shortest unit of time in which a limit refills a whole token.
+const period = (limit) => (limit.window ? periods[0] : periods.find((p) => limit.rate * p.seconds > 0.999) ?? periods.at(-1));
+
+function figure(value, limit) {
+  if (value === null) return "–";
+  const v = value * period(limit).seconds;
+  return v >= 100000 ? compact.format(v) : number(v, v < 100 ? 1 : 0);
+}
+
+// terms describes the definition of a limit.
+function terms(limit) {
+  const per = period(limit), rate = Math.round(limit.rate * per.seconds * 100) / 100;
+  const size = `${number(limit.capacity)} ${limit.unit}`;
+  const first = limit.unlimited ? `unlimited ${limit.unit}`
+    : limit.window ? `${size} ${limit.window}, shown for one key`
+    : `${size}, ${number(rate, rate % 1 ? 2 : 0)}/${per.name}`;
+  return [first, ...(limit.traits ?? [])].join(", ");
+}
 
 function swatch(r) {
   const s = svg("svg", { viewBox: "0 0 22 6", class: "swatch", "aria-hidden": "true" });

@@ -45,6 +45,8 @@ export class Stores {
   }
 }
 
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
 export class Buckets {
   constructor(root, hello) {
     this.root = root;
@@ -53,7 +55,6 @@ export class Buckets {
   }
 
   show(s) {
-    const capacity = Object.fromEntries(this.hello.limits.map((l) => [l.name, l.capacity]));
     const names = s.buckets.map((b) => b.limit + " " + b.key);
     if (names.join("\n") !== [...this.rows.keys()].join("\n")) {
       this.rows = new Map(s.buckets.map((b) => [b.limit + " " + b.key, this.row(b)]));
@@ -61,7 +62,7 @@ export class Buckets {
     }
     for (const b of s.buckets) {
       const r = this.rows.get(b.limit + " " + b.key);
-      [b.ideal, ...b.levels].forEach((level, i) => this.cell(r.cells[i], level, capacity[b.limit]));
+      [b.ideal, ...b.levels].forEach((level, i) => this.cell(r.cells[i], level, b.capacity || 1));
     }
   }
 
@@ -72,11 +73,11 @@ export class Buckets {
         h("span", { class: "of" }, name), c.value, h("span", { class: "gauge", "aria-hidden": "true" }, c.bar));
       return c;
     });
-    return { cells, root: h("div", { class: "bucket" }, h("span", { class: "key" }, h("b", {}, b.key), " ", h("small", {}, b.limit)), h("span", { class: "cells" }, ...cells.map((c) => c.root))) };
+    return { cells, root: h("div", { class: "bucket", "data-name": b.limit }, h("span", { class: "key" }, h("b", {}, b.key), " ", h("small", {}, b.limit + (b.plan ? ", plan " + b.plan : ""))), h("span", { class: "cells" }, ...cells.map((c) => c.root))) };
   }
 
   cell(c, level, capacity) {
-    text(c.value, level === null ? "–" : number(level, 1));
+    text(c.value, level === null ? "–" : Math.abs(level) >= 10000 ? compact.format(level) : number(level, 1));
     attribute(c.root, "data-low", level !== null && level < 1 ? "yes" : "no");
     const width = Math.round(100 * Math.min(1, Math.max(0, (level ?? 0) / capacity))) + "%";
     if (c.bar.style.width !== width) c.bar.style.width = width;
