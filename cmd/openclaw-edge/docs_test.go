@@ -181,11 +181,14 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
 	}
-	help, err := exec.CommandContext(t.Context(), process.Command(t, "openclaw-testnet"), "run", "--help").Output()
-	if err != nil {
-		t.Fatal(err)
+	allHelp := new(bytes.Buffer)
+	for _, command := range []string{"page", "run"} {
+		help, err := exec.CommandContext(t.Context(), process.Command(t, "openclaw-testnet"), command, "--help").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		allHelp.Write(help)
 	}
-	allHelp := bytes.NewBuffer(help)
 	for _, c := range append(withSubcommands(overview()), ctl.Program()) {
 		c.PrintHelp(allHelp)
 	}
