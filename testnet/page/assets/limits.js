@@ -2,6 +2,7 @@
 // against ideal buckets.
 
 import { attribute, clock, h, number, svg, text } from "/page/dom.js";
+import { compact, inView } from "./many.js";
 
 const shown = 120; // seconds
 const dashes = [[], [9, 4], [2, 3], [12, 3, 2, 3]]; // by region: colour is not the only difference
@@ -15,12 +16,6 @@ export class Limits {
     this.history = [];
     this.cards = hello.limits.map((limit, i) => this.card(limit, i));
     root.replaceChildren(...this.cards.map((c) => c.root));
-    this.cards.forEach((c, i) => (c.plot = this.plot(c, hello.limits[i], i)));
-    // Only the charts in view are drawn, because there may be many.
-    const inView = new IntersectionObserver((changes) => {
-      for (const e of changes) this.cards.find((c) => c.root === e.target).inView = e.isIntersecting;
-    });
-    this.cards.forEach((c) => inView.observe(c.root));
     this.colours();
     dark.onchange = () => this.colours();
   }
@@ -56,10 +51,10 @@ export class Limits {
     const options = {
       width: Math.max(120, c.chart.clientWidth), height: tall(), legend: { show: false }, padding: [index === 0 ? 16 : 6, 12, 0, 0],
       cursor: { sync: { key: "limits" }, y: false, drag: { x: false, y: false }, points: { show: false } },
-      scales: { x: { time: false, range: () => this.span() }, y: { range: [0, (full(limit) || 1) * 1.12] } },
+      scales: { x: { time: false, range: () => this.span() }, y: { range: [0, full(limit) * period(limit).seconds * 1.12] } },
       axes: [
         { ...axis, size: 22, space: 60, incrs: [10, 20, 30, 60], values: (_, list) => list.map((t) => (t < 0 ? "" : clock(t))) },
-        { ...axis, size: 42, space: 26, values: (_, list) => list.map((v) => compact.format(v * period(limit).seconds)) },
+        { ...axis, size: 42, space: 26, values: (_, list) => list.map((v) => compact.format(v)) },
       ],
       series: [
         {},
@@ -78,7 +73,7 @@ export class Limits {
 
   colours() {
     this.palette = palette();
-    for (const c of this.cards) c.plot.redraw(false);
+    for (const c of this.cards) c.plot?.redraw(false);
   }
 
   now() {
@@ -93,9 +88,11 @@ export class Limits {
   points(news) {
     this.history = this.history.concat(news).filter((p) => p.t >= news[news.length - 1].t - shown - 2);
     this.cards.forEach((c, i) => {
-      if (c.inView === false) return;
-      const data = [this.history.map((p) => p.t), this.history.map(() => full(this.hello.limits[i]))];
-      this.hello.regions.forEach((_, r) => data.push(this.history.map((p) => p.rates[i][r])));
+      if (c.chart.hidden || !inView(c.root)) return;
+      const limit = this.hello.limits[i], { seconds } = period(limit);
+      const data = [this.history.map((p) => p.t), this.history.map(() => full(limit) * seconds)];
+      this.hello.regions.forEach((_, r) => data.push(this.history.map((p) => p.rates[i][r] && p.rates[i][r] * seconds)));
+      c.plot ??= this.plot(c, limit, i);
       c.plot.setData(data);
     });
   }
@@ -139,6 +136,8 @@ export class Limits {
   show(s) {
     s.limits.forEach((now, i) => {
       const c = this.cards[i], limit = this.hello.limits[i];
+      if (c.filled && !inView(c.root)) return;
+      c.filled = true;
       now.rates.forEach((v, r) => this.tile(c.tiles[r], v, limit, s.regions[r]));
       const ratio = (a, b) => (b > 0 ? number(a / b, 3) : "–");
       text(c.sum.admitted, `admitted ${number(now.admitted)}, ideal ${number(now.ideal)}`);
@@ -172,8 +171,6 @@ const full = (limit) => (limit.window ? limit.capacity : limit.rate);
 
 // tall is a chart's height: four of them, and what belongs to them, fill a large screen.
 const tall = () => (innerWidth >= 1180 ? 100 : 90);
-
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 const periods = [{ name: "s", seconds: 1 }, { name: "min", seconds: 60 }, { name: "h", seconds: 3600 }, { name: "day", seconds: 86400 }];
 

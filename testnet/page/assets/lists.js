@@ -1,6 +1,7 @@
 // What is shown as lists: the event log, the stores, the buckets.
 
 import { attribute, clock, h, number, text } from "/page/dom.js";
+import { compact, inView } from "./many.js";
 
 export class Log {
   constructor(root) {
@@ -45,8 +46,6 @@ export class Stores {
   }
 }
 
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
-
 export class Buckets {
   constructor(root, hello) {
     this.root = root;
@@ -62,6 +61,8 @@ export class Buckets {
     }
     for (const b of s.buckets) {
       const r = this.rows.get(b.limit + " " + b.key);
+      if (r.filled && !inView(r.root)) continue;
+      r.filled = true;
       [b.ideal, ...b.levels].forEach((level, i) => this.cell(r.cells[i], level, b.capacity || 1));
     }
   }
