@@ -139,7 +139,8 @@ func (s *stream) fit(mostPerSecond float64) {
 	}
 	s.amounts = map[string]int64{"": 1}
 	for unit, tokens := range demand {
-		if s.amounts[unit] = 1; s.perSecond > 0 {
+		s.amounts[unit] = 1
+		if s.perSecond > 0 {
 			s.amounts[unit] = int64(max(1, min(math.Round(tokens/s.perSecond), largest[unit])))
 		}
 	}

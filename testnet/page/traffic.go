@@ -275,7 +275,8 @@ func (t *traffic) buckets(s *sight) (list []bucketState) {
 			if i < 0 || st.limits[i].Capacity == crdt.Unlimited {
 				continue
 			}
-			if shown++; shown > bucketsShown || shown > 1 && !hasCustomers(d) {
+			shown++
+			if shown > bucketsShown || shown > 1 && !hasCustomers(d) {
 				break
 			}
 			list = append(list, t.bucket(&st.limits[i], &st.customer))
