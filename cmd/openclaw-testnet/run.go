@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/openclaw/edge/cmd/openclaw-testnet/internal/cost"
 	"github.com/openclaw/edge/testnet/scenario"
 )
 
@@ -17,6 +18,7 @@ import (
 type runCmd struct {
 	Scenarios []string `arg:"" optional:"" name:"scenario" help:"Scenario names from --list, or paths of .txt scenario files."`
 	All       bool     `help:"Run all built-in scenarios."`
+	Config    string   `placeholder:"FILE" help:"Instead of scenarios, measure what faults cost the limits of this config file."`
 	List      bool     `help:"List the built-in scenarios with a short description of each."`
 	Report    string   `default:"openclaw-report" placeholder:"DIR" help:"Directory for the reports, NAME.html (default ${default})."`
 	Seed      uint64   `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
@@ -27,14 +29,50 @@ func (c *runCmd) Run() error {
 	if c.List {
 		return list(os.Stdout)
 	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	out := os.Stdout
+	if c.Config != "" {
+		inVirtualTime(func(bubble func(func())) error { return c.measure(ctx, out, bubble) })
+		return nil
+	}
 	scenarios, err := c.pick()
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	out := os.Stdout
 	inVirtualTime(func(bubble func(func())) error { return c.playAll(ctx, out, scenarios, bubble) })
+	return nil
+}
+
+// measure reports what faults cost the limits of the user's file. No figure makes it fail.
+func (c *runCmd) measure(ctx context.Context, out io.Writer, bubble func(func())) error {
+	if c.All || len(c.Scenarios) > 0 {
+		return errors.New("run: --config cannot be combined with scenarios, which have their own limits")
+	}
+	user, err := loadConfig(c.Config)
+	if err != nil {
+		return err
+	}
+	for _, warning := range user.Warnings {
+		fmt.Fprintln(os.Stderr, warning)
+	}
+	fmt.Fprintf(out, "Playing faults against the limits of %s in virtual time.\n\n", c.Config)
+	began := time.Now()
+	report, err := cost.Measure(ctx, cost.Config{File: c.Config, Limits: user.Limits, Tune: user.Tune, Ignored: user.Ignored, Seed: c.Seed, Bubble: bubble})
+	if ctx.Err() != nil {
+		return errors.New("interrupted")
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Config, err)
+	}
+	if err := report.Print(out); err != nil {
+		return err
+	}
+	html, err := report.Write(c.Report)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "\nMeasured in %.1f s: %s\n", time.Since(began).Seconds(), html)
 	return nil
 }
 
@@ -52,7 +90,7 @@ func (c *runCmd) pick() (scenarios []*scenario.Scenario, err error) {
 	case c.All && len(c.Scenarios) > 0:
 		return nil, errors.New("run: --all cannot be combined with scenario names")
 	case !c.All && len(c.Scenarios) == 0:
-		return nil, errors.New("run: no scenario given; pass a name from --list, or --all")
+		return nil, errors.New("run: no scenario given; pass a name from --list, --all, or --config")
 	case c.All:
 		return scenario.All()
 	}
