@@ -20,7 +20,8 @@ var remedies = []remedy{
 		return r.ExcessFor > 0 && r.Fault == partition && d.Backup != nil && d.Policy == crdt.Quorum
 	}},
 	{"on_partition: open", "denies less, but each side of a partition admits the whole limit", func(d *crdt.Definition, r *Row) bool {
-		return r.Denied > 0 && r.Fault != noFault && !d.Strict && d.Policy != crdt.Open
+		starved := r.Fault == partition && d.Policy == crdt.Quorum || r.Fault != noFault && d.Policy == crdt.Share
+		return r.Denied > 0 && !d.Strict && starved
 	}},
 	{"more backup", "denies less in the cut-off region, and adds to the excess", func(d *crdt.Definition, r *Row) bool {
 		return r.Denied > 0 && r.Fault == partition && d.Policy == crdt.Quorum && allowsBackup(d)

@@ -7,13 +7,16 @@ import (
 	"github.com/openclaw/edge/testnet/local"
 )
 
-// The times of a run, from the start of its bubble. A bubble starts at midnight, so a window of a minute ends in the middle of the fault.
+// The times of a run, from the start of its bubble. A window of a minute ends in the middle of the fault.
 const (
 	loadStart  = 25 * time.Second
 	faultStart = 30 * time.Second
 	faultEnd   = 90 * time.Second
 	loadEnd    = 110 * time.Second
 )
+
+// midnight is the time at the start of a bubble.
+var midnight = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 var (
 	oneNode      = []local.Region{{Name: "eu", Nodes: 1}}

@@ -3,6 +3,8 @@ package cost
 import (
 	"slices"
 	"time"
+
+	"github.com/openclaw/edge/crdt"
 )
 
 // Row is what one fault costs one limit or group.
@@ -77,9 +79,24 @@ func (t *target) excess(due, got []time.Duration, now time.Duration) int64 {
 	}
 	allowed := until(due, now)
 	if t.limit.Strict {
-		// The leader sees requests later than one node, and some not at all. So it may grant refill that one node lost to a full bucket or to
+		// The leader sees requests later than one node, and some not at all. So it may grant tokens that one node lost to a full bucket or to
 		// an earlier lockout, which is no excess.
-		allowed = max(allowed, int64(t.capacity+t.limit.Rate.PerSecond()*(now-faultStart).Seconds()))
+		allowed = max(allowed, t.entitlement(now))
 	}
 	return until(got, now) - allowed
+}
+
+// entitlement returns the most that the limit's numbers allow the heavy key from its first request until now.
+func (t *target) entitlement(now time.Duration) int64 {
+	d, tokens := t.limit, int64(t.capacity)
+	switch {
+	case d.Sliding > 0:
+		return tokens + tokens*int64((now-faultStart)/d.Sliding)
+	case d.Window != crdt.NoWindow:
+		for _, end := d.Interval().Around(midnight.Add(faultStart), time.UTC); end.Sub(midnight) <= now; _, end = d.Interval().Around(end, time.UTC) {
+			tokens += d.Capacity.Whole()
+		}
+		return tokens
+	}
+	return tokens + int64(t.rate*(now-faultStart).Seconds())
 }

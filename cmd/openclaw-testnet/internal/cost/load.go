@@ -134,7 +134,7 @@ func rateOf(d *crdt.Definition) float64 {
 	case d.Sliding > 0:
 		return capacity / d.Sliding.Seconds()
 	case d.Window != crdt.NoWindow:
-		start, end := d.Interval().Around(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), time.UTC)
+		start, end := d.Interval().Around(midnight, time.UTC)
 		return capacity / end.Sub(start).Seconds()
 	}
 	return max(d.Rate.PerSecond(), d.MaxRate.PerSecond())

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/local"
 )
 
@@ -93,6 +95,9 @@ func (p *player) call(t *target, r request, out *outcome) {
 	}
 }
 
+// skipSync saves the real time of a sync for each strict decision. No fault here is a power failure.
+func skipSync(*os.File) error { return nil }
+
 // route returns the node of the request's region if it is serving, or else that of the next region.
 func (p *player) route(r request) *node.Node {
 	p.mu.Lock()
@@ -100,6 +105,7 @@ func (p *player) route(r request) *node.Node {
 	machines := p.net.Cluster.Machines
 	for i := range machines {
 		if m := machines[(r.region+i)%len(machines)]; m.Fit() {
+			nodetest.SetLogSync(m.Node, skipSync)
 			return m.Node
 		}
 	}

@@ -38,7 +38,7 @@ type Advice struct{ Setting, Effect string }
 var assumptions = []string{
 	"One node runs in each of the regions eu, us and ap, with gossip.voters: 3. With more nodes, the excess can be higher. The same requests go to one fault-free node. The load lasts 85 s, and a fault begins after 5 or 10 s.",
 	"Too much admitted: one heavy key starts after 5 s with a full bucket, and asks all regions for more than its limit. The figure is the most that it was ahead of the one node, " +
-		"and applies to each such key. For a concurrency limit, it is the slots held above the capacity.",
+		"and applies to each such key. For a concurrency limit, it is the slots held above the capacity. A strict limit may also grant what its numbers allow and the one node did not.",
 	"Lawful denied: other keys each call one region, at up to 80% of the rate, or of the capacity if that takes longer than the run to come back. The figure counts requests that only the cluster denied.",
 	"Times count the seconds with a denial, or with more excess than without a fault. A longer fault can cost more, and so can a simultaneous burst, which is not sent.",
 	"Keys, conditions, exemptions, overrides and top-ups are not used: every request counts.",
