@@ -23,7 +23,7 @@ var remedies = []remedy{
 		starved := r.Fault == partition && d.Policy == crdt.Quorum || r.Fault != noFault && d.Policy == crdt.Share
 		return r.Denied > 0 && !d.Strict && starved
 	}},
-	{"more backup", "denies less in the cut-off region, and adds to the excess", func(d *crdt.Definition, r *Row) bool {
+	{"a new or larger backup", "denies less in the cut-off region, and adds to the excess", func(d *crdt.Definition, r *Row) bool {
 		return r.Denied > 0 && r.Fault == partition && d.Policy == crdt.Quorum && allowsBackup(d)
 	}},
 	{"on_partition: quorum", "denies less, because the majority takes over the missing nodes' share", func(d *crdt.Definition, r *Row) bool {

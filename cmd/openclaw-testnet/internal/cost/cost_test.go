@@ -108,12 +108,12 @@ func TestStrictLimitsHaveNoExcess(t *testing.T) {
 
 // follow applies the advice that concerns one limit.
 var follow = map[string]func(*crdt.Definition){
-	"strict: true":         func(d *crdt.Definition) { d.Strict, d.Policy = true, crdt.Quorum; d.Backup = nil },
-	"removing strict":      func(d *crdt.Definition) { d.Strict = false },
-	"on_partition: quorum": func(d *crdt.Definition) { d.Policy = crdt.Quorum },
-	"on_partition: open":   func(d *crdt.Definition) { d.Policy = crdt.Open },
-	"removing backup":      func(d *crdt.Definition) { d.Backup = nil },
-	"more backup":          func(d *crdt.Definition) { d.Backup = &crdt.Backup{Capacity: d.Capacity, Rate: d.Rate} },
+	"strict: true":           func(d *crdt.Definition) { d.Strict, d.Policy = true, crdt.Quorum; d.Backup = nil },
+	"removing strict":        func(d *crdt.Definition) { d.Strict = false },
+	"on_partition: quorum":   func(d *crdt.Definition) { d.Policy = crdt.Quorum },
+	"on_partition: open":     func(d *crdt.Definition) { d.Policy = crdt.Open },
+	"removing backup":        func(d *crdt.Definition) { d.Backup = nil },
+	"a new or larger backup": func(d *crdt.Definition) { d.Backup = &crdt.Backup{Capacity: d.Capacity, Rate: d.Rate} },
 }
 
 func TestAdviceLowersItsFigure(t *testing.T) {

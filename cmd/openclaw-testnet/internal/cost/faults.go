@@ -22,7 +22,7 @@ var (
 	oneNode      = []local.Region{{Name: "eu", Nodes: 1}}
 	threeRegions = []local.Region{{Name: "eu", Nodes: 1}, {Name: "us", Nodes: 1}, {Name: "ap", Nodes: 1}}
 
-	// Faults hit eu, because eu-1 starts the cluster and so leads the strict limits.
+	// Faults hit eu, because eu-1 starts the cluster and so normally leads the strict limits.
 	hit    = []string{"eu-1"}
 	spared = []string{"us-1", "ap-1"}
 )
@@ -53,11 +53,11 @@ var faults = []fault{
 		{faultStart, func(net *local.Testnet) error { return net.Cut(spared, hit) }},
 		{faultEnd, func(net *local.Testnet) error { return net.Heal(hit, spared) }},
 	}},
-	{lostRegion, "eu fails, and returns after 60 s. Its callers move to us at once.", []step{
+	{lostRegion, "eu fails, and returns after 60 s. Its callers move to the next region at once.", []step{
 		onNode(faultStart, (*local.Testnet).Crash, "eu-1"),
 		onNode(faultEnd, (*local.Testnet).Start, "eu-1"),
 	}},
-	{crash, "eu's node crashes under load, and restarts after 5 s. Its callers move to us at once.", []step{
+	{crash, "eu's node crashes under load, and restarts after 5 s. Its callers move to the next region at once.", []step{
 		onNode(faultStart+5*time.Second, (*local.Testnet).Crash, "eu-1"),
 		onNode(faultStart+10*time.Second, (*local.Testnet).Start, "eu-1"),
 	}},

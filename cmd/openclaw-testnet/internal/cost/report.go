@@ -109,7 +109,7 @@ func (r *Row) ExcessText(unit string) string {
 	case r.Excess == 0:
 		return "none"
 	case r.ExcessFor == 0:
-		return fmt.Sprintf("%d %s, as without a fault", r.Excess, unit)
+		return fmt.Sprintf("%d %s, no worse than healthy", r.Excess, unit)
 	case r.Unpaid:
 		return fmt.Sprintf("%d %s, for %d s and still at the end", r.Excess, unit, r.ExcessFor)
 	}
