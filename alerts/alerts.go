@@ -1,5 +1,6 @@
 // Package alerts holds the monitoring configuration for OpenClaw Edge: Prometheus rules, Alertmanager
 // routing, a Grafana dashboard and a runbook. Its Go code tests them, and generates the metrics reference.
+// Rehearse runs them in a real Prometheus and Alertmanager, with package internal/monitoring.
 //
 //	nodes :9100 ──┐           rules/          rules fire               alertmanager/
 //	              ├─▶ Prometheus ──────────────────────▶ Alertmanager ─┬─▶ Slack, PagerDuty, email

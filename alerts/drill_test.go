@@ -12,22 +12,18 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
+	"github.com/openclaw/edge/alerts/internal/monitoring"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/tier"
 )
-
-const speed = 20 // by which the rules are faster
 
 // The bucket is empty after one take: what is allowed then comes from the backup.
 const (
@@ -40,9 +36,9 @@ admin: {token_env: OPENCLAW_ADMIN_TOKEN}
 )
 
 // One node of three is cut off. Its alert fires in a real Prometheus, goes through a real Alertmanager,
-// and turns on the backup buckets of that node alone. The effects are silenced. When the partition ends,
-// all of it ends by itself. While the cluster is still well, the names of metrics and the commands of the
-// runbook are tried on it.
+// and turns on the backup buckets of that node alone. It opens one incident, and its effects are silenced.
+// When the partition ends, all of it ends by itself. While the cluster is still well, the names of metrics
+// and the commands of the runbook are tried on it.
 func TestDrill(t *testing.T) {
 	d := start(t)
 	d.eventually("every rule is evaluated, and nothing fires", func() bool {
@@ -59,7 +55,7 @@ func TestDrill(t *testing.T) {
 	began := time.Now()
 	d.told("failover-edge-1 OpenClawTokenBucketRefillLow firing", "page OpenClawTokenBucketRefillLow firing",
 		"page OpenClawClusterSplit firing", "deadman OpenClawWatchdog firing")
-	t.Logf("fires after %v; promised, %d times as fast: 6 s, from when the node notices", time.Since(began).Round(time.Millisecond), speed)
+	t.Logf("fires after %v; promised: %v, from when the node notices", time.Since(began).Round(time.Millisecond), 2*time.Minute/monitoring.Speed)
 	d.eventually("edge-1 serves from its backup", func() bool { return d.backup("edge-1") })
 	if d.backup("edge-2") {
 		t.Error("edge-2 serves from its backup, too")
@@ -71,6 +67,13 @@ func TestDrill(t *testing.T) {
 	d.must(d.net.Heal([]string{"edge-1"}, others))
 	d.told("page OpenClawTokenBucketRefillLow resolved", "page OpenClawClusterSplit resolved")
 	d.eventually("edge-1 serves from its backup no more", func() bool { return !d.backup("edge-1") })
+	d.eventually("the incident is resolved", func() bool {
+		all := d.stack.Incidents()
+		return len(all) > 0 && all[0].Resolved
+	})
+	if all := d.stack.Incidents(); len(all) != 1 {
+		t.Errorf("want exactly one incident, got %+v", all)
+	}
 	for _, s := range d.inbox.all() {
 		if strings.Contains(s, "failover-edge-2") || strings.Contains(s, "MembersMissing") {
 			t.Errorf("told without need: %s", s)
@@ -87,6 +90,7 @@ func TestMain(m *testing.M) {
 type drill struct {
 	t                        *testing.T
 	net                      *local.Testnet
+	stack                    *monitoring.Stack
 	inbox                    *inbox
 	http, metrics            map[string]string // of each node
 	exporter                 string
@@ -94,13 +98,14 @@ type drill struct {
 }
 
 func start(t *testing.T) *drill {
-	prometheus, alertmanager := tier.Tool(t, "prometheus"), tier.Tool(t, "alertmanager", "prometheus-alertmanager")
+	tier.Tool(t, "prometheus")
+	tier.Tool(t, "alertmanager", "prometheus-alertmanager")
 	t.Setenv("OPENCLAW_ADMIN_TOKEN", adminToken)
 	d := &drill{t: t, inbox: &inbox{}, http: map[string]string{}, metrics: map[string]string{}}
 	shared, _, err := config.Parse("", []byte(nodeConfig))
 	d.must(err)
 	d.net, err = local.New(local.Config{
-		Regions: []local.Region{{Name: "edge", Nodes: 3}}, // so they are called as in alertmanager.yml
+		Regions: []local.Region{{Name: "edge", Nodes: 3}},
 		Limits:  shared.Limits,
 		Tune: func(c *config.Config) {
 			c.AdminTokenEnv = shared.AdminTokenEnv
@@ -110,31 +115,28 @@ func start(t *testing.T) *drill {
 	d.must(err)
 	t.Cleanup(func() { d.must(d.net.Close()) })
 	var nodes, targets []string
+	c := monitoring.Config{Files: shipped, Nodes: d.http, Token: adminToken}
 	for _, m := range d.net.Machines() {
 		d.http[m.Name], d.metrics[m.Name] = "http://"+m.HTTP, "http://"+m.Metrics+"/metrics"
 		nodes, targets = append(nodes, "http://"+m.HTTP), append(targets, m.Metrics)
 	}
 	d.exporter = d.program(process.Binary(t), "exporter", "--metrics-port=0", "--interval=500ms", "--nodes="+strings.Join(nodes, ","))
 
-	dir := t.TempDir()
-	file := func(name, text string) string {
-		write(t, filepath.Join(dir, name), text)
-		return filepath.Join(dir, name)
-	}
-	d.alertmanager = "http://" + d.program(alertmanager, "--config.file="+file("alertmanager.yml", d.routing()),
-		"--storage.path="+filepath.Join(dir, "alertmanager"), "--web.listen-address=127.0.0.1:0", "--cluster.listen-address=")
-	for _, f := range glob(t, "rules/*.yml") {
-		file("rules-"+filepath.Base(f), faster(t, read(t, f)))
-	}
-	d.prometheus = "http://" + d.program(prometheus, "--config.file="+file("prometheus.yml", fmt.Sprintf(`
-global: {scrape_interval: 500ms, scrape_timeout: 500ms}
-rule_files: [%q]
-alerting: {alertmanagers: [{static_configs: [{targets: [%q]}]}]}
-scrape_configs:
+	server := httptest.NewServer(d.inbox)
+	t.Cleanup(server.Close)
+	c.Webhook = server.URL
+	c.Jobs = fmt.Sprintf(`
   - {job_name: edge, static_configs: [{targets: ["%s"]}]}
-  - {job_name: exporter, static_configs: [{targets: [%q]}]}
-`, filepath.Join(dir, "rules-*.yml"), strings.TrimPrefix(d.alertmanager, "http://"), strings.Join(targets, `", "`), d.exporter)),
-		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address=127.0.0.1:0", "--rules.alert.resend-delay=1s")
+  - {job_name: exporter, static_configs: [{targets: [%q]}]}`, strings.Join(targets, `", "`), d.exporter)
+	d.stack, err = monitoring.Start(c)
+	d.must(err)
+	t.Cleanup(func() {
+		d.must(d.stack.Close())
+		if t.Failed() {
+			t.Log(d.stack.Log())
+		}
+	})
+	d.prometheus, d.alertmanager = d.stack.Prometheus, d.stack.Alertmanager
 	return d
 }
 
@@ -150,44 +152,6 @@ func (d *drill) program(path string, args ...string) (addr string) {
 		}
 	})
 	return p.Addr
-}
-
-// faster divides all times of a rule file.
-func faster(t *testing.T, text string) string {
-	return regexp.MustCompile(`(\[|\b(?:for|interval): |\boffset )(\d+[smhd]\w*)`).ReplaceAllStringFunc(text, func(at string) string {
-		lead := strings.TrimRight(at, "0123456789smhd")
-		return lead + strconv.FormatInt((duration(t, at[len(lead):])/speed).Milliseconds(), 10) + "ms"
-	})
-}
-
-// routing is the shipped configuration of Alertmanager, with receivers at the test's hands: the failover
-// hooks of the nodes, and an inbox for the rest.
-func (d *drill) routing() string {
-	d.t.Helper()
-	server := httptest.NewServer(d.inbox)
-	d.t.Cleanup(server.Close)
-	var c struct {
-		Route        any              `yaml:"route"`
-		InhibitRules any              `yaml:"inhibit_rules"`
-		Receivers    []map[string]any `yaml:"receivers"`
-	}
-	d.must(yaml.Unmarshal([]byte(read(d.t, configFile)), &c))
-	for _, r := range c.Receivers {
-		name := r["name"].(string)
-		clear(r)
-		hooks := []map[string]any{{"url": server.URL + "/" + name}}
-		if node := d.http[strings.TrimPrefix(name, "failover-")]; node != "" {
-			hooks = append(hooks, map[string]any{
-				"url":         node + "/-/failover",
-				"http_config": map[string]any{"authorization": map[string]string{"credentials": adminToken}},
-			})
-		}
-		r["name"], r["webhook_configs"] = name, hooks
-	}
-	text, err := yaml.Marshal(c)
-	d.must(err)
-	text = regexp.MustCompile(`group_interval: \w+`).ReplaceAll(text, []byte("group_interval: 500ms"))
-	return strings.ReplaceAll(string(text), "group_wait: 10s", "group_wait: 2s")
 }
 
 func (d *drill) must(err error) {
@@ -289,14 +253,14 @@ func (d *drill) metricsExist() {
 	}
 	used := read(d.t, "RUNBOOK.md")
 	for _, expr := range dashboardExprs(d.t) {
-		used += expr
+		used += " " + expr
 		if said := get(d.t, d.prometheus+"/api/v1/query?query="+url.QueryEscape(expr)); !strings.Contains(said, `"success"`) {
 			d.t.Errorf("the dashboard asks %s: %s", expr, said)
 		}
 	}
 	for _, r := range rules(d.t) {
 		exported[r.Record] = true
-		used += r.Expr + r.Annotations["description"]
+		used += " " + r.Expr + " " + r.Annotations["description"]
 	}
 	for _, name := range regexp.MustCompile(`\b(?:openclaw[_:]\w[\w:]*|prometheus_\w+|process_\w+)`).FindAllString(used, -1) {
 		if !exported[name] {
@@ -311,7 +275,8 @@ func (d *drill) playRunbook() {
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(read(d.t, "RUNBOOK.md"), -1)
 	for _, m := range blocks[1:] {
 		cmd := exec.CommandContext(d.t.Context(), "bash", "-euo", "pipefail", "-c", blocks[0][1]+m[1])
-		cmd.Env = append(os.Environ(), "NODE="+d.http["edge-1"], "METRICS="+d.metrics["edge-1"], "PROM="+d.prometheus)
+		cmd.Env = append(os.Environ(), "NODE="+d.http["edge-1"], "METRICS="+d.metrics["edge-1"], "PROM="+d.prometheus,
+			"PATH="+filepath.Dir(process.Binary(d.t))+":"+os.Getenv("PATH"))
 		if out, err := cmd.CombinedOutput(); err != nil || len(out) == 0 {
 			d.t.Errorf("RUNBOOK.md: %v\n%s\n%s", err, m[1], out)
 		}

@@ -96,8 +96,10 @@ var layers = map[string][]string{
 	"node/internal/tests":               {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
-	"alerts":  {"node/..."},
+	"alerts":  {"node/...", "alerts/internal/monitoring"},
 	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/...", "persist/datafile"},
+
+	"alerts/internal/monitoring": {"node/api", "testnet/program"},
 
 	"cmd/openclaw-testnet":                 {"crdt", "node/...", "testnet/...", "alerts/...", "cmd/..."},
 	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
