@@ -15,7 +15,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/testnet/local"
-	"github.com/openclaw/edge/testnet/page"
 )
 
 // pageCmd is the command without arguments: a cluster in this process, load on it, and a page.
@@ -24,6 +23,7 @@ type pageCmd struct {
 	Config string `placeholder:"FILE" help:"Run the limits, groups and plans of this config file (default: four example limits). Its peers, stores, issuers and webhooks are never contacted."`
 	Nodes  int    `default:"2" help:"Number of nodes in each of the three regions (default ${default})."`
 	Seed   uint64 `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
+	Alerts bool   `help:"Run Prometheus and Alertmanager from the PATH with the shipped rules and routes, and show their alerts."`
 }
 
 // Run runs until SIGINT or SIGTERM, and leaves nothing behind.
@@ -51,18 +51,23 @@ func (c *pageCmd) play(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	defer l.Close()
-	testnet, err := local.New(local.Config{Seed: c.Seed, Endless: true, KnownSize: true, Limits: user.Limits, Tune: user.Tune,
-		Regions: []local.Region{{Name: "eu", Nodes: c.Nodes}, {Name: "us", Nodes: c.Nodes}, {Name: "ap", Nodes: c.Nodes}}})
+	cfg := local.Config{Seed: c.Seed, Endless: true, KnownSize: true, Limits: user.Limits, Tune: user.Tune,
+		Regions: []local.Region{{Name: "eu", Nodes: c.Nodes}, {Name: "us", Nodes: c.Nodes}, {Name: "ap", Nodes: c.Nodes}}}
+	if c.Alerts {
+		tuneForAlerts(&cfg)
+	}
+	testnet, err := local.New(cfg)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, testnet.Close()) }()
-	c.greet(out, l.Addr().String(), taken, testnet)
-	for _, sentence := range slices.Concat(user.Warnings, user.Ignored, loadNotes(user.Limits)) {
-		fmt.Fprintln(out, sentence)
-	}
-	fmt.Fprintln(out, "Press Ctrl-C to stop.")
-	err = page.Run(ctx, testnet, l)
+	err = c.serve(ctx, testnet, l, func() {
+		c.greet(out, l.Addr().String(), taken, testnet)
+		for _, sentence := range slices.Concat(user.Warnings, user.Ignored, loadNotes(user.Limits)) {
+			fmt.Fprintln(out, sentence)
+		}
+		fmt.Fprintln(out, "Press Ctrl-C to stop.")
+	})
 	fmt.Fprintln(out, "Stopping.")
 	return err
 }
@@ -78,6 +83,7 @@ func (c *pageCmd) greet(out io.Writer, addr string, taken bool, testnet *local.T
 	for _, m := range testnet.Machines() {
 		fmt.Fprintf(out, "  %-6s API http://%s  metrics http://%s/metrics\n", m.Name, m.HTTP, m.Metrics)
 	}
+	fmt.Fprintf(out, "Targets for Prometheus's http_sd_configs: http://%s/targets\n", addr)
 	fmt.Fprintln(out, "Point your application at a region, and then cut that region off on the page. Takes and checks need no token.")
 	for first := range slices.Chunk(testnet.Machines(), c.Nodes) {
 		fmt.Fprintf(out, "  %-6s http://%s\n", first[0].Region, first[0].HTTP)

@@ -3,6 +3,7 @@ package page
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -25,6 +26,7 @@ type hub struct {
 	orders   chan func()
 	over     chan struct{} // closed when run has returned
 	newest   atomic.Pointer[frame]
+	alerts   http.Handler // nil: none; set before run
 
 	faults    *faults
 	load      *load

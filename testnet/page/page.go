@@ -24,8 +24,14 @@ const (
 //	part   owns                              leaves
 //	hub    the testnet, and what is known    when ctx ends, or serve has failed
 //	serve  the listener, a request each      when the hub has left, which ends all event streams
-func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) (err error) {
+func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) error {
+	return RunWithAlerts(ctx, testnet, l, nil)
+}
+
+// RunWithAlerts is Run with a card for the status handler of alerts.Rehearse.
+func RunWithAlerts(ctx context.Context, testnet *local.Testnet, l net.Listener, status http.Handler) (err error) {
 	h := newHub(testnet)
+	h.alerts = status
 	if !isDemo(testnet.Limits()) {
 		if h.traffic, err = newTraffic(testnet); err != nil {
 			return err

@@ -29,6 +29,8 @@ const (
 //	GET /assets/…  what it needs
 //	GET /page/…    what it shares with a node's page
 //	GET /events    server-sent events
+//	GET /targets   the nodes, for http_sd_configs
+//	GET /alerts    alerts and notifications
 //	POST /do       a command
 func (h *hub) handler() http.Handler {
 	mux := http.NewServeMux()
@@ -43,6 +45,8 @@ func (h *hub) handler() http.Handler {
 	})
 	mux.HandleFunc("GET /events", atMost(maxBrowsers, "page: the maximum of 32 browsers is connected; close one of them", h.events))
 	mux.HandleFunc("POST /do", atMost(maxOrders, "too many commands are queued; retry in a second", h.take))
+	mux.HandleFunc("GET /targets", h.serveTargets)
+	mux.HandleFunc("GET /alerts", h.serveAlerts)
 	return guard(mux)
 }
 
