@@ -161,15 +161,18 @@ func renderMetrics(t *testing.T) string {
 		t.Errorf("%q is explained, but no such metric and label is declared", key)
 	}
 
-	page.WriteString("\n## Recording rules\n\nPrometheus computes these series from [recording.yml](../../../../alerts/rules/recording.yml).\n\n| Series | Description |\n| --- | --- |\n")
-	text := read(t, "rules/recording.yml")
+	page.WriteString("\n## Recording rules\n\nPrometheus computes these series with the [shipped rules](../../../../alerts/rules).\n\n| Series | Description |\n| --- | --- |\n")
+	var text string
+	for _, file := range glob(t, "rules/*.yml") {
+		text += read(t, file)
+	}
 	for _, r := range rules(t) {
 		if r.Record == "" {
 			continue
 		}
 		m := regexp.MustCompile(`((?: +# .*\n)+) +- record: ` + r.Record + `\n`).FindStringSubmatch(text)
 		if m == nil {
-			t.Fatalf("%s needs a comment in rules/recording.yml that describes it", r.Record)
+			t.Fatalf("%s needs a comment that describes it", r.Record)
 		}
 		fmt.Fprintf(&page, "| `%s` | %s |\n", r.Record, strings.Join(strings.Fields(strings.ReplaceAll(m[1], "# ", "")), " "))
 	}

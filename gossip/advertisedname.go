@@ -38,7 +38,7 @@ func (g *Gossip) checkName(ctx context.Context) error {
 	}
 	_, err := g.lookup.resolve(ctx, g.cfg.Advertise, resolveTimeout)
 	if dns, ok := errors.AsType[*net.DNSError](err); err == nil || ctx.Err() != nil || ok && !dns.IsNotFound {
-		return nil
+		return nil //nolint:nilerr // the node waits for DNS, or is stopping
 	}
 	return fmt.Errorf("gossip: advertise address: %w", err)
 }

@@ -75,8 +75,8 @@ func TestANodeFindsTheAddressOfItsNameThatLeadsToIt(t *testing.T) {
 		"loopback first":    {"127.0.1.1:7946", address(2)},
 		"only loopback":     {"127.0.1.1:7946"},
 	} {
-		for network, hairpins := range map[string]bool{"": true, " without hairpinning": false} {
-			t.Run(name+network, func(t *testing.T) {
+		for network, hairpins := range map[string]bool{"hairpinning": true, "no hairpinning": false} {
+			t.Run(name+", "+network, func(t *testing.T) {
 				story(t, 1, 2, func(t *testing.T, c *cluster, _ []*node) {
 					if !hairpins {
 						c.net.Cut(address(2), address(2))

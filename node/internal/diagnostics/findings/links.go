@@ -28,7 +28,8 @@ var linkFindings = []struct {
 func (s *State) brokenLinks() []Link {
 	return slices.DeleteFunc(slices.Clone(s.Broken), func(l Link) bool {
 		from, to := s.member(l.From), s.member(l.To)
-		return !from.Linked || !to.Linked || l.Fault == NoUDP && (from.NeverVotes || to.NeverVotes)
+		mayBeGone := l.Fault == NoUDP && (from.NeverVotes || to.NeverVotes)
+		return !from.Linked || !to.Linked || mayBeGone
 	})
 }
 

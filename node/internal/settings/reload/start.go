@@ -50,7 +50,8 @@ func (j *Judge) Start(saved, before *crdt.Set) {
 func (j *Judge) CaughtUp() {
 	j.Limits.CaughtUp(j.Customers)
 	s, now := &j.start, time.Now()
-	s.caughtUpAt, s.cutOffAt, s.unsyncedAt = now, now, now
+	s.caughtUpAt = now
+	s.cutOffAt, s.unsyncedAt = now, now
 	if s.isPending {
 		j.review(now)
 	}
