@@ -32,6 +32,7 @@ type rule struct {
 	Alert       string            `yaml:"alert" json:"alert,omitempty"`
 	Expr        string            `yaml:"expr" json:"expr"`
 	For         string            `yaml:"for" json:"for,omitempty"`
+	KeepFiring  string            `yaml:"keep_firing_for" json:"keep_firing_for,omitempty"`
 	Labels      map[string]string `yaml:"labels" json:"labels,omitempty"`
 	Annotations map[string]string `yaml:"annotations" json:"annotations,omitempty"`
 }

@@ -71,6 +71,7 @@ groups:
       - alert: OpenClawMajorityAtRisk
         expr: openclaw:cluster:no_spare_voter
         for: 14m
+        keep_firing_for: 2m # if the majority is lost next, that incident opens before this one resolves
         labels:
           severity: critical
         annotations:
