@@ -79,7 +79,7 @@ func (c *pageCmd) greet(out io.Writer, addr string, taken bool, testnet *local.T
 		aside = fmt.Sprintf(" (%s is in use)", c.Listen)
 	}
 	fmt.Fprintf(out, "Open this page in a browser: http://%s%s\n", addr, aside)
-	fmt.Fprintf(out, "It controls an OpenClaw Edge cluster under load: three regions with %d nodes each.\n", c.Nodes)
+	fmt.Fprintf(out, "It controls an OpenClaw Edge cluster under load: %d nodes in three regions.\n", 3*c.Nodes)
 	for _, m := range testnet.Machines() {
 		fmt.Fprintf(out, "  %-6s API http://%s  metrics http://%s/metrics\n", m.Name, m.HTTP, m.Metrics)
 	}

@@ -10,7 +10,7 @@ type remedy struct {
 }
 
 var remedies = []remedy{
-	{"strict: true", "stops the excess, but requests wait for the leader and are denied without a majority", func(d *crdt.Definition, r *Row) bool {
+	{"strict: true", "stops the excess, but requests wait for the leader and are denied without a majority; remove on_partition and backup with it", func(d *crdt.Definition, r *Row) bool {
 		return r.ExcessFor > 0 && !d.Strict && d.CountWhen == nil
 	}},
 	{"on_partition: quorum", "lowers the excess, because the cut-off region gets no more tokens", func(d *crdt.Definition, r *Row) bool {

@@ -151,7 +151,7 @@ func (r *Report) Print(out io.Writer) error {
 			for _, a := range row.Advice {
 				settings = append(settings, a.Setting)
 			}
-			fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", row.Fault, row.ExcessText(s.Unit), row.DeniedText(), cmp.Or(strings.Join(settings, "; "), "-"))
+			fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", row.Fault, row.ExcessText(s.Unit), row.DeniedText(), cmp.Or(strings.Join(settings, ", or "), "-"))
 		}
 		for _, a := range s.Advice() {
 			fmt.Fprintf(w, "  * %s %s.\n", a.Setting, a.Effect)
