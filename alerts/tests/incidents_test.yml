@@ -1,4 +1,4 @@
-# One case for each row of the table in the manual's page on monitoring. Trouble begins at 5m. In all but the last case, the first query lists every alert that
+# One case for each row of the table in the manual's page on monitoring. Trouble begins at 5m. In all but the last two cases, the first query lists every alert that
 # has fired, which TestEachSituationOpensItsIncidents gives to Alertmanager. Cluster b is healthy, and shares the job and the names of cluster a.
 rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
 group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
@@ -208,6 +208,16 @@ tests:
     promql_expr_test:
       - expr: *ever
         eval_time: 30m
+
+  - name: a voter is still missing after a partition
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x60'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x19 0x20'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x19 1x20'}
+    promql_expr_test:
+      - {expr: 'count(openclaw:cluster:no_spare_voter)', eval_time: 11m35s}
+      - {expr: 'count(openclaw:cluster:no_spare_voter)', eval_time: 12m5s, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: the majority is lost after a region
     interval: 15s
