@@ -88,7 +88,7 @@ func (r *runner) open(ctx context.Context) error {
 	r.g.addr = cmp.Or(listening, r.addr())
 	if cfg.advertisesName() {
 		r.bound, _ = netip.ParseAddrPort(r.addr()) // startMemberlist has formatted it
-	} else if r.sockets != nil {
+	} else if r.sockets != nil && r.addr() != listening { // the node prints its listening address anyway
 		r.logAddress()
 	}
 	return nil

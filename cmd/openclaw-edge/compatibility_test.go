@@ -122,7 +122,10 @@ func (m fileMistake) isRejectedAtLevel2(t *testing.T, n *process.Node) {
 		n.Restart()
 		n.Ready(time.Minute)
 		wantActiveVersion(t, n, 1)
-		n.Eventually(time.Minute, "the log says how to apply the file", func() bool { return strings.Contains(n.Logs(), "run `openclaw-edge reload`") })
+		n.Eventually(time.Minute, "the start is rejected like the reload", func() bool {
+			_, reason, _ := strings.Cut(n.Logs(), "the limits in the file are rejected")
+			return strings.Contains(reason, m.advice)
+		})
 		return
 	}
 	const anyPort = "127.0.0.1:0"

@@ -50,7 +50,7 @@ func (*membersCmd) Run(s *session) error {
 	}
 	refill := "refill speed: " + strings.Join(speeds, ", ")
 	if c.RefillPaused {
-		refill += "; paused"
+		refill += "; paused until you run \"openclaw-edge refill resume\""
 	}
 	s.say("%s", refill)
 	s.say("store: %s", storeText(&c.Store)+healthText(c.Stores))
