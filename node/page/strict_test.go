@@ -21,6 +21,6 @@ func TestThePageShowsTheCoordinatorWhileThereIsOne(t *testing.T) {
 	if err := errors.Join(w.Cut(eu, us), w.Cut(us, eu)); err != nil {
 		t.Fatal(err)
 	}
-	b.Until("it reports the outage", chromium.Says("#wrong", "denies all requests to per-user")+" && "+coordinators+" === 0")
-	b.Until("it gives the node's reason", chromium.Says("#wrong", "The reason is that they have no leader"))
+	b.Until("it reports the outage", chromium.Says("#wrong", "denies all requests to strict limits")+" && "+coordinators+" === 0")
+	b.Until("it gives the node's reason", chromium.Says("#wrong", "because they have no leader"))
 }
