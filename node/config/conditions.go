@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -115,6 +116,9 @@ func (r *reader) values(n ast.Node, path string, canonical func(at[string]) (str
 	return slices.Compact(all)
 }
 
+// pathSeparator matches the end of a path and the start of the next, in a list that lacks its brackets or its commas.
+var pathSeparator = regexp.MustCompile(`[,;\s]+/|,\s+`)
+
 // pathPattern returns a pattern decoded, and without empty segments.
 func (r *reader) pathPattern(a at[string], path string) (string, error) {
 	switch lower := strings.ToLower(a.value); {
@@ -127,7 +131,9 @@ func (r *reader) pathPattern(a at[string], path string) (string, error) {
 	}
 	segments := strings.FieldsFunc(api.Unescape(a.value), func(r rune) bool { return r == '/' })
 	pattern := "/" + strings.Join(segments, "/")
-	if i := slices.IndexFunc(segments, placeholder.MatchString); i >= 0 {
+	if pathSeparator.MatchString(a.value) {
+		r.warn(a.pos, "%s: %q is read as one path; for several, write `[%s]`", path, a.value, pathSeparator.ReplaceAllString(a.value, ", /"))
+	} else if i := slices.IndexFunc(segments, placeholder.MatchString); i >= 0 {
 		written := segments[i]
 		segments[i] = "*"
 		r.warn(a.pos, "%s: %s matches only that exact text; to match any segment, use `/%s`", path, written, strings.Join(segments, "/"))

@@ -97,3 +97,35 @@ func TestALockoutBehindATighterLimitGetsAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestSlipsInABanAreOnlyWarnings(t *testing.T) {
+	const ban = "\nlimits: [{name: a, capacity: 9, window: day}, {name: ban, capacity: 1, window: day, "
+	for _, test := range []struct{ text, want string }{
+		{"groups: {site: [a]}" + ban + "count_when: {status: 404}}]", "is in no group"},
+		{"trusted_proxies: []" + ban + "key: ip, count_when: {status: 404}}]", "lacks loopback"},
+		{"trusted_proxies: ['::1']\nkeys: {net: {ip: true, ipv4_prefix: 24}}" + ban + "key: [net, {host: true}], count_when: {status: 404}}]", "lacks loopback"},
+		{ban + "count_when: {path: '/a.php, b.php; /c'}}]", "`[/a.php, /b.php, /c]`"},
+		{ban + "lockout: 6M}]", "means minutes"},
+
+		{ban + "key: ip, lockout: [1m, 1H30M], count_when: {path: ['/a,b', '/my file', '/a,%20b']}}]", ""},
+		{"trusted_proxies: [127.0.0.0/8]" + ban + "key: ip, count_when: {status: 404}}]", ""},
+		{"trusted_proxies: [10.0.0.0/8]" + ban + "key: {header: X-User}, count_when: {status: 404}}]", ""},
+		{"trusted_proxies: [10.0.0.0/8]" + ban + "key: ip}]", ""},
+	} {
+		c, warnings, err := Parse("edge.yaml", []byte("compatibility_level: 2\n"+test.text))
+		if err != nil || len(c.Mistakes) > 0 {
+			t.Errorf("%s\nis rejected: %v %v", test.text, err, c.Mistakes)
+		}
+		got := strings.Join(warnings, "\n")
+		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%s\ngets %q, want %q", test.text, got, test.want)
+		}
+	}
+}
+
+func TestPathsWithoutBracketsInBracesGetAHint(t *testing.T) {
+	got := diagnostics(withBan("capacity: 5, window: day, count_when: {path: /a.php, /b.php}"))
+	if len(got) != 1 || !strings.Contains(got[0], "enclose several paths in [ ]") {
+		t.Errorf("got %q", got)
+	}
+}

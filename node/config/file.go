@@ -83,6 +83,7 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 	r.ignoreIfEmpty("groups", mistake.NoGroups{})
 	r.groups(f.Groups, c.Limits)
 	r.checkBans(f.Limits, c.Limits)
+	r.adviseOnBans(f, c)
 	r.checkLockouts(f.Limits, c.Limits)
 }
 

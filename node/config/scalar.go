@@ -188,6 +188,24 @@ func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	return d, nil
 }
 
+// months matches a duration whose unit means months in other programs. In 1H30M, the unit is plainly minutes.
+var months = regexp.MustCompile(`^\s*([\d.]+) *M\s*$`)
+
+// adviseOnDuration warns if a duration or a window looks like months. Other scalars are ignored.
+func (r *reader) adviseOnDuration(s scalar, path string) {
+	advise := func(isValid bool, pos position, text, month string) {
+		if found := months.FindStringSubmatch(text); isValid && found != nil {
+			r.warn(pos, "%s: the M in %s means minutes, not months; write `%sm` for minutes, or `%s` for a month", path, strings.TrimSpace(text), found[1], month)
+		}
+	}
+	switch a := s.(type) {
+	case *at[time.Duration]:
+		advise(a.good, a.pos, a.text, "30d")
+	case *at[crdt.Interval]:
+		advise(a.good, a.pos, a.text, "month")
+	}
+}
+
 // thousands matches numbers such as 1.500, whose dot is a thousands separator in German or Spanish and a decimal point in English. It is applied only to
 // integers, because templates do write rates such as 1.500.
 var thousands = regexp.MustCompile(`^[1-9]\d{0,2}\.\d\d0$`)

@@ -172,6 +172,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 		if err := s.read(n); err != nil {
 			r.fail(positionOf(n.GetToken()), "%s: %v", name(path), err)
 		}
+		r.adviseOnDuration(s, path)
 		return
 	}
 	if _, null := n.(*ast.NullNode); null {
@@ -270,6 +271,10 @@ func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
 			}
 			if _, err := strconv.Atoi(key.Value); err == nil {
 				r.fail(positionOf(key), "%s: the comma before %s ends the value; use no thousands separator, and a dot for decimals", name(path), key.Value)
+				continue
+			}
+			if strings.HasPrefix(key.Value, "/") && pair.Value.Type() == ast.NullType {
+				r.fail(positionOf(key), "%s: the comma before %s ends the value; enclose several paths in [ ]", name(path), key.Value)
 				continue
 			}
 			if len(r.problems) >= maxProblems {
