@@ -129,7 +129,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if !res.Allowed {
 		return guarded.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
 	}
-	if watches := decision.Watches(&res); watches != nil {
+	if watches := decision.Watches(&m.node.decisions, &res); watches != nil {
 		out.Observe = func(status int) { m.node.decisions.Report(watches, status) }
 	}
 	if (m.Count != nil || m.refundable) && !res.Skipped() && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {

@@ -152,6 +152,7 @@ var variable = []struct {
 	{regexp.MustCompile(`(resets_at":"|resets at )[\dT:Z-]+`), "${1}THEN"},
 	{regexp.MustCompile(`\d+s ago +`), "Ns ago "},
 	{regexp.MustCompile(`\d\d:\d\d:\d\d( +\d\d:\d\d:\d\d| UTC \(\w+ ago\))`), "THEN"}, // of denials
+	{regexp.MustCompile(`[\d-]{10} [\d:]{8} \(in \w+\)`), "THEN"},                     // of bans
 	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"},                                 // of uniq -c
 	{regexp.MustCompile(`(?m) +$`), ""},                                               // of a table's empty last column
 }

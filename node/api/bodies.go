@@ -196,6 +196,8 @@ type Buckets struct {
 	Again  *bool    `json:"again,omitempty"` // of a reset; see Take.Again
 
 	Skipped []string `json:"skipped,omitempty"` // prepaid balances whose usage the reset of a group has kept
+
+	NothingFound bool `json:"nothing_found,omitempty"` // a reset found no usage or lockout to clear
 }
 
 // Slot is one writer's part of a bucket.

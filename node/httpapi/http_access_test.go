@@ -49,7 +49,7 @@ func everyCall(s *harness.Server) (calls []string) {
 // Operator routes need a token even on loopback, because a local proxy may forward anybody's request.
 func TestThisMachineAloneIsNoOperator(t *testing.T) {
 	s := harness.IdleServer(t, fixture.Config(t))
-	for _, call := range []string{"POST /-/refill?paused=false", "POST /-/reload", "GET /v1/top", "GET /v1/denials"} {
+	for _, call := range []string{"POST /-/refill?paused=false", "POST /-/reload", "GET /v1/top", "GET /v1/denials", "GET /v1/bans"} {
 		if w := fixture.Serve(s, call, "127.0.0.1:8080"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "Bearer" || !strings.Contains(w.Body.String(), "operator.token") {
 			t.Errorf("%s: %d %s", call, w.Code, w.Body)
 		}

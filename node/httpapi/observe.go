@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/observed"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const observeHelp = `expected ?status=404, or the body {"responses":[{"status":404,"request":"peer=203.0.113.7&path=%2Flogin"}]}`
@@ -131,6 +132,11 @@ func (s *API) observers(req *decision.Request) []observed.Limit {
 		}
 		if l.Rule.ReadsClaims() {
 			o.Conditions = slices.Concat(o.Conditions, s.trust().Tokens.Needs())
+		}
+		if private.Denials(s.Limiter).Logs() { // the line about a ban names its request
+			o.Conditions = slices.Concat(o.Conditions, []string{api.AttrMethod, api.AttrPath})
+			slices.Sort(o.Conditions)
+			o.Conditions = slices.Compact(o.Conditions)
 		}
 		all = append(all, o)
 	}

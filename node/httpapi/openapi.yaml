@@ -395,6 +395,7 @@ components:
         limits: {type: array, items: {$ref: "#/components/schemas/Bucket"}}
         again: *repeated
         skipped: {type: array, items: *string, description: Prepaid balances whose usage the reset of a group has kept.}
+        nothing_found: {type: boolean, description: The reset found no usage or lockout to clear.}
     Used:
       type: object
       required: [limit, key, used, reserved, remaining, capacity]
@@ -600,6 +601,21 @@ components:
         tokens: *integer
         debt: *debt
         taken_per_second: {type: number, format: double, description: Across the cluster.}
+    Bans:
+      type: object
+      required: [bans, total]
+      properties:
+        bans: {type: array, items: {$ref: "#/components/schemas/Ban"}}
+        total: {type: integer, description: More than the number of rows if the list is cut.}
+    Ban:
+      type: object
+      required: [limit, key, state]
+      properties:
+        limit: *string
+        key: *string
+        state: {type: string, enum: [banned, locked, shadow]}
+        until: {type: string, format: date-time, description: "When the limit would tell a request to retry. Absent in shadow mode, and if waiting does not help."}
+        lockout_pending: {type: boolean, description: The time includes a lockout that the key's next request would start.}
     Denials:
       type: object
       required: [denials, dropped, missing]
@@ -1262,11 +1278,20 @@ paths:
       description: Adds up the denials of all members, most denied first. A row ends after an hour without a denial.
       tags: [operations]
       security: *operator
-      parameters:
+      parameters: &rowFilters
         - {name: limit, in: query, description: A limit or a group., schema: *string}
         - {name: key, in: query, description: "A key, one of its parts, or a customer such as org=acme.", schema: *string}
         - {name: "n", in: query, description: Rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
       responses: {"200": {description: The denials., content: {application/json: {schema: {$ref: "#/components/schemas/Denials"}}}}, default: *error}
+  /v1/bans:
+    get:
+      operationId: getBans
+      summary: List the keys that are banned or locked out
+      description: The longest come first, and those in shadow mode last.
+      tags: [operations]
+      security: *operator
+      parameters: *rowFilters
+      responses: {"200": {description: The bans and lockouts., content: {application/json: {schema: {$ref: "#/components/schemas/Bans"}}}}, default: *error}
   /v1/stats:
     get:
       operationId: getStats

@@ -93,6 +93,7 @@ func (s *API) buildRoutes() {
 		{"GET", "/v1/cluster", access.Reads, s.cluster},
 		{"GET", "/v1/top", access.Operator, s.top},
 		{"GET", "/v1/denials", access.Operator, s.listDenials},
+		{"GET", "/v1/bans", access.Operator, s.listBans},
 		{"GET", "/v1/stats", access.Operator, s.stats},
 		{"GET", "/", access.Always, s.page},
 		{"GET", "/page/{file}", access.Always, s.page},

@@ -34,6 +34,7 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	// Limits must not be nil, as clients reject null.
 	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)}
+	all.NothingFound = decision.NothingFound(&c.res)
 	for i, a := range c.res.Asks() {
 		all.Limits = append(all.Limits, s.bucketBody(c, i))
 		if all.Again != nil {

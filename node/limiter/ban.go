@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
@@ -17,7 +18,11 @@ import (
 
 func init() {
 	private.SetProxies = func(n any, proxies []netip.Prefix) { n.(*Limiter).proxies = proxies }
-	private.Count = func(n any, l *Limit, key string) bool { return n.(*Limiter).count(l, key) }
+	private.Count = func(n any, l *Limit, key string) bool { return n.(*Limiter).count(l, key, denials.Cause{}) }
+	private.CountFor = func(n any, l *Limit, key string, cause denials.Cause) bool { return n.(*Limiter).count(l, key, cause) }
+	private.ChargeBan = func(n any, l *Limit, key string, tokens int64, request denials.Request) {
+		n.(*Limiter).chargeBan(l, key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
+	}
 }
 
 // isBan reports whether the ask is decided by decideBan.
@@ -26,6 +31,24 @@ func (a *Ask) isBan() bool { return a.Limit.CountWhen != nil && !a.Blocked && !a
 // decideBan denies a key that has no token left or is locked out. It takes nothing, and creates no bucket. The first denial starts the lockout,
 // whatever the other limits of the request say. The caller holds no shard's lock.
 func (n *Limiter) decideBan(a *Ask) {
+	n.readBan(a)
+	l := a.Limit
+	if a.Allowed || l.Shadow {
+		return
+	}
+	if l.Locks == nil || a.Report || l.Effective() == 0 {
+		return
+	}
+	if a.LockedFor == 0 {
+		n.startLockout(a, a.ResetAfter)
+	}
+	if a.ResetAfter != api.Never {
+		n.noteRetry(a, a.ResetAfter)
+	}
+}
+
+// readBan sets the decision of an ask from its bucket and its lockout, and changes neither.
+func (n *Limiter) readBan(a *Ask) {
 	b := n.store.Open(a.Limit, a.Key, store.Find)
 	l, level := a.Limit, a.Limit.Effective()-a.Limit.Withheld
 	if b.Bucket != nil {
@@ -43,21 +66,12 @@ func (n *Limiter) decideBan(a *Ask) {
 	if a.LockedFor > 0 {
 		a.waitForLockout()
 	}
-	if l.Locks == nil || a.Report || l.Effective() == 0 {
-		return
-	}
-	if a.LockedFor == 0 {
-		n.startLockout(a, a.ResetAfter)
-	}
-	if a.ResetAfter != api.Never {
-		n.noteRetry(a, a.ResetAfter)
-	}
 }
 
 func hasToken(l *Limit, level crdt.Milli) bool { return level+l.Withheld+l.Early >= crdt.Token }
 
 // count counts one request in a ban, and reports whether it did.
-func (n *Limiter) count(l *Limit, key string) bool {
+func (n *Limiter) count(l *Limit, key string, cause denials.Cause) bool {
 	if l.Exempts(key) || n.MayCharge(l) != nil {
 		return false
 	}
@@ -67,7 +81,7 @@ func (n *Limiter) count(l *Limit, key string) bool {
 		}
 		return false
 	}
-	return n.chargeBan(l.For(key), key, 1) > 0
+	return n.chargeBan(l.For(key), key, 1, cause) > 0
 }
 
 // isProxy reports whether banning a bucket's address or network would ban a trusted proxy.
@@ -78,7 +92,7 @@ func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 
 // chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its
 // Retry-After says. Without memory for the bucket, it uses no overflow bucket, which would ban other keys. It returns what it has added.
-func (n *Limiter) chargeBan(l *Limit, key string, tokens int64) (charged crdt.Milli) {
+func (n *Limiter) chargeBan(l *Limit, key string, tokens int64, cause denials.Cause) (charged crdt.Milli) {
 	if lockedFor, _ := n.lockout(l, key); lockedFor > 0 {
 		return 0
 	}
@@ -100,6 +114,9 @@ func (n *Limiter) chargeBan(l *Limit, key string, tokens int64) (charged crdt.Mi
 	b.Close()
 	if charged > 0 && l.Locks != nil {
 		n.endWait(l, key)
+	}
+	if charged > 0 && !hasToken(l, level-charged) {
+		n.denials.RecordBan(l, key, cause)
 	}
 	return charged
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
@@ -106,7 +107,7 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if l.CountWhen != nil && more > 0 {
-		return n.chargeBan(l, key, more).Whole(), false
+		return n.chargeBan(l, key, more, denials.Cause{By: denials.ByCharge}).Whole(), false
 	}
 	charged, ok := n.adjust(l, key, more)
 	if !ok && more > 0 { // no memory for the bucket: charge the key's overflow bucket instead

@@ -120,23 +120,11 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
 		return
 	}
-	retry, waiting := b.Retry()
-	promised := time.Duration(retry - r) // until the announced retry time; negative if it has passed
-	left := b.LockedFor(&l.Locks.Definition, r)
-	switch {
-	case left > limit.TwoTicks: // a concurrent request has already started the lockout
-		a.LockedFor = left
-	case waiting && promised > -retrySlack:
-		return
-	default:
-		steps, _ := b.Steps(r)
-		a.LockedFor = l.LockoutAfter(steps)
-		// A large request may have been told to retry when the quota's next window starts. Small requests can still exhaust the quota meanwhile, and
-		// the lockout that they cause must end by that retry time.
-		shorterThanWindow := l.Quota().Window != crdt.NoWindow && a.LockedFor < l.Period()
-		waitWasPromised := promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack
-		if shorterThanWindow && waitWasPromised {
-			a.LockedFor = min(a.LockedFor, wait)
+	a.LockedFor = b.LockedFor(&l.Locks.Definition, r)
+	if a.LockedFor <= limit.TwoTicks { // otherwise a concurrent request has already started the lockout
+		a.LockedFor = nextLockout(l, b.Bucket, r, wait)
+		if a.LockedFor == 0 {
+			return
 		}
 		b.Lock(&l.Locks.Definition, r, a.LockedFor)
 		if len(l.LockoutMore) > 0 {
@@ -144,6 +132,25 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		}
 	}
 	a.waitForLockout()
+}
+
+// nextLockout returns the length of the lockout that startLockout would start in the lockout bucket b at reading r, or 0.
+func nextLockout(l *Limit, b *crdt.Bucket, r crdt.Instant, wait time.Duration) time.Duration {
+	retry, waiting := b.Retry()
+	promised := time.Duration(retry - r) // until the announced retry time; negative if it has passed
+	if waiting && promised > -retrySlack {
+		return 0
+	}
+	steps, _ := b.Steps(r)
+	length := l.LockoutAfter(steps)
+	// A large request may have been told to retry when the quota's next window starts. Small requests can still exhaust the quota meanwhile, and
+	// the lockout that they cause must end by that retry time.
+	shorterThanWindow := l.Quota().Window != crdt.NoWindow && length < l.Period()
+	waitWasPromised := promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack
+	if shorterThanWindow && waitWasPromised {
+		return min(length, wait)
+	}
+	return length
 }
 
 // noteRetry records that a client was told to retry the ask's key after wait. It ignores a retry time within two ticks of the recorded one, because

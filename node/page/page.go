@@ -5,6 +5,7 @@
 //	wrong.js    says in words what is wrong, and what to do
 //	views.js    members, limits, keys, stores
 //	denials.js  the denial log
+//	bans.js     who is banned or locked out
 //	customer.js the customer page, verdict.js its first lines, actions.js the changes that it offers
 //	confirm.js  the dialog that confirms a change
 //	api.js      the token and requests, format.js numbers and times
@@ -30,7 +31,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // unsent matches the comments and the indentation of a script. Leaving them out keeps the page small and its line numbers right.
-var unsent = regexp.MustCompile(`(?m)^[ \t]*(?:// .*)?|([;{,]) // .*`)
+var unsent = regexp.MustCompile(`(?m)^[ \t]*(?:// .*|/\*\* .* \*/$)?|([;{,]) // .*`)
 
 // Serve answers with a file. If there is none of this name, it tells false, and writes nothing.
 func Serve(w http.ResponseWriter, file string) bool {

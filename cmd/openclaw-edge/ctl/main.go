@@ -55,6 +55,7 @@ type flags struct {
 	Limits  limitsCmd  `cmd:"" group:"Monitor" help:"List the active limits, groups and plans." requires:"the read token or the API token, if the node has one"`
 	Members membersCmd `cmd:"" help:"List the cluster members and their state." requires:"the read token or the API token, if the node has one"`
 	Denials denialsCmd `cmd:"" help:"List the keys that are denied, and why." requires:"the operator token"`
+	Bans    bansCmd    `cmd:"" help:"List who is banned or locked out, and until when." requires:"the operator token"`
 	Top     topCmd     `cmd:"" help:"Show the busiest, empty and overdrawn buckets live." requires:"the operator token"`
 	Health  healthCmd  `cmd:"" help:"Check whether a node is alive or ready."`
 	Ratings ratingsCmd `cmd:"" help:"Show, rank or remove ratings." requires:"the read token or the API token, if the node has one"`

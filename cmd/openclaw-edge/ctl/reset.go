@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"errors"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,9 +14,10 @@ type resetCmd struct {
 	Limit string   `arg:"" complete:"limits" help:"Name of a limit or group, as listed by \"openclaw-edge limits\"."`
 	Key   []string `arg:"" optional:"" help:"Bucket key, such as a user ID or an IP address. Give multiple keys as NAME=VALUE: org=acme user=ann."`
 	retryFlags
-	LockoutOnly bool `help:"End the lockout and keep the usage."`
-	All         bool `help:"Reset every key of a limit. Requires the operator token, and changes nothing without --yes."`
-	Yes         bool `help:"With --all, reset the keys instead of counting them."`
+	EncodedKey  string `placeholder:"KEY" help:"The key in percent-encoding, as \"openclaw-edge bans\" prints unusual keys."`
+	LockoutOnly bool   `help:"End the lockout and keep the usage."`
+	All         bool   `help:"Reset every key of a limit. Requires the operator token, and changes nothing without --yes."`
+	Yes         bool   `help:"With --all, reset the keys instead of counting them."`
 }
 
 func (*resetCmd) Help() string {
@@ -31,6 +33,13 @@ openclaw-edge reset per-user --all --yes`
 }
 
 func (c *resetCmd) Run(s *session) error {
+	if c.EncodedKey != "" {
+		key, err := url.PathUnescape(c.EncodedKey)
+		if err != nil || len(c.Key) > 0 {
+			return usageError{errors.New("--encoded-key must be the only key, and be percent-encoded, such as a%3Db")}
+		}
+		c.Key = []string{key}
+	}
 	switch {
 	case c.All:
 		return c.resetAll(s)
@@ -46,15 +55,16 @@ func (c *resetCmd) Run(s *session) error {
 
 func (c *resetCmd) resetOne(s *session) error {
 	var params []string
-	done := "reset"
+	done, nothing := "reset", "nothing to reset: the key had no usage, ban or lockout"
 	if c.LockoutOnly {
-		if slices.ContainsFunc(c.Key, func(word string) bool { return strings.HasPrefix(strings.ToLower(word), "only=") }) {
+		if c.EncodedKey == "" && slices.ContainsFunc(c.Key, func(word string) bool { return strings.HasPrefix(strings.ToLower(word), "only=") }) {
 			return usageError{errors.New("--lockout-only cannot be combined with a key named only; give the key without its name")}
 		}
 		params, done = []string{"only", "lockout"}, "unlocked"
+		nothing = "nothing to unlock: the key was not locked out"
 	}
 	var got api.Buckets
-	args := keyedArgs{bucketArgs{c.Limit, c.Key}, c.retryFlags}
+	args := keyedArgs{bucketArgs{Limit: c.Limit, Key: c.Key, literal: c.EncodedKey != ""}, c.retryFlags}
 	if _, err := args.post(s, "/v1/reset/", &got, params...); err != nil {
 		return err
 	}
@@ -67,6 +77,9 @@ func (c *resetCmd) resetOne(s *session) error {
 		if b.RestoredTopUps > 0 {
 			s.warn("the reset of %s restored %s tokens of top-ups that were already spent", b.Limit, number(b.RestoredTopUps))
 		}
+	}
+	if got.NothingFound && len(got.Limits) > 0 {
+		s.say("%s", nothing)
 	}
 	for _, limit := range got.Skipped {
 		s.say("skipped: %s is a prepaid balance, and keeps its usage", limit)

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/config"
@@ -73,7 +74,7 @@ func onThisMachine(base string) bool {
 func operators(method, path string) bool {
 	route, _, _ := strings.Cut(path, "?")
 	removesRatings := method == http.MethodDelete && strings.HasPrefix(route, "/v1/ratings")
-	return removesRatings || strings.HasPrefix(route, "/-/") || route == "/v1/top" || route == "/v1/denials"
+	return removesRatings || strings.HasPrefix(route, "/-/") || slices.Contains([]string{"/v1/top", "/v1/denials", "/v1/bans"}, route)
 }
 
 // of is the token for a call. The operator may do everything: for want of another, his will do.

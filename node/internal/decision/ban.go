@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/match"
 	"github.com/openclaw/edge/node/internal/support/private"
@@ -47,10 +48,14 @@ func (s *Service) count(res *Result) {
 	if res.counting == 0 || res.Key == KeyAgain {
 		return
 	}
+	cause := denials.Cause{By: denials.ByRequest, Request: res.request}
+	if !res.Allowed {
+		cause.By = denials.ByDenial
+	}
 	asks := res.Asks()
 	for i := range asks {
 		if a := &asks[i]; res.counting&(1<<i) != 0 && res.matches(a.Limit.CountWhen) {
-			private.Count(s.Limiter, a.Limit, a.Key)
+			private.CountFor(s.Limiter, a.Limit, a.Key, cause)
 		}
 	}
 }
@@ -75,11 +80,15 @@ func isUsedUp(a *limiter.Ask) bool {
 type Watch struct {
 	Limit *limiter.Limit
 	Key   string
+	cause denials.Cause
 }
 
 // Watches returns the buckets that may count the response to an allowed request, or nil. The result stays valid when r is reused.
-func Watches(r *Result) (all []Watch) {
-	r.eachWatch(func(a *limiter.Ask) { all = append(all, Watch{a.Limit, strings.Clone(a.Key)}) })
+func Watches(s *Service, r *Result) (all []Watch) {
+	r.eachWatch(func(a *limiter.Ask) {
+		cause := private.Denials(s.Limiter).Keep(denials.Cause{Request: r.request})
+		all = append(all, Watch{a.Limit, strings.Clone(a.Key), cause})
+	})
 	return all
 }
 
@@ -104,8 +113,9 @@ func (r *Result) eachWatch(visit func(*limiter.Ask)) {
 // Report counts a response in the watches that have its status, and returns how many have counted it.
 func (s *Service) Report(watches []Watch, status int) (counted int) {
 	for _, w := range watches {
+		w.cause.By, w.cause.Status = denials.ByStatus, status
 		l := s.Limiter.Find(w.Limit.Name) // a reload or a new window may have replaced the limit
-		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && private.Count(s.Limiter, l, w.Key) {
+		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && private.CountFor(s.Limiter, l, w.Key, w.cause) {
 			counted++
 		}
 	}
@@ -120,6 +130,7 @@ func (s *Service) Observe(req *Request, status int) (counted int, err error) {
 		return 0, s.notALimit(req)
 	}
 	var watches []Watch
+	cause := denials.Cause{Request: req.described()}
 	subject := match.Request{Attributes: req.Attributes}
 	for _, l := range limits {
 		if !isBan(l) || !l.CountWhen.HasStatus(status) || l.Unsupported() != nil {
@@ -135,9 +146,9 @@ func (s *Service) Observe(req *Request, status int) (counted int, err error) {
 		if err != nil || l.ExemptsCustomer(k.Parts()) {
 			continue
 		}
-		watches = append(watches, Watch{l, k.Bucket})
+		watches = append(watches, Watch{l, k.Bucket, cause})
 		for _, other := range key.Others(&k) {
-			watches = append(watches, Watch{l, other.Bucket})
+			watches = append(watches, Watch{l, other.Bucket, cause})
 		}
 	}
 	return s.Report(watches, status), nil

@@ -19,6 +19,14 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 	if !req.acceptsHashes() {
 		return req.keyFor(l)
 	}
+	if req.Op != TopUp {
+		if s.isShownPath(l, req.Key) {
+			return key.OfBucket(l.KeySpec, req.Key), nil
+		}
+		plain := *req
+		plain.Keys = withoutNetwork(l, req.Keys)
+		req = &plain
+	}
 	if req.Key != "" {
 		bare := *req
 		if bare.Key, err = key.WithoutPrefixes(l.KeySpec, req.Key); err != nil {

@@ -47,6 +47,16 @@ func (s *Service) reset(req *Request, asks []limiter.Ask) (err error) {
 	return err
 }
 
+// NothingFound reports whether this node knew of nothing for a reset to clear. It is false for the retry of a reset.
+func NothingFound(res *Result) bool { return res.nothingFound && res.Key != KeyAgain }
+
+// hasStateToReset reports whether a reset may change anything. A key of a caller-sized limit may always have usage, at some other rate.
+func (s *Service) hasStateToReset(l *limiter.Limit, key string, lockoutOnly bool) bool {
+	b := s.Limiter.LookAt(l, key)
+	hasUsage := b.Used > 0 || b.LockoutStep > 0 || l.Sized()
+	return b.LockedFor > 0 || hasUsage && !lockoutOnly
+}
+
 // resetState is what a reset reports about top-ups.
 type resetState struct {
 	skipped  []string     // see SkippedBalances

@@ -43,6 +43,7 @@ type Result struct {
 
 	assumedSecret bool // see AssumedSecret
 	unusedSecret  bool // see UnusedSecret
+	nothingFound  bool // see NothingFound
 }
 
 // Asks returns what each limit decided.

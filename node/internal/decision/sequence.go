@@ -3,6 +3,7 @@ package decision
 import (
 	"slices"
 
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -52,9 +53,13 @@ func (s *Service) CreditAll(req *Request, parts []*Result) error {
 func (s *Service) ChargeHere(req *Request, res *Result) {
 	asks := res.Asks()
 	for i := range asks {
-		if a := &asks[i]; a.IsChain() {
+		switch a := &asks[i]; {
+		case a.IsChain():
 			limiter.ChargeChain(s.Limiter, a)
-		} else if !a.Exempt {
+		case a.Exempt:
+		case isBan(a.Limit) && a.Cost > 0:
+			private.ChargeBan(s.Limiter, a.Limit, a.Key, a.Cost, res.request)
+		default:
 			s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
 		}
 	}

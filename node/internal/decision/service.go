@@ -3,7 +3,7 @@
 //
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
-//	normalize   the key, as each limit counts it                        key.go, hashed.go, and package key
+//	normalize   the key, as each limit counts it                        key.go, hashed.go, shown.go, and package key
 //	price       the caller's size, and requests or an amount            cost.go, zero_cost.go
 //	block       a blocked customer is denied, whatever follows          limiter.Ask.Prepare
 //	exempt      an exempt address is allowed, and nothing is taken      the same
@@ -266,6 +266,9 @@ func (s *Service) notALimit(req *Request) error {
 
 // Execute carries out a request that Prepare has accepted.
 func (s *Service) Execute(req *Request, res *Result) error {
+	if req.Op == Reset {
+		res.nothingFound = !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return s.hasStateToReset(a.Limit, a.Key, req.LockoutOnly) })
+	}
 	if req.Op == Reset && !req.LockoutOnly {
 		return s.resetUsage(req, res)
 	}

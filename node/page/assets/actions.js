@@ -29,7 +29,8 @@ export const reset = (who, { limit, window, used, capacity, topped_up }) => ({
   consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`
     + (topped_up && used > capacity ? ` Warning: the customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.` : ""),
   request: () => bucket("reset", limit, who),
-  receipt: ({ limits: [b] }) => `Reset ${limit} for ${who.name}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
+  receipt: ({ limits: [b], nothing_found }) => nothing_found ? `${who.name} had nothing to reset in ${limit}.`
+    : `Reset ${limit} for ${who.name}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
 });
 
 export function topUp(who, { limit, counts, window, resets_at, debt }) {

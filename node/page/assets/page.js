@@ -1,6 +1,7 @@
 // The page of a node. It asks its node once a second while somebody looks. The node keeps nothing for it: all history is here.
 
 import { ask, roleOf, session, setToken } from "./api.js";
+import { refreshBans } from "./bans.js";
 import { confirm } from "./confirm.js";
 import * as customer from "./customer.js";
 import { coverage, denialTable, gaps, noDenials, readDenials, setClock, urgency } from "./denials.js";
@@ -59,6 +60,7 @@ function learn(terms, stats, cluster) {
   setClock(s.cluster.time_ms);
   join(Boolean(terms));
   if (Date.now() >= again.denials) learnDenials();
+  refreshBans(s.terms);
   if (Date.now() < again.top) return;
   again.top = Infinity;
   ask("/v1/top?n=10").then(({ ok, body }) => ok && (s.top = body), () => {}).finally(() => (again.top = Date.now() + 4000)); // it takes a second
@@ -120,7 +122,8 @@ function show() {
     column.classList.toggle("stale", !s.answers);
   }
   $("denials-card").hidden = !s.cluster;
-  $("denials-card").classList.toggle("stale", !s.answers);
+  $("bans-card").hidden ||= !s.cluster;
+  for (const id of ["denials-card", "bans-card"]) $(id).classList.toggle("stale", !s.answers);
   if (s.cluster && s.answers) showMore();
 }
 

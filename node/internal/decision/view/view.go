@@ -5,6 +5,7 @@
 //	why.go     the reasons for a customer's denials, in words
 //	applies.go whether a limit applies to a customer
 //	chain.go   quotas that are spent in order, as one balance
+//	bans.go    the keys that are banned or locked out
 //	limits.go  the settings of limits, and the rankings of their keys
 //
 // The figures come from limit.Balance, on which the metrics are also built, and the next decision from limiter.Limiter.Predict.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 const (
@@ -19,7 +21,7 @@ type logged struct {
 }
 
 // SetLogging turns the log lines on or off.
-func (s *Service) SetLogging(on bool) { s.logs.Store(on) }
+func (s *Service) SetLogging(on bool) { s.cfg.Table.logs.Store(on) }
 
 // Run writes the log lines, removes expired rows and follows the members, once a second, until ctx ends. Logging happens here and not on the request path, because writing
 // a log can block.
@@ -37,7 +39,8 @@ func (s *Service) Run(ctx context.Context) {
 		before := dropped
 		dropped = s.cfg.Table.dropped.Load()
 		due := s.sweep(time.Now(), stopping)
-		if s.logs.Load() {
+		s.writeBans(stopping)
+		if s.cfg.Table.Logs() {
 			s.write(due, dropped-before)
 		}
 	}
@@ -72,10 +75,7 @@ func (s *Service) write(due []line, dropped uint64) {
 	for _, l := range due[:shown] {
 		d := l.read()
 		attrs := []any{"limit", d.Limit, "key", d.Key, "reason", string(d.Reason), "shadow", d.Shadow, "locked", d.Locked, "count", l.news, "cost", d.Cost}
-		if r := l.sample.read(); r != nil {
-			attrs = append(attrs, "method", r.Method, "host", r.Host, "path", r.Path, "ip", r.IP)
-		}
-		s.cfg.Log.Info("denied", attrs...)
+		s.cfg.Log.Info("denied", appendRequest(attrs, l.sample.read())...)
 	}
 	var omitted uint64
 	for _, l := range due[shown:] {
@@ -84,4 +84,11 @@ func (s *Service) write(due []line, dropped uint64) {
 	if omitted+dropped > 0 {
 		s.cfg.Log.Info("more denials than the log shows", "rows", len(due)-shown, "count", omitted, "dropped", dropped)
 	}
+}
+
+func appendRequest(attrs []any, r *api.DeniedRequest) []any {
+	if r == nil {
+		return attrs
+	}
+	return append(attrs, "method", r.Method, "host", r.Host, "path", r.Path, "ip", r.IP)
 }

@@ -37,16 +37,26 @@ func (f *filter) matches(r *row) bool {
 	if f.Limit != "" && r.limit != f.Limit && (l == nil || !slices.Contains(l.Groups, f.Limit)) {
 		return false
 	}
-	if f.Key == "" || f.Key == r.key {
+	return f.matchesKey(r.of, r.key)
+}
+
+// KeyFilter returns a function that reports whether a limit's key matches text, which is read like Query.Key.
+func KeyFilter(text string) func(l *limit.Limit, shown string) bool {
+	f := filter{Query: Query{Key: text}, readings: map[string][]reading{}}
+	return f.matchesKey
+}
+
+func (f *filter) matchesKey(l *limit.Limit, shown string) bool {
+	if f.Key == "" || f.Key == shown {
 		return true
 	}
-	if f.readings[r.of.Key] == nil {
-		f.readings[r.of.Key] = readingsOf(r.of, f.Key)
+	if f.readings[l.Key] == nil {
+		f.readings[l.Key] = readingsOf(l, f.Key)
 	}
-	parts := key.Split(len(r.of.Keys), r.key, nil)
-	return slices.ContainsFunc(f.readings[r.of.Key], func(it reading) bool {
+	parts := key.Split(len(l.Keys), shown, nil)
+	return slices.ContainsFunc(f.readings[l.Key], func(it reading) bool {
 		if it.part < 0 {
-			return it.value == r.key
+			return it.value == shown
 		}
 		return it.part < len(parts) && (it.value == parts[it.part] || isInNetwork(parts[it.part], it.value))
 	})

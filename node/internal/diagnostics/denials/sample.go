@@ -58,6 +58,16 @@ func (s *sample) refresh(r Request, nowMS int64) {
 	if nowMS-before < sampleEveryMS || !s.takenMS.CompareAndSwap(before, nowMS) {
 		return
 	}
+	f := fieldsOf(r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fields == nil {
+		s.fields = new(fields)
+	}
+	*s.fields = f
+}
+
+func fieldsOf(r Request) fields {
 	var f fields
 	f.method.set(r.attributes.Method())
 	f.host.set(r.attributes.Host())
@@ -65,12 +75,7 @@ func (s *sample) refresh(r Request, nowMS int64) {
 	if r.client != nil {
 		f.ip.set(r.client.ClientAddress())
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.fields == nil {
-		s.fields = new(fields)
-	}
-	*s.fields = f
+	return f
 }
 
 // pathOf removes the parts of a request target that can hold credentials: the query, parameters, and the authority of an absolute URL.
@@ -91,7 +96,10 @@ func pathOf(target string) string {
 func (s *sample) read() *api.DeniedRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.fields
+	return s.fields.read()
+}
+
+func (f *fields) read() *api.DeniedRequest {
 	if f == nil || *f == (fields{}) {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -36,8 +35,7 @@ type Config struct {
 
 // Service reports denials. It is safe for concurrent use.
 type Service struct {
-	cfg  Config
-	logs atomic.Bool // see SetLogging
+	cfg Config
 
 	mu      sync.Mutex // guards the fields below
 	members []gossip.Member

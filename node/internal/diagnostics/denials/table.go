@@ -6,6 +6,7 @@
 //	service.go  reading the tables of the cluster
 //	query.go    which rows a request asks for
 //	log.go      log lines, and the expiry of rows
+//	bans.go     the log line for the start of a ban
 //	metrics.go  the counts by limit and reason
 package denials
 
@@ -46,6 +47,10 @@ type Table struct {
 	lostMS  atomic.Int64 // the time of the latest dropped denial
 	chains  [1 << 14]atomic.Pointer[row]
 
+	logs        atomic.Bool // see Service.SetLogging
+	bans        chan startedBan
+	omittedBans atomic.Int64 // found no room in bans
+
 	mu     sync.Mutex // guards the fields below, and changes of chains
 	all    []*row
 	totals map[series]*atomic.Uint64
@@ -79,7 +84,7 @@ type row struct {
 
 // NewTable returns an empty table.
 func NewTable(now time.Time) *Table {
-	t := &Table{seed: maphash.MakeSeed(), totals: map[series]*atomic.Uint64{}}
+	t := &Table{seed: maphash.MakeSeed(), totals: map[series]*atomic.Uint64{}, bans: make(chan startedBan, maxQueuedBans)}
 	t.SetTime(now)
 	return t
 }

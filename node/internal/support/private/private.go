@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/startup"
@@ -27,6 +28,12 @@ var (
 	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
 	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted proxy or banned. It reports whether it did.
 	Count func(limiter any, l *store.Limit, key string) bool
+	// CountFor is Count with a cause, which is logged if it starts a ban.
+	CountFor func(limiter any, l *store.Limit, key string, cause denials.Cause) bool
+	// ChargeBan charges a limit with count_when. The request is logged if that starts a ban.
+	ChargeBan func(limiter any, l *store.Limit, key string, tokens int64, request denials.Request)
+	// EachBan visits the keys that are banned or locked out by one of the limits.
+	EachBan func(limiter any, limits []*store.Limit, visit func(*store.Limit, api.Ban))
 	// SetProxies gives a *limiter.Limiter the trusted proxies, which Count leaves out. It must be called before the limiter is used.
 	SetProxies func(limiter any, proxies []netip.Prefix)
 	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up

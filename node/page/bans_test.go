@@ -1,0 +1,51 @@
+package page_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/chromium"
+	"github.com/openclaw/edge/testnet/local"
+)
+
+const bansConfig = `
+keys: {user: {header: X-User}}
+limits:
+  - {name: trap, key: ip, capacity: 1, refill_rate: 1/h, lockout: 2h, count_when: {path: /trap}}
+  - {name: tried, key: ip, capacity: 1, refill_rate: 1/h, shadow: true, count_when: {status: 404}}
+  - {name: login, key: user, capacity: 1, refill_rate: 1/h, lockout: 30m}
+`
+
+func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
+	b := chromium.Open(t)
+	file, _, err := config.Parse("edge.yaml", []byte(bansConfig))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 1}}, Limits: file.Limits})
+	d := desk{b, t, w.Machines()}
+	enter(b, "http://"+d.nodes[0].HTTP+"/")
+	d.Until("nobody is banned yet", chromium.Says("#bans-title", "nobody"))
+	d.want(http.StatusOK, 0, "POST /v1/charge/trap/2001:db8::7?cost=1", "")
+	d.want(http.StatusOK, 0, "POST /v1/charge/tried/203.0.113.7?cost=1", "")
+	d.takeUntil(http.StatusTooManyRequests, 0, "login", "user="+url.QueryEscape(markupKey))
+	for _, text := range []string{"2001:db8::/64", "lockout pending", "shadow, allowed", "locked out", markupKey} {
+		d.Until("the list has "+text, chromium.Says("#bans", text))
+	}
+	d.inspect("bans")
+
+	d.click(`#bans a[href^="#ip=2001"]`)
+	d.click(`[data-usage="trap"] [data-action="reset"]`)
+	d.confirm("Reset trap")
+	d.click("#close")
+	d.Until("the ban is lifted", "!"+chromium.Says("#bans", "2001:db8"))
+
+	for i := range 30 {
+		d.want(http.StatusOK, 0, fmt.Sprintf("POST /v1/charge/trap/192.0.2.%d?cost=1", i), "")
+	}
+	d.Until("the list is cut", chromium.Says("#bans-title", "32")+" && "+chromium.Says("#bans-card", "Only the 20 longest"))
+	d.Quiet()
+}
