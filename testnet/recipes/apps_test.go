@@ -25,7 +25,10 @@ func limitGin(router *gin.Engine, limiter *client.Client) {
 		d := limiter.DecideRequest(c.Request, "site", middleware.Config{ConfiguredKeys: true, SkipPreflight: true})
 		if !d.Apply(c.Writer) {
 			c.Abort()
+			return
 		}
+		c.Next()
+		d.Observe(c.Writer.Status())
 	})
 }
 
@@ -36,7 +39,12 @@ func limitEcho(e *echo.Echo, limiter *client.Client) {
 			if !d.Apply(c.Response()) {
 				return nil
 			}
-			return next(c)
+			err := next(c)
+			if err != nil {
+				c.Error(err) // writes the response
+			}
+			d.Observe(c.Response().Status)
+			return err
 		}
 	})
 }

@@ -102,6 +102,35 @@ func TestHTTPRecipes(t *testing.T) {
 	}
 }
 
+func TestHTTPRecipesReportStatuses(t *testing.T) {
+	const ban = `limits: [{name: site, key: {header: X-API-Key}, capacity: 1, refill_rate: 1/h, count_when: {status: [401, 404]}}]`
+	limiter := connect(t, process.Start(t, process.Options{Config: ban}), client.FailClosed)
+	router := gin.New()
+	limitGin(router, limiter)
+	router.GET("/login", func(c *gin.Context) { c.Status(http.StatusUnauthorized) })
+	e := echo.New()
+	limitEcho(e, limiter)
+	e.GET("/login", func(echo.Context) error { return echo.ErrUnauthorized })
+	for name, app := range map[string]http.Handler{"gin": router, "echo": e} {
+		for path, want := range map[string]int{"/login": 401, "/missing": 404} {
+			get := func() int {
+				w, r := httptest.NewRecorder(), httptest.NewRequest("GET", path, nil)
+				r.Header.Set("X-API-Key", name+path)
+				app.ServeHTTP(w, r)
+				return w.Code
+			}
+			if got := get(); got != want {
+				t.Errorf("%s %s: %d, want %d", name, path, got, want)
+			}
+			for end := time.Now().Add(time.Minute); get() != 429; time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("%s %s: the client is not banned", name, path)
+				}
+			}
+		}
+	}
+}
+
 func TestGRPCRecipe(t *testing.T) {
 	n := process.Start(t, process.Options{Config: limits})
 	server := newGRPC(connect(t, n, client.FailClosed))
