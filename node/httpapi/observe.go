@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/match"
 	"github.com/openclaw/edge/node/internal/request/observed"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
@@ -137,6 +138,9 @@ func (s *API) observers(req *decision.Request) []observed.Limit {
 			o.Conditions = slices.Concat(o.Conditions, []string{api.AttrMethod, api.AttrPath})
 			slices.Sort(o.Conditions)
 			o.Conditions = slices.Compact(o.Conditions)
+		}
+		if !key.HasClaim(l.KeySpec) && !l.Rule.ReadsClaims() { // claims need the value of the token's header
+			o.PresenceOnly = match.PresenceOnly(l.Rule)
 		}
 		all = append(all, o)
 	}

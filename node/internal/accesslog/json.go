@@ -47,7 +47,14 @@ var traefik = &jsonFormat{
 	uri:     paths("RequestPath"),
 	users:   paths("ClientUsername"),
 	status:  paths("DownstreamStatus"),
-	header:  func(j *jsonRecord, name string) Header { return jsonHeader(j.anyCase("request_" + name)) },
+	header: func(j *jsonRecord, name string) Header {
+		value := j.anyCase("request_" + name)
+		if !value.Exists() {
+			return Header{Known: j.traefikKeeps[name]}
+		}
+		j.traefikKeeps[name] = true
+		return jsonHeader(value)
+	},
 }
 
 var envoy = &jsonFormat{
@@ -86,12 +93,14 @@ type jsonRecord struct {
 	fields map[string][]path // see Config.Fields
 	times  timeParser
 
+	traefikKeeps map[string]bool // the wanted headers that a line has had; Traefik omits absent and dropped headers alike
+
 	format *jsonFormat
 	object
 }
 
 func newJSONRecord(fields map[string]string) jsonRecord {
-	j := jsonRecord{fields: map[string][]path{}}
+	j := jsonRecord{fields: map[string][]path{}, traefikKeeps: map[string]bool{}}
 	for name, field := range fields {
 		j.fields[name] = paths(field)
 	}
@@ -217,8 +226,7 @@ func scalar(value gjson.Result) string {
 	return ""
 }
 
-// jsonHeader converts a logged value, or a list of values, to a Header. An empty list gives an unknown header, because Caddy hides credentials that
-// way.
+// jsonHeader converts a logged value, or a list of values, to a Header. An empty list is how older versions of Caddy redact credentials.
 func jsonHeader(value gjson.Result) (h Header) {
 	if !value.Exists() || value.IsObject() {
 		return Header{}
@@ -226,9 +234,11 @@ func jsonHeader(value gjson.Result) (h Header) {
 	if !value.IsArray() {
 		return headerOf(scalar(value))
 	}
-	for _, item := range value.Array() {
-		if item.Str == "REDACTED" {
-			return Header{}
+	items := value.Array()
+	h.IsRedacted = len(items) == 0
+	for _, item := range items {
+		if item.Str == Redacted {
+			return Header{IsRedacted: true}
 		}
 		h.Values, h.Known = append(h.Values, item.String()), true
 	}

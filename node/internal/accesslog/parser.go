@@ -72,7 +72,12 @@ type Entry struct {
 type Header struct {
 	Values []string
 	Known  bool
+
+	IsRedacted bool // the request had the header, but its value is not known
 }
+
+// Redacted is what logs have in place of a credential.
+const Redacted = "REDACTED"
 
 // Config says which attributes to read, and where they are. Each one that is read costs memory while its line waits to be sorted.
 type Config struct {
@@ -337,13 +342,13 @@ func stated(value string) string {
 	return value
 }
 
-// headerOf converts a logged value to a Header. An empty value or a dash means absent, and REDACTED means unknown.
+// headerOf converts a logged value to a Header. An empty value or a dash means absent.
 func headerOf(value string) Header {
 	switch stated(value) {
 	case "":
 		return Header{Known: true}
-	case "REDACTED":
-		return Header{}
+	case Redacted:
+		return Header{IsRedacted: true}
 	}
 	return Header{Values: []string{value}, Known: true}
 }

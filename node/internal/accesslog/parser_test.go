@@ -164,6 +164,7 @@ func fuzzLines(f *testing.F, cases []lineCase) {
 		used := mustParser(t, cfg)
 		used.parse(before)
 		used.text.traefikKeeps = [2]bool{} // the one thing that a parser learns
+		clear(used.json.traefikKeeps)
 		got, err := used.parse(line)
 		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 			t.Errorf("got %v, %v after another line, but %v, %v alone", got, err, want, wantErr)

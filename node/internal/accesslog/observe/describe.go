@@ -51,6 +51,8 @@ func (d *describer) read(e *accesslog.Entry, n *need) bool {
 	switch {
 	case n.attribute == forwardedFor && len(e.ForwardedFor) > 0:
 		d.add(n.attribute, e.ForwardedFor...)
+	case n.header >= 0 && e.Headers[n.header].IsRedacted && !n.needsValue:
+		d.add(n.attribute, accesslog.Redacted)
 	case n.header >= 0 && !e.Headers[n.header].Known:
 		return false
 	case n.kind == api.AttrHeader:

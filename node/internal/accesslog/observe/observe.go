@@ -184,7 +184,8 @@ func (o *observer) consider(s *selection, e *accesslog.Entry, now time.Time) {
 	case e.Status == 0:
 		o.warnings.add("skipped lines without a status", "if a field has it, add --field status=FIELD", 1)
 	case time.Duration(now.UnixNano()-e.Time).Abs() > maxSkew:
-		o.warnings.add("skipped lines that are dated more than a minute from now", "use tail -n0, and check the clock and the log's time zone", 1)
+		o.warnings.add("skipped lines that are dated more than a minute from now",
+			"if the server buffers its log, flush it every few seconds, as with nginx's flush=5s; use tail -n0, and check the clock and the log's time zone", 1)
 	default:
 		if needs, counts := s.byStatus[e.Status]; counts {
 			o.add(observed.Response{Status: e.Status, Request: o.describer.describe(e, needs, &o.warnings)})

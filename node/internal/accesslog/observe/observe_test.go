@@ -115,7 +115,7 @@ func TestOnlyWhatLimitsNeedIsSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.want(t, "404 header.referer=&path=%2Fa&peer=203.0.113.7", "401 header.referer=&path=%2Flast&peer=203.0.113.7")
-	f.wantWarnings(t, "without a request (1)", "from now (2)", "longer than 1 MB (1)")
+	f.wantWarnings(t, "without a request (1)", "from now (2): if the server buffers", "longer than 1 MB (1)")
 	if all := strings.Join(f.warnings, "\n"); !strings.Contains(all, "scans cannot count lines that lack host") || strings.Contains(all, "forwarded") {
 		t.Errorf("want a warning about the host, and none about X-Forwarded-For: %s", all)
 	}
@@ -141,6 +141,21 @@ func TestKeyFromAHeaderNeedsAField(t *testing.T) {
 			t.Error(f.warnings)
 		}
 	}
+}
+
+func TestARedactedHeaderIsOnlyPresent(t *testing.T) {
+	const authorization = "header.authorization"
+	log := fmt.Sprintf(`{"msec":%d,"remote_addr":"203.0.113.7","status":401,"http_authorization":"REDACTED"}`, time.Now().Unix())
+	presence, value := newFake(byAddress, authorization), newFake(byAddress, authorization)
+	presence.limits[0].PresenceOnly = []string{authorization}
+	for _, f := range []*fake{presence, value} {
+		if err := Run(t.Context(), f.options(strings.NewReader(log))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	presence.want(t, "401 header.authorization=REDACTED&peer=203.0.113.7")
+	value.want(t, "401 peer=203.0.113.7")
+	value.wantWarnings(t, "scans cannot count lines that lack header.authorization")
 }
 
 func TestLinesAreSentPromptlyAndFollowReloads(t *testing.T) {

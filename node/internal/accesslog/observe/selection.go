@@ -30,6 +30,8 @@ type need struct {
 	name      string // what follows that prefix
 	header    int    // the index in Entry.Headers of the header that has the attribute, or -1
 
+	needsValue bool // a limit tests more than the attribute's presence
+
 	lacking, advice string // the warning about a line without the attribute
 }
 
@@ -98,6 +100,9 @@ func (s *selection) newNeed(attribute string, limits []observed.Limit) need {
 		isOptional := attribute == forwardedFor && slices.Contains(all, api.AttrPeer) // the peer may be the client
 		if slices.Contains(all, attribute) && !isOptional {
 			names = append(names, l.Name)
+		}
+		if slices.Contains(all, attribute) && !slices.Contains(l.PresenceOnly, attribute) {
+			n.needsValue = true
 		}
 	}
 	if names != nil {

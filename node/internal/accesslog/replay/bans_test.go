@@ -53,6 +53,29 @@ func TestABanSaysWhatTheLogLacks(t *testing.T) {
 	}
 }
 
+func TestARedactedHeaderIsOnlyPresent(t *testing.T) {
+	const cfg = `limits:
+  - {name: key, key: {header: Authorization, hash: true}, capacity: 1, window: day, count_when: {header: Authorization}}
+  - {name: presence, key: ip, capacity: 1, window: day, count_when: {header: Authorization}}
+  - {name: value, key: ip, capacity: 1, window: day, count_when: {header: {Authorization: {matches: .}}}}`
+	for _, log := range []string{
+		`{"msec":1906538400,"remote_addr":"192.0.2.1","http_authorization":"REDACTED"}`,
+		`{"ts":1906538400,"request":{"remote_ip":"192.0.2.1","headers":{"Authorization":[]}}}`,
+		`{"ts":1906538400,"request":{"remote_ip":"192.0.2.1","headers":{"Authorization":["REDACTED"]}}}`,
+		`{"time":1906538400,"ClientHost":"192.0.2.1","request_Authorization":"REDACTED"}` + "\n" + `{"time":1906538400,"ClientHost":"192.0.2.2"}`,
+	} {
+		r := mustRun(t, cfg, Options{}, log)
+		if l := r.Limits[1]; len(l.Top) != 1 || l.Unknown != 0 {
+			t.Errorf("%s: got %+v, want one ban", log, l)
+		}
+		for _, name := range []string{"key", "value"} {
+			if want := name + ": 1 unknown: the log lacks the header Authorization"; !strings.Contains(fmt.Sprint(r.Warnings), want) {
+				t.Errorf("%s: got %q, want %s", log, r.Warnings, want)
+			}
+		}
+	}
+}
+
 func TestAGroupsTotalCountsEachRequestOnce(t *testing.T) {
 	r := mustRun(t, banConfig, Options{Limit: "site"}, responses(7, "192.0.2.1", "/", "200"))
 	if r.Group == nil || *r.Group != (GroupReport{Name: "site", Requests: 7, Denied: 4}) {

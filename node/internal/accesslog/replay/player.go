@@ -153,7 +153,10 @@ func (p *player) bind(e *accesslog.Entry) {
 	r.RemoteAddr = netip.AddrPortFrom(e.Client, 0).String()
 	for i, name := range p.wanted.Headers {
 		r.Header[name] = e.Headers[i].Values
-		p.hasValue[i] = p.hasValue[i] || len(e.Headers[i].Values) > 0
+		if e.Headers[i].IsRedacted { // the limits that need its value skip the request
+			r.Header[name] = []string{accesslog.Redacted}
+		}
+		p.hasValue[i] = p.hasValue[i] || len(r.Header[name]) > 0
 	}
 	noProxies := []netip.Prefix{} // the entry's address is already the client's
 	p.source.Bind(&p.request, caller.DirectBehind(r, noProxies), inbound.Trust{}, true)

@@ -48,7 +48,12 @@ func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need)
 			continue
 		}
 		kind := strings.SplitAfterN(attribute, ".", 2)[0]
-		needs = append(needs, needOf(sources[kind], attribute[len(kind):], wanted))
+		name := attribute[len(kind):]
+		if slices.Contains(match.PresenceOnly(rule), attribute) {
+			needs = append(needs, presenceNeed(textproto.CanonicalMIMEHeaderKey(name), wanted))
+		} else {
+			needs = append(needs, needOf(sources[kind], name, wanted))
+		}
 	}
 	return needs
 }
@@ -117,6 +122,13 @@ func headerNeed(name string, wanted *accesslog.Config) need {
 	}
 	i := slices.Index(wanted.Headers, name)
 	return need{func(e *accesslog.Entry) bool { return e.Headers[i].Known }, lacks("the header "+name, name)}
+}
+
+// presenceNeed is like headerNeed, but a redacted header meets it too.
+func presenceNeed(name string, wanted *accesslog.Config) need {
+	value := headerNeed(name, wanted)
+	i := slices.Index(wanted.Headers, name)
+	return need{func(e *accesslog.Entry) bool { return value.isMet(e) || e.Headers[i].IsRedacted }, value.reason}
 }
 
 func never(reason string) need { return need{func(*accesslog.Entry) bool { return false }, reason} }

@@ -19,6 +19,18 @@ func Counts(r *Rule, req *Request) bool {
 	return r.count.firstBelow(req, uncertain) == nil && !slices.ContainsFunc(r.all, lacks)
 }
 
+// PresenceOnly returns the attributes of the headers whose presence a limit tests, and whose values it does not read. r may be nil.
+func PresenceOnly(r *Rule) (attributes []string) {
+	for _, attribute := range r.Needs() {
+		reads := func(c *clause) bool { return c.field == headerField && c.attribute == attribute }
+		readsValue := func(c *clause) bool { return reads(c) && (c.isKey || !c.requiresOnlyPresence()) }
+		if slices.ContainsFunc(r.all, reads) && !slices.ContainsFunc(r.all, readsValue) {
+			attributes = append(attributes, attribute)
+		}
+	}
+	return attributes
+}
+
 // CountsInWords says which requests a limit counts, as in "responses with the status 404". r is the limit's rule.
 func CountsInWords(r *Rule, c *crdt.CountWhen) string {
 	words := "allowed requests"

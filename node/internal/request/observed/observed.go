@@ -27,4 +27,6 @@ type Limit struct {
 	Statuses   []string `json:"statuses"`
 	Key        []string `json:"key_attributes,omitempty"`
 	Conditions []string `json:"condition_attributes,omitempty"`
+
+	PresenceOnly []string `json:"presence_attributes,omitempty"` // the headers in Conditions whose values do not matter
 }
