@@ -132,21 +132,38 @@ func TestOversizedRequestsDoNotEscapeObserve(t *testing.T) {
 	}
 }
 
-// This runs the unit's command as systemd would, without its sandbox.
-func TestTheObserveUnitFollowsItsLog(t *testing.T) {
-	n := startObserved(t, guessLimit)
+// observeUnit returns the unit's command as systemd would run it, without its sandbox.
+func observeUnit(ctx context.Context, t *testing.T, n *process.Node, log string) *exec.Cmd {
 	script := regexp.MustCompile(`(?m)^ExecStart=/bin/bash -c '(.*)' observe %i \$FLAGS$`).FindStringSubmatch(deployed(t, "openclaw-edge-observe@.service"))
 	if script == nil {
 		t.Fatal("the unit has another command")
 	}
+	command := strings.NewReplacer("$$", "$", "/usr/bin/openclaw-edge", process.Binary(t)).Replace(script[1])
+	cmd := exec.CommandContext(ctx, "bash", "-c", command, "observe", "guesses", "--addr", n.HTTP)
+	cmd.Env = append(os.Environ(), "LOG="+log, "OPENCLAW_API_TOKEN="+observeToken)
+	return cmd
+}
+
+func TestTheObserveUnitFailsOnAnUnreadableLog(t *testing.T) {
+	n := startObserved(t, guessLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for _, log := range []string{filepath.Join(t.TempDir(), "missing.log"), t.TempDir()} { // even root cannot read these
+		cmd := observeUnit(ctx, t, n, log)
+		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), log) {
+			t.Errorf("%v, want 1 and %s: %s", cmd.ProcessState, log, out)
+		}
+	}
+}
+
+func TestTheObserveUnitFollowsItsLog(t *testing.T) {
+	n := startObserved(t, guessLimit)
 	log, err := os.Create(filepath.Join(t.TempDir(), "my site.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	command := strings.NewReplacer("$$", "$", "/usr/bin/openclaw-edge", process.Binary(t)).Replace(script[1])
-	cmd := exec.Command("bash", "-c", command, "observe", "guesses", "--addr", n.HTTP)
-	cmd.Env = append(os.Environ(), "LOG="+log.Name(), "OPENCLAW_API_TOKEN="+observeToken)
+	cmd := observeUnit(context.WithoutCancel(t.Context()), t, n, log.Name())
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

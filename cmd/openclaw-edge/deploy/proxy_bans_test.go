@@ -74,11 +74,16 @@ func TestAScannerIsBannedOnAllNodes(t *testing.T) {
 
 // startLoggingSite starts the proxy in front of a site without pages under /missing, and returns the path of its access log.
 func (w *proxiedAPI) startLoggingSite(node string) string {
-	site := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+	return w.startLogging(node, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/missing") {
 			rw.WriteHeader(http.StatusNotFound)
 		}
-	}))
+	}), "per-ip", "scans")
+}
+
+// startLogging starts the proxy in front of a handler, with further edits of its file, and returns the path of its access log.
+func (w *proxiedAPI) startLogging(node string, handler http.Handler, edits ...string) string {
+	site := httptest.NewServer(handler)
 	w.Cleanup(site.Close)
 	w.write("openclaw-site.log", "")
 	log, args := filepath.Join(w.dir, "openclaw-site.log"), w.args
@@ -90,8 +95,8 @@ func (w *proxiedAPI) startLoggingSite(node string) string {
 		redirect := []string{"-c", `exec "$@" >>"$0"`, log, w.binary}
 		w.binary, w.args = "sh", func(dir, front string) []string { return append(redirect, args(dir, front)...) }
 	}
-	w.with(append([]string{"#log ", "", "/var/log/" + w.program, w.dir, "per-ip", "scans",
-		w.node, node, w.api.Listener.Addr().String(), site.Listener.Addr().String()}, longTimeouts...)...)
+	w.with(slices.Concat(edits, []string{"#log ", "", "/var/log/" + w.program, w.dir,
+		w.node, node, w.api.Listener.Addr().String(), site.Listener.Addr().String()}, longTimeouts)...)
 	return log
 }
 

@@ -31,6 +31,8 @@
 # The last one keeps other routers out of the log. Repeat it for each entry point.
 #   --accesslog.filepath=/var/log/traefik/openclaw-site.log --accesslog.format=json
 #   --accesslog.fields.headers.names.X-Forwarded-For=keep --accesslog.fields.headers.names.User-Agent=keep
+#   --accesslog.fields.headers.names.Referer=keep --accesslog.fields.headers.names.Accept-Language=keep
+#   --accesslog.fields.headers.names.Sec-Fetch-Site=keep --accesslog.fields.headers.names.Authorization=redact
 #   --entrypoints.web.observability.accesslogs=false
 #
 # CORS preflight requests are neither authenticated nor counted. To let cross-origin
