@@ -81,6 +81,7 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 	if client.IsValid() {
 		r = forwarded.WithAddress(r, client)
 		cfg.TrustedProxies = nil
+		cfg.ClientAddressHeader = ""
 	}
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg)}
 	m.EmptyKeys = true
@@ -125,6 +126,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if err := res.Err(); err != nil {
 		return out, err
 	}
+	m.node.proxies.Note(m.Logger, m.addressChain(&req, r), !res.Allowed)
 	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders})
 	if !res.Allowed {
 		return guarded.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
@@ -178,12 +180,32 @@ func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, so
 			m.NoteAddressKey(r, inbound.UnusedKey(limits))
 		}
 	}
-	source.Bind(req, caller.DirectBehind(r, m.TrustedProxies), m.node.trust(), ownKeys)
+	source.Bind(req, m.direct(r), m.node.trust(), ownKeys)
 	if params == nil && keys == nil {
 		return nil
 	}
 	args, err := decision.ArgsOf(keys, params)
 	return cmp.Or(err, m.node.decisions.Parse(req, args))
+}
+
+// direct returns r with the client that the middleware's options select.
+func (m *embeddedMiddleware) direct(r *http.Request) caller.Request {
+	if m.ClientAddressHeader == "" {
+		return caller.DirectBehind(r, m.TrustedProxies)
+	}
+	return caller.Direct(forwarded.WithAddress(r, forwarded.ClientByHeader(r, m.TrustedProxies, m.ClientAddressHeader)))
+}
+
+// addressChain is like inbound.AddressChain, and also covers the default key, which the middleware derives itself.
+func (m *embeddedMiddleware) addressChain(req *decision.Request, r *http.Request) forwarded.Chain {
+	if m.Key != nil || m.Keys != nil || req.Source != nil {
+		return inbound.AddressChain(req, m.node.decisions.Limits(req))
+	}
+	client := forwarded.ClientByHeader(r, m.TrustedProxies, m.ClientAddressHeader)
+	if !client.IsValid() {
+		client, _ = forwarded.Peer(r)
+	}
+	return forwarded.ChainOf(r, client)
 }
 
 func (n *Node) trust() inbound.Trust {

@@ -175,7 +175,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's
 		"--wait": true, "--cascade": true, // helm's, kubectl's
-		"--entrypoints": true, "--providers": true, // traefik's
+		"--entrypoints": true, "--providers": true, "--no-proxy-headers": true, // traefik's, uvicorn's
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--data-urlencode": true} // curl's
 	for _, flag := range describe().Flags {

@@ -23,7 +23,7 @@ type subject struct{ *Request }
 // Client implements match.Client.
 func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 	if s.client.IsValid() {
-		return s.client, false
+		return s.client, s.Chain().Behind() != ""
 	}
 	peer, ok := s.peer()
 	if !ok {
@@ -31,6 +31,18 @@ func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 	}
 	hops, _ := s.Header("X-Forwarded-For")
 	return forwarded.Trace(peer, hops, s.trusted)
+}
+
+// Chain returns the addresses through which the request has come.
+func (s subject) Chain() forwarded.Chain {
+	if s.http != nil {
+		return forwarded.ChainOf(s.http, s.clientAddress())
+	}
+	chain := forwarded.Chain{Hops: s.form.all(api.AttrHeader + "x-forwarded-for"), Client: s.clientAddress()}
+	if s.form.first(forwarded.AttrReplaced) != "1" {
+		chain.Peer, _ = s.peer()
+	}
+	return chain
 }
 
 // Claim implements match.Claims.

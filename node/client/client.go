@@ -39,6 +39,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -136,8 +137,9 @@ type Client struct {
 	jobs    *scheduler
 	gate    gate
 	breaker *gobreaker.CircuitBreaker[struct{}]
-	guard   *guard   // of Middleware
-	needs   sync.Map // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
+	guard   *guard             // of Middleware
+	proxies forwarded.Detector // for all middleware
+	needs   sync.Map           // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
 	slow    slowCalls
 	backlog backlog
 	keys    atomic.Int32 // keysHonored or keysIgnored

@@ -125,8 +125,8 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	if err != nil {
 		return out, err
 	}
-	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys && !g.readsRequest() {
-		g.NoteAddressKey(r, res.UnusedKey)
+	if g.Key == nil && g.Keys == nil {
+		g.checkAddress(r, res)
 	}
 	if res.setHeader(answer); !res.Allowed {
 		return guarded.Outcome{DeniedBy: res.Limit}, nil
@@ -137,6 +137,19 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 		out.Refund = func() error { return g.refund(context.WithoutCancel(r.Context()), take, taken) }
 	}
 	return out, nil
+}
+
+// checkAddress warns of signs that the client's address is wrong, or is not the key that the application wants. If the node's trusted_proxies
+// determine the address, that is left to the node.
+func (g *guard) checkAddress(r *http.Request, res *Result) {
+	client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader)
+	if !g.ConfiguredKeys && !g.readsRequest() {
+		g.NoteAddressKey(r, res.UnusedKey)
+		if !client.IsValid() {
+			client, _ = forwarded.Peer(r)
+		}
+	}
+	g.client.proxies.Note(g.Logger, forwarded.ChainOf(r, client), !res.Allowed)
 }
 
 func (g *guard) path(key string, keys map[string]string, cost int64) string {
@@ -217,8 +230,11 @@ func http1Transport(transport http.RoundTripper) http.RoundTripper {
 // describe returns the value of api.HeaderRequest.
 func (g *guard) describe(r *http.Request, needs []string) string {
 	description := api.Describe(r, needs, g.Key == nil && g.Keys == nil)
-	if client := forwarded.Client(r, g.TrustedProxies); client.IsValid() {
+	if client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader); client.IsValid() {
 		description += "&" + api.AttrClient + "=" + client.String()
+	}
+	if forwarded.Replaced(r).IsValid() {
+		description += "&" + forwarded.AttrReplaced + "=1"
 	}
 	if g.SkipPreflight && forwarded.IsPreflight(r) {
 		description += "&" + forwarded.AttrPreflight + "=1"

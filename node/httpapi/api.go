@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -45,6 +46,7 @@ type API struct {
 
 	untrusted     prometheus.Counter // see noteUntrusted
 	saidUntrusted atomic.Bool
+	proxies       forwarded.Detector
 
 	transferring atomic.Bool // see bulk
 }

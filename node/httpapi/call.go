@@ -110,6 +110,9 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 		if header != "" || c.res.Key == decision.KeyIgnored {
 			s.reportIgnoredKeys(w, c, header)
 		}
+		if takes && c.req.Attributes != nil {
+			s.detectProxy(c)
+		}
 		return c.res.Err() // 403 for a block, 400 for a cost above the capacity
 	}
 	if c.req.Attributes != nil {

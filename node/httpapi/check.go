@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/decision/headers"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -44,6 +45,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err := s.decisions.Do(&c.req, &c.res); err != nil {
 		return 0, err
 	}
+	s.detectProxy(c)
 	if !c.res.Allowed {
 		s.noteUntrusted(r, c.res.Asks())
 	}
@@ -124,6 +126,11 @@ func checkCost(r *http.Request) (cost int64, given bool, err error) {
 	return cost, true, err
 }
 
+// detectProxy warns if the client of a decided request seems to be a proxy.
+func (s *API) detectProxy(c *call) {
+	s.proxies.Note(s.Logger, inbound.AddressChain(&c.req, s.decisions.Limits(&c.req)), !c.res.Allowed)
+}
+
 // noteUntrusted counts refusals that a proxy brings upon its clients, as it is not trusted: they share one bucket. The log says it once.
 func (s *API) noteUntrusted(r *http.Request, asks []limiter.Ask) {
 	if len(r.Header["X-Forwarded-For"]) == 0 || !slices.ContainsFunc(asks, func(a limiter.Ask) bool { return !a.Allowed && a.Limit.ByAddress() }) {
@@ -134,7 +141,7 @@ func (s *API) noteUntrusted(r *http.Request, asks []limiter.Ask) {
 		return
 	}
 	s.untrusted.Inc()
-	if !s.saidUntrusted.Swap(true) {
+	if !forwarded.IsPrivate(caller.Plain(peer.Addr())) && !s.saidUntrusted.Swap(true) { // detectProxy reports a private one
 		s.Logger.Warn("ignoring X-Forwarded-For from a sender that is not in trusted_proxies, so all of its clients are limited as one address; if it is your proxy, add it to trusted_proxies", "sender", peer.Addr())
 	}
 }

@@ -116,6 +116,9 @@ func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) D
 	if g.Skip != nil && g.Skip(r) {
 		return Decision{Allowed: true}
 	}
+	if forwarded.LacksHeader(r, g.TrustedProxies, g.ClientAddressHeader) {
+		g.warnOnce("a forwarded request does not have exactly one address in "+g.ClientAddressHeader+", so X-Forwarded-For is used", "check ClientAddressHeader")
+	}
 	preflight := g.SkipPreflight && forwarded.IsPreflight(r)
 	key, keys := g.keysOf(r)
 	if key == "" && keys == nil && !preflight {

@@ -73,7 +73,7 @@ func init() {
 func (g *Guard) handler(next http.Handler, take guarded.Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.TrustedProxies != nil {
-			r = forwarded.WithClient(r, g.TrustedProxies)
+			r = forwarded.WithAddress(r, forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader))
 		}
 		switch d := g.decide(r, w.Header(), take); {
 		case !d.Allowed:
@@ -110,13 +110,10 @@ func (g *Guard) reject(w http.ResponseWriter, r *http.Request, p api.Problem) {
 }
 
 // NoteAddressKey is called by a Take that has limited a request by the default key, the client's address. It logs a one-time warning if the config
-// names another key, or if requests seem to come through an untrusted proxy. unusedKey is api.Take.UnusedKey.
-func (g *Guard) NoteAddressKey(r *http.Request, unusedKey string) {
+// names another key. unusedKey is api.Take.UnusedKey.
+func (g *Guard) NoteAddressKey(_ *http.Request, unusedKey string) {
 	if unusedKey != "" {
 		g.warnOnce(unusedKey, "set ConfiguredKeys to use the config's key, or Key to choose one")
-	}
-	if g.TrustedProxies == nil && forwarded.FromProxy(r) && !forwarded.Client(r, nil).IsValid() {
-		g.warnOnce("requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket", "set TrustedProxies")
 	}
 }
 
@@ -188,7 +185,7 @@ func isDue(said *atomic.Int64) bool {
 
 // addressKey returns the default key: the client's IPv4 address, or the /64 prefix of its IPv6 address.
 func (g *Guard) addressKey(r *http.Request) string {
-	client := forwarded.Client(r, g.TrustedProxies)
+	client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader)
 	if !client.IsValid() {
 		peer, ok := forwarded.Peer(r)
 		if !ok {

@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
@@ -83,7 +84,13 @@ type Config struct {
 	// SkipPreflight lets a CORS preflight skip the limits whose keys it lacks. That is an OPTIONS request with Origin,
 	// Access-Control-Request-Method and no body. Anyone can send one, so do not serve data for it.
 	SkipPreflight bool
+
+	// ClientAddressHeader names the header in which a hosting platform or a CDN sends the client's address, such as Fly-Client-IP. It requires
+	// TrustedProxies, and is read only from those. Unless it has exactly one address, X-Forwarded-For applies. The platform must overwrite the header.
+	ClientAddressHeader string
 }
+
+const headerNameBytes = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 
 var errNegativeCost = errors.New("Config.CostFunc returned a negative cost")
 
@@ -142,6 +149,10 @@ func (c *Config) Check() error {
 		return errors.New("Config.Cost and Config.CostFunc are mutually exclusive")
 	case c.Cost < 0:
 		return errors.New("Config.Cost must be positive, or 0 for the default of 1")
+	case strings.Trim(c.ClientAddressHeader, headerNameBytes) != "":
+		return errors.New("Config.ClientAddressHeader must be the name of a header, such as Fly-Client-IP")
+	case c.ClientAddressHeader != "" && len(c.TrustedProxies) == 0:
+		return errors.New("Config.ClientAddressHeader requires TrustedProxies")
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package frameworks
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -34,11 +35,25 @@ type app struct {
 
 // rule is the options of one middleware.
 type rule struct {
-	Limit, Key, Count string
-	Skip              bool
-	OnDenied          bool `json:"on_denied"`
-	Capacity          int64
-	RefillRate        float64 `json:"refill_rate"`
+	Limit      string   `json:"limit"`
+	Key        string   `json:"key,omitempty"`
+	Count      string   `json:"count,omitempty"`
+	Skip       bool     `json:"skip,omitempty"`
+	OnDenied   bool     `json:"on_denied,omitempty"`
+	Capacity   int64    `json:"capacity,omitempty"`
+	RefillRate float64  `json:"refill_rate,omitempty"`
+	Trusted    []string `json:"trusted_proxies,omitempty"` // nil: 127.0.0.1
+	Header     string   `json:"client_address_header,omitempty"`
+}
+
+func (o rule) networks() (trusted []netip.Prefix) {
+	if o.Trusted == nil {
+		return []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+	}
+	for _, text := range o.Trusted {
+		trusted = append(trusted, netip.MustParsePrefix(text))
+	}
+	return trusted
 }
 
 // startApp starts an application, and nginx in front of it.
@@ -52,6 +67,8 @@ func startApp(t *testing.T, flavor, nodeURL string, routes map[string][]rule) *a
 	must(t, err)
 	t.Cleanup(func() { _, _ = tcp.Close(), unix.Close() })
 	a := &app{addrs: map[string]string{"direct": tcp.Addr().String(), "tcp": process.FreeAddr(t), "unix": process.FreeAddr(t)}}
+	encoded, err := json.Marshal(routes)
+	must(t, err)
 	switch flavor {
 	case "net/http", "embedded":
 		server := &http.Server{Handler: a.goRoutes(t, flavor, nodeURL, routes), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
@@ -60,10 +77,10 @@ func startApp(t *testing.T, flavor, nodeURL string, routes map[string][]rule) *a
 		t.Cleanup(func() { _ = server.Close() })
 	case "express", "fastify", "hono":
 		needPackage(t, flavor)
-		a.run(t, exec.Command("node", "js/test/apps.mjs", flavor, nodeURL), tcp, unix)
+		a.run(t, exec.Command("node", "js/test/apps.mjs", flavor, nodeURL, string(encoded)), tcp, unix)
 	default:
 		needPython(t)
-		a.run(t, exec.Command("/usr/bin/python3", "-B", "python/tests/apps.py", flavor, nodeURL), tcp, unix)
+		a.run(t, exec.Command("/usr/bin/python3", "-B", "python/tests/apps.py", flavor, nodeURL, string(encoded)), tcp, unix)
 	}
 	servers := ""
 	for way, upstream := range map[string]string{"tcp": a.addrs["direct"], "unix": "unix:" + unix.Addr().String()} {
@@ -151,9 +168,9 @@ func hello(w http.ResponseWriter, r *http.Request) {
 func (o rule) config(log *slog.Logger) middleware.Config {
 	cfg := middleware.Config{
 		Limit: o.Limit, OnFailure: middleware.FailClosed, Logger: log, ConfiguredKeys: o.Key == "config",
-		TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
-		Count:          map[string]func(int) bool{"failed": middleware.Failed, "successful": middleware.Successful}[o.Count],
-		Skip:           func(r *http.Request) bool { return o.Skip && r.Header.Get("X-Skip") != "" },
+		TrustedProxies: o.networks(), ClientAddressHeader: o.Header,
+		Count: map[string]func(int) bool{"failed": middleware.Failed, "successful": middleware.Successful}[o.Count],
+		Skip:  func(r *http.Request) bool { return o.Skip && r.Header.Get("X-Skip") != "" },
 	}
 	if o.Capacity > 0 {
 		cfg.Size = func(*http.Request) (int64, string) { return o.Capacity, fmt.Sprintf("%.0f/h", o.RefillRate*3600) }

@@ -5,9 +5,9 @@
 //	client ─▶ nginx ─▶ TCP ──────┼─▶ application ─▶ node
 //	client ─▶ nginx ─▶ Unix socket
 //
-// Each client has a loopback address of its own. Applications trust only 127.0.0.1, from which nginx connects.
+// Each client has a loopback address of its own. By default, applications trust only 127.0.0.1, from which nginx connects.
 //
-// An application gets a TCP and a Unix listener as the file descriptors 3 and 4. For each of the file's routes, it mounts a router at /NAME with
+// An application gets a TCP and a Unix listener as the file descriptors 3 and 4. For each route in its last argument, it mounts a router at /NAME with
 // that route's middlewares, the outermost first. These have the options of the Python package, except:
 //
 //	key: "number"   the header X-User as an integer

@@ -49,6 +49,8 @@ limits:
   - {name: guesses, key: ip, capacity: 2, window: lifetime, when: {path: /failed/login}}
   - {name: route, key: ip, capacity: 1, window: lifetime, when: [{path: [/login, /mounted/full]}, {host: admin.example.com}]}
   - {name: private, key: ip, capacity: 3, window: lifetime, unless: {path: [/public, /mounted/exempt]}}
+  - {name: outside, key: ip, capacity: 2, window: lifetime, unless: {ip: 100.64.0.0/10}}
+  - {name: outside-user, capacity: 2, window: lifetime, unless: {ip: 100.64.0.0/10}}
   - {name: scans, key: ip, capacity: 2, refill_rate: 1/d, lockout: 1h, count_when: {status: [4xx, 500]}}
   - {name: trap, key: ip, capacity: 1, refill_rate: 1/d, count_when: {path: /bans/trap}}
   - {name: wrong, key: org, capacity: 2, refill_rate: 1/d, count_when: {path: /ban-org/login, status: 401}}

@@ -1,7 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isPrivate = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
+exports.isPrivate = exports.hopsOf = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
 exports.addressKey = addressKey;
+exports.numberOf = numberOf;
 exports.networkTest = networkTest;
 exports.clientBehind = clientBehind;
 exports.loopback = "127.0.0.1";
@@ -49,8 +50,10 @@ function networkTest(networks) {
         return n !== undefined && parsed.some(({ prefix, shift }) => n >> shift === prefix);
     };
 }
+const hopsOf = (forwarded) => forwarded.join(",").split(",").map((hop) => (0, exports.withoutPort)(hop.trim())).filter(Boolean).slice(-maxHops);
+exports.hopsOf = hopsOf;
 function clientBehind(peer, forwarded, trusts) {
-    const hops = forwarded.join(",").split(",").map((hop) => (0, exports.withoutPort)(hop.trim())).filter(Boolean).slice(-maxHops);
+    const hops = (0, exports.hopsOf)(forwarded);
     for (let hop = 0; hops.length > 0 && trusts(peer, hop); hop++) {
         const next = (hops.pop());
         if (!groupsOf(next))
@@ -59,5 +62,7 @@ function clientBehind(peer, forwarded, trusts) {
     }
     return peer;
 }
-const isPrivate = (address) => /^(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd][\da-f]{2}:)/i.test((0, exports.plainAddress)(address));
+const privateIPv4 = /^(127|10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\./;
+const privateIPv6 = /^(::1$|f[cd][\da-f]{2}:|fe[89ab][\da-f]:)/i;
+const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.test(address);
 exports.isPrivate = isPrivate;

@@ -6,11 +6,13 @@ const address_js_1 = require("./address.js");
 const describe_js_1 = require("./describe.js");
 const errors_js_1 = require("./errors.js");
 const options_js_1 = require("./options.js");
+const platform_js_1 = require("./platform.js");
 const request_js_1 = require("./request.js");
 const symbols_js_1 = require("./symbols.js");
+const unlisted_js_1 = require("./unlisted.js");
 const maxAttempts = 3;
 const keyed = "idempotency_key";
-exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight"];
+exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader"];
 function decider(options, { client, limit, learned, trust, refunds }) {
     const { keys, cost, amounts, capacity, refillRate } = options;
     const prefix = (0, request_js_1.prefixOf)("take", limit);
@@ -21,6 +23,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
         throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
     }
     const skip = (0, options_js_1.optionalFunction)("skip", options.skip);
+    const readClient = (0, platform_js_1.headerReader)(options.clientAddressHeader, trust);
     if ((capacity === undefined) !== (refillRate === undefined))
         (0, options_js_1.warnOnce)("capacity and refillRate are ignored unless both are set");
     const sized = capacity !== undefined && refillRate !== undefined;
@@ -55,22 +58,14 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                 return take({ ...request, price: { ...request.price, cost: 1 } });
         }
     }
-    function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
-        if (body.unused_key)
+    function checkAddress(incoming, { allowed, body }, isDefaultKey) {
+        if (isDefaultKey && body.unused_key)
             (0, options_js_1.warnOnce)(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-        if (unkeyed || degraded || (client && client !== peer) || !(0, address_js_1.isPrivate)(peer))
-            return;
-        const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
-        if (lastHop === undefined)
-            return;
-        if (!client) {
-            (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${trust}`);
-        }
-        else if ((0, address_js_1.addressKey)((0, address_js_1.withoutPort)(lastHop)) !== (0, address_js_1.addressKey)(peer)) {
-            (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${trust}`);
-        }
+        if (incoming.client || (isDefaultKey && !incoming.unkeyed))
+            (0, unlisted_js_1.detectProxy)(incoming, !allowed, trust);
     }
     return async function decide(request, response, incoming) {
+        readClient((request), incoming);
         const evaluate = (option) => (typeof option === "function" ? (option)(request, response) : option);
         const preflight = Boolean(options.skipPreflight) && (await (0, describe_js_1.isPreflight)(incoming));
         const read = preflight ? (option) => Promise.resolve(option).then(evaluate).catch(() => { }) : evaluate;
@@ -92,8 +87,8 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             const needs = learned.get(subject)?.some((name) => name !== keyed);
             if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
                 return unidentified();
-            if (!custom && !configured && !needs)
-                checkAddressKey(incoming, result);
+            if (!custom && !result.degraded)
+                checkAddress(incoming, result, !configured && !needs);
             const verdict = verdictOf(result);
             if (observe)
                 verdict.observe = observe;

@@ -15,8 +15,13 @@ async function decideRequest(context, request, options) {
     const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
     if (peer)
         incoming.client = incoming.peer = (0, address_js_1.withoutPort)(peer.trim());
-    if (options.trustedProxies)
-        incoming.client = (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), proxyTest(options.trustedProxies));
+    if (options.trustedProxies) {
+        const trusts = proxyTest(options.trustedProxies);
+        incoming.client = (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts);
+        incoming.trustsPeer = () => trusts(incoming.peer);
+    }
+    if (options.clientAddressHeader && !incoming.trustsPeer)
+        throw new TypeError("openclaw-edge: clientAddressHeader requires trustedProxies");
     const { headers, result, refusal: denial, refund = async () => { }, observe = async () => { } } = await decide(request, undefined, incoming);
     if (denial?.status === 400 && !incoming.peer && typeof (options.key ?? options.keys) !== "function") {
         (0, options_js_1.warnOnce)("a request without a key was rejected; if the key is the client's address, set the option peer");

@@ -10,7 +10,7 @@ const maxRaw = 1024;
 const maxPairs = 1000;
 function describe(request, needs, autoKeys) {
     let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
-    if (request.client && autoKeys)
+    if (request.client && (autoKeys || needs.includes("peer")))
         form += `&client=${escape((0, address_js_1.plainAddress)(request.client))}`;
     for (const name of needs) {
         if (name === "peer" || name === "keys")

@@ -18,6 +18,8 @@ function rateLimit(options) {
             (0, trust_js_1.checkTrust)("trustProxy", Object.getPrototypeOf(request), (peer, forwardedFor) => ipFrom(request, peer, { "x-forwarded-for": forwardedFor }));
         const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket, stream: Reflect.get(raw, "stream") };
         const incoming = (0, incoming_js_1.fromNode)(seenByNode, request.ip, trustsProxies ? () => false : undefined);
+        if (trustsProxies)
+            incoming.trustsPeer = () => ipFrom(request, incoming.peer, { "x-forwarded-for": "0.0.0.0" }) === "0.0.0.0";
         if (trustsProxies && incoming.unkeyed)
             incoming.client = ipFrom(request, address_js_1.loopback, raw.headers);
         incoming.appHost = () => request.hostname;

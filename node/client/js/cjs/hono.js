@@ -14,6 +14,8 @@ function rateLimit(options) {
     const trusts = options.trustedProxies && (0, address_js_1.networkTest)(options.trustedProxies);
     if (trusts)
         (0, trust_js_1.checkTrust)("trustedProxies", trusts, (from, forwardedFor) => (0, address_js_1.clientBehind)(from, [forwardedFor], trusts));
+    if (options.clientAddressHeader && !options.trustedProxies?.length)
+        throw new TypeError("openclaw-edge: clientAddressHeader requires trustedProxies");
     const { peer = peerOf } = options;
     const needsAddress = typeof (options.key ?? options.keys) !== "function";
     return async (c, next) => {
@@ -28,6 +30,8 @@ function rateLimit(options) {
         incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
         incoming.target = raw?.url ?? target;
         incoming.appPaths = () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
+        if (trusts)
+            incoming.trustsPeer = () => trusts(incoming.peer);
         if (trusts)
             c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
         incoming.client = c.get("rateLimitClient") ?? (unconnected ? address_js_1.loopback : undefined);

@@ -25,7 +25,8 @@ function fromNode(req, ip, trusts) {
     if (trusts && local && !ip)
         client = (0, address_js_1.clientBehind)(peer, header("x-forwarded-for"), trusts);
     const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
-    return { peer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+    const trustsPeer = trusts && (() => trusts(peer, 0));
+    return { peer, trustsPeer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
 function fromExpress(req) {
     const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;

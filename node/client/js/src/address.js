@@ -30,8 +30,8 @@ export function addressKey(address) {
 /** Removes the brackets and the port that some proxies write. @param {string} hop */
 export const withoutPort = (hop) => hop.replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, "$1$2");
 
-/** @param {string} address */
-function numberOf(address) {
+/** Returns an address as a number, or nothing if it is invalid. @param {string} address */
+export function numberOf(address) {
   const groups = groupsOf(address);
   return groups && BigInt(`0x${groups.map((group) => group.padStart(4, "0")).join("")}`);
 }
@@ -55,12 +55,15 @@ export function networkTest(networks) {
   };
 }
 
+/** Returns the last entries of X-Forwarded-For. @param {string[]} forwarded */
+export const hopsOf = (forwarded) => forwarded.join(",").split(",").map((hop) => withoutPort(hop.trim())).filter(Boolean).slice(-maxHops);
+
 /**
  * Returns the rightmost address that is not a trusted proxy.
  * @param {string} peer @param {string[]} forwarded  The values of X-Forwarded-For. @param {(address: string, hop: number) => boolean} trusts
  */
 export function clientBehind(peer, forwarded, trusts) {
-  const hops = forwarded.join(",").split(",").map((hop) => withoutPort(hop.trim())).filter(Boolean).slice(-maxHops);
+  const hops = hopsOf(forwarded);
   for (let hop = 0; hops.length > 0 && trusts(peer, hop); hop++) {
     const next = /** @type {string} */ (hops.pop());
     if (!groupsOf(next)) break;
@@ -69,5 +72,8 @@ export function clientBehind(peer, forwarded, trusts) {
   return peer;
 }
 
-/** Reports whether an address is a loopback or private one. @param {string} address */
-export const isPrivate = (address) => /^(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd][\da-f]{2}:)/i.test(plainAddress(address));
+const privateIPv4 = /^(127|10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\./;
+const privateIPv6 = /^(::1$|f[cd][\da-f]{2}:|fe[89ab][\da-f]:)/i;
+
+/** Reports whether a plain address is loopback, private, link-local or in 100.64.0.0/10. @param {string} address */
+export const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.test(address);

@@ -1,11 +1,13 @@
 // The decision on an HTTP request, for Client.decideRequest and all middleware.
 
-import { addressKey, isPrivate, withoutPort } from "./address.js";
+import { addressKey, withoutPort } from "./address.js";
 import { describe, isPreflight, maxDescribed, maxDescription } from "./describe.js";
 import { RequestError, noDetail } from "./errors.js";
 import { optionalFunction, warnOnce } from "./options.js";
+import { headerReader } from "./platform.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
 import { isFake, takeDescribed } from "./symbols.js";
+import { detectProxy } from "./unlisted.js";
 
 /**
  * @template Request
@@ -22,6 +24,8 @@ import { isFake, takeDescribed } from "./symbols.js";
  * @property {Rate | ((request: Request, response: Response) => Rate | Promise<Rate>)} [refillRate]  Tokens per second, or a rate such as "600/m".
  * @property {(request: Request, response: Response) => unknown} [skip]  If it returns or resolves to a truthy value, the request is not limited.
  * @property {boolean} [skipPreflight]  A CORS preflight skips the limits whose keys it lacks.
+ * @property {string} [clientAddressHeader]  The header in which a hosting platform sends the client's address, such as "Fly-Client-IP". It is read
+ *   only from trusted proxies. Unless it has exactly one address, X-Forwarded-For applies.
  */
 
 /**
@@ -41,7 +45,7 @@ import { isFake, takeDescribed } from "./symbols.js";
 
 const maxAttempts = 3; // the config may change while the middleware learns what the limits need
 const keyed = "idempotency_key"; // among the needs, it says that a refund requires one
-export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight"];
+export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader"];
 
 /**
  * @template Request, Response
@@ -63,6 +67,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
   }
   const skip = optionalFunction("skip", options.skip);
+  const readClient = headerReader(options.clientAddressHeader, trust);
   if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
   const sized = capacity !== undefined && refillRate !== undefined;
   const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
@@ -94,21 +99,19 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     }
   }
 
-  /** Warns of signs that the client's address is not the key that the application wants. @param {import("./describe.js").Incoming} incoming @param {Result} result */
-  function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
-    if (body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-    if (unkeyed || degraded || (client && client !== peer) || !isPrivate(peer)) return;
-    const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
-    if (lastHop === undefined) return;
-    if (!client) {
-      warnOnce(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${trust}`);
-    } else if (addressKey(withoutPort(lastHop)) !== addressKey(peer)) {
-      warnOnce(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${trust}`);
-    }
+  /**
+   * Warns of signs that the client's address is wrong, or is not the key that the application wants. If the node's trusted_proxies determine the
+   * address, that is left to the node.
+   * @param {import("./describe.js").Incoming} incoming @param {Result} result @param {boolean} isDefaultKey
+   */
+  function checkAddress(incoming, { allowed, body }, isDefaultKey) {
+    if (isDefaultKey && body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
+    if (incoming.client || (isDefaultKey && !incoming.unkeyed)) detectProxy(incoming, !allowed, trust);
   }
 
   /** @param {Request} request @param {Response} response @param {import("./describe.js").Incoming} incoming @returns {Promise<Verdict>} */
   return async function decide(request, response, incoming) {
+    readClient(/** @type {object} */ (request), incoming);
     /** @template T @param {T | ((request: Request, response: Response) => T)} option */
     const evaluate = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
     const preflight = Boolean(options.skipPreflight) && (await isPreflight(incoming));
@@ -128,7 +131,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       const needs = learned.get(subject)?.some((name) => name !== keyed);
       // Unless a node has reported conditions, every key is required, even during an outage.
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
-      if (!custom && !configured && !needs) checkAddressKey(incoming, result);
+      if (!custom && !result.degraded) checkAddress(incoming, result, !configured && !needs);
       const verdict = verdictOf(result);
       if (observe) verdict.observe = observe;
       if (refunds && result.allowed && result.body.limit && !result.body.backup) {

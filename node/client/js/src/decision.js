@@ -46,7 +46,12 @@ export async function decideRequest(context, request, options) {
   const incoming = incomingOf(request);
   const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
   if (peer) incoming.client = incoming.peer = withoutPort(peer.trim());
-  if (options.trustedProxies) incoming.client = clientBehind(incoming.peer, incoming.header("x-forwarded-for"), proxyTest(options.trustedProxies));
+  if (options.trustedProxies) {
+    const trusts = proxyTest(options.trustedProxies);
+    incoming.client = clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts);
+    incoming.trustsPeer = () => trusts(incoming.peer);
+  }
+  if (options.clientAddressHeader && !incoming.trustsPeer) throw new TypeError("openclaw-edge: clientAddressHeader requires trustedProxies");
 
   const { headers, result, refusal: denial, refund = async () => {}, observe = async () => {} } = await decide(request, undefined, incoming);
   if (denial?.status === 400 && !incoming.peer && typeof (options.key ?? options.keys) !== "function") {

@@ -17,6 +17,7 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
  * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
+ * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
  * @property {() => boolean | Promise<boolean>} [hasBody]  Detects a body that no header announces, as in HTTP/2.
@@ -28,7 +29,7 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
 /** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
 export function describe(request, needs, autoKeys) {
   let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(plainAddress(request.peer))}`;
-  if (request.client && autoKeys) form += `&client=${escape(plainAddress(request.client))}`;
+  if (request.client && (autoKeys || needs.includes("peer"))) form += `&client=${escape(plainAddress(request.client))}`;
   for (const name of needs) {
     if (name === "peer" || name === "keys") continue;
     const values = attribute(request, name);

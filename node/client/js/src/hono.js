@@ -26,6 +26,7 @@ export function rateLimit(options) {
   const onDenied = optionalFunction("onDenied", options.onDenied);
   const trusts = options.trustedProxies && networkTest(options.trustedProxies);
   if (trusts) checkTrust("trustedProxies", trusts, (from, forwardedFor) => clientBehind(from, [forwardedFor], trusts));
+  if (options.clientAddressHeader && !options.trustedProxies?.length) throw new TypeError("openclaw-edge: clientAddressHeader requires trustedProxies");
   const { peer = peerOf } = options;
   const needsAddress = typeof (options.key ?? options.keys) !== "function";
   return async (/** @type {Context} */ c, next) => {
@@ -39,6 +40,7 @@ export function rateLimit(options) {
     incoming.unkeyed = !address || (!options.peer && !raw && !onWorkers()); // on Bun and Deno too, as in earlier versions
     incoming.target = raw?.url ?? target;
     incoming.appPaths = () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
+    if (trusts) incoming.trustsPeer = () => trusts(incoming.peer);
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
     const verdict = await decide(c, undefined, incoming);

@@ -36,7 +36,8 @@ export function fromNode(req, ip, trusts) {
   let client = trusts || ip !== peer ? ip : undefined;
   if (trusts && local && !ip) client = clientBehind(peer, header("x-forwarded-for"), trusts); // frameworks do not take the socket for loopback
   const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
-  return { peer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+  const trustsPeer = trusts && (() => trusts(peer, 0));
+  return { peer, trustsPeer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
 
 /** It also accepts a plain request of Node.js. @param {import("express").Request} req */

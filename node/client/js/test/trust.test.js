@@ -86,3 +86,16 @@ for (const [name, trust] of Object.entries({ fastify: 1, express: "10.0.0.0/8", 
     assert.match(warn.mock.calls[0].arguments[0], /share one bucket/);
   });
 }
+
+test("clientAddressHeader needs a name and trusted proxies", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const options = { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000, clientAddressHeader: "X-Real-IP" };
+  assert.throws(() => rateLimit("express", { ...options, clientAddressHeader: "X-Real-IP:" }), /name of a header/);
+  assert.throws(() => rateLimit("hono", options), /requires trustedProxies/);
+  for (const name of ["express", "fastify"]) {
+    const { headers } = await request(await listen(t, await servers[name](false, options)), "/", { "x-real-ip": forged });
+    assert.equal(headers.ratelimit, "/v1/take/l/127.0.0.1");
+    assert.match(warn.mock.calls[0].arguments[0], /clientAddressHeader is ignored/);
+    warn.mock.resetCalls();
+  }
+});

@@ -34,6 +34,11 @@ export type Rule<Request, Response = void> = {
      * A CORS preflight skips the limits whose keys it lacks.
      */
     skipPreflight?: boolean;
+    /**
+     * The header in which a hosting platform sends the client's address, such as "Fly-Client-IP". It is read
+     * only from trusted proxies. Unless it has exactly one address, X-Forwarded-For applies.
+     */
+    clientAddressHeader?: string;
 };
 export type Identity = unknown;
 export type Rate = number | string;

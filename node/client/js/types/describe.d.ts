@@ -16,6 +16,10 @@ export type Incoming = {
      */
     client?: string;
     /**
+     * Reports whether those settings trust the peer.
+     */
+    trustsPeer?: () => boolean;
+    /**
      * The host according to the framework.
      */
     appHost?: () => string | undefined;
@@ -42,6 +46,7 @@ export type Incoming = {
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
  * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
+ * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
  * @property {() => boolean | Promise<boolean>} [hasBody]  Detects a body that no header announces, as in HTTP/2.

@@ -1,8 +1,9 @@
-"""The applications of testnet/internal/frameworks, whose package comment describes them: apps.py asgi|fastapi|wsgi|django NODE"""
+"""The applications of testnet/internal/frameworks, whose package comment describes them: apps.py asgi|fastapi|wsgi|django NODE ROUTES"""
 
 import asyncio
 import json
 import logging
+import os
 import socket
 import sys
 from pathlib import Path
@@ -12,8 +13,8 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
 
 import openclaw_edge as edge
 
-FLAVOR, NODE = sys.argv[1:]
-ROUTES = json.loads((Path(__file__).parents[2] / "testdata/middleware.json").read_text())["routes"]
+FLAVOR, NODE = sys.argv[1:3]
+ROUTES = json.loads(sys.argv[3])
 LISTENERS = (3, 4)
 urlpatterns = []
 
@@ -22,7 +23,7 @@ def options_of(rule, on_denied):
     def header(request, name):
         return request.header(name) if isinstance(request, edge.Request) else request.headers.get(name)
 
-    options = {**rule, "trusted_proxies": ["127.0.0.1"]}
+    options = {"trusted_proxies": ["127.0.0.1"], **rule}
     if rule.get("key") == "number":
         options["key"] = lambda request: int(header(request, "X-User"))
     if rule.get("skip"):
@@ -59,7 +60,8 @@ def serve_asgi():
                 mounted.add_middleware(edge.ASGIMiddleware, client=client, **options_of(rule, denied_app))
         mounted.get("/{rest:path}")(hello)
         app.mount(f"/{name}", mounted)
-    server = uvicorn.Server(uvicorn.Config(app, log_level="critical"))
+    proxy_headers = "FORWARDED_ALLOW_IPS" in os.environ or not any("client_address_header" in rules[0] for rules in ROUTES.values())
+    server = uvicorn.Server(uvicorn.Config(app, log_level="critical", proxy_headers=proxy_headers))
     asyncio.run(server.serve([socket.socket(fileno=fd) for fd in LISTENERS]))
 
 

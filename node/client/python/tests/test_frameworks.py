@@ -190,3 +190,9 @@ def test_fake_rejects_what_a_node_rejects(node, options, key):
         with pytest.raises(RequestError), client.reserve("many", key, ttl=60_000):
             pass
         assert client.decide_request("site", {"REQUEST_METHOD": "GET"}, cost=0)
+
+
+@pytest.mark.parametrize(("header", "proxies"), [("X-Real-IP", None), ("X-Real-IP", []), ("X-Real-IP:", ["10.0.0.0/8"])])
+def test_client_address_header_needs_a_name_and_proxies(header, proxies):
+    with pytest.raises(ValueError, match="client_address_header"):
+        WSGIMiddleware(None, FakeClient(), "limit", client_address_header=header, trusted_proxies=proxies)

@@ -6,8 +6,8 @@
 // Each proxy appends the address that called it. So the list is read from its right end, for as long as its writers are trusted: the client is
 // the rightmost address that is not a trusted proxy. What a client wrote itself is to the left of that, and is never read.
 //
-// X-Real-IP is not used, because nothing in it says whether the proxy or the client wrote it. Forwarded is not used, because none of the shipped
-// proxies writes it by default.
+// A header such as X-Real-IP is used only if the application names it, because nothing in it says whether the proxy or the client wrote it.
+// Forwarded is not used, because none of the shipped proxies writes it by default.
 package forwarded
 
 import (
@@ -79,7 +79,7 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 }
 
 // Client returns the client's address if the application has determined it: by passing its trusted proxies, or through earlier middleware that called
-// WithClient or replaced RemoteAddr with an address without a port. Otherwise it returns the zero Addr.
+// WithAddress or replaced RemoteAddr with an address without a port. Otherwise it returns the zero Addr.
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 	if trusted != nil {
 		if peer, ok := Peer(r); ok {
@@ -106,23 +106,9 @@ func Replaced(r *http.Request) netip.Addr {
 
 type clientKey struct{}
 
-// WithClient returns a copy of r that stores the client's address in its context, so that later middleware needs no proxy settings of its own.
-func WithClient(r *http.Request, trusted []netip.Prefix) *http.Request {
-	return WithAddress(r, Client(r, trusted))
-}
-
-// WithAddress is like WithClient, for an address that the application has determined.
+// WithAddress returns a copy of r that stores the client's address in its context, so that later middleware needs no proxy settings of its own.
 func WithAddress(r *http.Request, client netip.Addr) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), clientKey{}, client.Unmap().WithZone("")))
-}
-
-// FromProxy reports whether a request seems to come from a proxy of the application's own: a local or private peer that sends X-Forwarded-For.
-func FromProxy(r *http.Request) bool {
-	if len(r.Header["X-Forwarded-For"]) == 0 {
-		return false
-	}
-	peer, ok := Peer(r)
-	return ok && (peer.IsLoopback() || peer.IsPrivate())
 }
 
 // RoutePath returns the path that the handler sees if a router has changed it, as http.StripPrefix does. Otherwise it returns "".

@@ -3,6 +3,7 @@
 import ipaddress
 import re
 from collections.abc import Sequence
+from itertools import dropwhile
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -40,9 +41,29 @@ def networks(texts: str | Sequence[str]) -> list[Network]:
         raise ValueError(f'trusted_proxies must list addresses or networks, such as ["10.0.0.0/8"]: {error}') from None
 
 
-def client_behind(peer: Address, forwarded: Sequence[bytes], trusted: Sequence[Network]) -> Address:
+PRIVATE = networks("127.0.0.0/8, 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 169.254.0.0/16, ::1, fc00::/7, fe80::/10")
+
+
+def is_in(address: Address, among: Sequence[Network]) -> bool:
+    return any(address in network for network in among)
+
+
+def client_behind(peer: Address, hops: list[str], trusted: Sequence[Network]) -> Address:
     """Returns the rightmost address that is not a trusted proxy."""
-    hops = [hop.strip() for hop in b",".join(forwarded).decode("latin-1").split(",") if hop.strip()][-MAX_HOPS:]
-    while hops and any(peer in network for network in trusted) and (sender := parse(hops.pop())):
+    hops = hops[-MAX_HOPS:]
+    while hops and is_in(peer, trusted) and (sender := parse(hops.pop())):
         peer = sender
     return peer
+
+
+def behind(client: Address, chain: list[str]) -> Address | None:
+    """Returns the address for which the client has itself forwarded the request, if any."""
+    from_client = dropwhile(lambda hop: hop != client, map(parse, reversed(chain[-MAX_HOPS:])))
+    return next((hop for hop in from_client if hop != client), None)
+
+
+def in_header(name: str, value: str) -> Address | None:
+    """Returns the address in a header, if it has exactly one."""
+    if name.lower() == "cloudfront-viewer-address":  # it always has a port, even after IPv6 without brackets
+        value = re.sub(r":\d+$", "", value)
+    return None if "%" in value else parse(value)  # any text can follow as a zone

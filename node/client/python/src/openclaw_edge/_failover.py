@@ -18,6 +18,7 @@ from ._liveness import Liveness
 from ._local import Locals
 from ._observe import Observer
 from ._scheduler import DEFAULT_MAX_WAITS
+from ._suspects import Suspects
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
 from ._wakeup import Hold
 
@@ -246,6 +247,7 @@ class Cluster:
         self.observer = Observer(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
         self.warned: set[str] = set()
+        self.suspects = Suspects()
         self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
 
     def later(self, operation: Callable[[], Steps[None]], seconds: float = REMEMBERED_SECONDS) -> None:
@@ -389,6 +391,11 @@ class Cluster:
 
     def warn_degraded(self, error: UnavailableError) -> None:
         self.complain(f"requests are {'allowed without a limit' if self.fail_open else 'rejected'}: {error}")
+
+    def warn_once(self, message: str) -> None:
+        if message not in self.warned:
+            self.warned.add(message)
+            log.warning("%s", message)
 
     def complain(self, message: str) -> None:
         """Logs an error, at most every ten seconds."""

@@ -6,16 +6,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Literal, cast
+from typing import Any, Literal
 from urllib.parse import urlencode
 from uuid import UUID
 
 from . import _address, _calls
 from ._backlog import REMEMBERED_SECONDS
-from ._failover import Call, Cluster, Response, Steps, generate_key, log
+from ._failover import Call, Cluster, Response, Steps, generate_key
 from ._observe import has_status
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
-from ._request import CLIENT, Request
+from ._proxies import Proxies, is_replaced
+from ._request import Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
 
 MAX_DESCRIPTION = 8000  # what nodes of every release and common proxies accept
@@ -42,6 +43,7 @@ class Rule:
     skip: Callable[[Any], object] | None
     count: Count | None
     trusted_proxies: str | Sequence[str] | None
+    client_address_header: str | None
     skip_preflight: bool
 
 
@@ -71,7 +73,7 @@ class Guard:
         self._cluster, self._rule = cluster, rule
         self._key = rule.key if callable(rule.key) else None
         self.counts = COUNTED[rule.count] if isinstance(rule.count, str) else rule.count
-        self._trusted = None if rule.trusted_proxies is None else _address.networks(rule.trusted_proxies)
+        self._proxies = Proxies(cluster, rule.trusted_proxies, rule.client_address_header)
         self._refundable = refundable
         self._subject = (rule.limit, "function" if self._key else str(rule.key), refundable)
 
@@ -83,7 +85,7 @@ class Guard:
         """Returns a Pass, or the response to send instead of the application's. `argument` goes to the application's functions."""
         rule = self._rule
         peer = _address.parse(request.peer)  # there is none on a Unix socket, and with some test clients
-        client = self._client_of(request, peer)
+        client = self._proxies.client_of(request, peer)
         preflight = rule.skip_preflight and request._is_preflight()
         read = partial(_read, argument=argument, preflight=preflight)
         if read(rule.skip):
@@ -122,8 +124,8 @@ class Guard:
         if response.status == 422 or (response.status == 400 and incomplete and "reason" not in response.body):
             return Pass(Result(True, limit=rule.limit)) if preflight else UNIDENTIFIED  # older nodes skip no limits for a preflight
         result = _calls.decision(rule.limit, response)
-        if rule.key is None and not self._reads_request:
-            self._check_address_key(request, result, None if client else peer)
+        if not self._key:
+            self._check_address(request, result, client)
         if not result.allowed:
             return denial(result)
         refundable = response.status == 200 and not result.body.get("backup")
@@ -183,15 +185,6 @@ class Guard:
             else:
                 self._cluster.complain(f"could not refund a request that does not count: {error}")
 
-    def _client_of(self, request: Request, peer: _address.Address | None) -> _address.Address | None:
-        """Returns the client's address if the application has proxy settings of its own, here or in earlier middleware."""
-        if self._trusted is not None:
-            client = _address.client_behind(peer or _address.LOOPBACK, request._headers("x-forwarded-for"), self._trusted)
-            cast(dict[str, Any], request.raw)[CLIENT] = str(client)
-        if CLIENT in request.raw:
-            return _address.parse(request.raw[CLIENT])
-        return peer if request._resolved else None
-
     def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None, needs: list[str]) -> str:
         form: dict[str, Sequence[object]] = {}
         for name in needs:
@@ -200,6 +193,8 @@ class Guard:
         form["peer"] = [peer or _address.LOOPBACK]
         if client:
             form["client"] = [client]
+        if is_replaced(request):
+            form["peer_replaced"] = [1]
         if not self._key:
             form["keys"] = ["auto"]
         if self._refundable:
@@ -208,17 +203,18 @@ class Guard:
             form["preflight"] = [1]
         return urlencode(form, doseq=True)
 
-    def _check_address_key(self, request: Request, result: Result, peer: _address.Address | None) -> None:
-        """Warns of signs that the peer's address is not the key that the application wants."""
-        if unused := result.body.get("unused_key"):
-            self._warn(f'{unused}; set key="config" to use the config\'s key, or set key to a function')
-        if peer and request._headers("x-forwarded-for") and peer.is_private:
-            self._warn("requests have X-Forwarded-For, but no proxy is trusted, so its clients share one bucket; set trusted_proxies")
+    def _check_address(self, request: Request, result: Result, client: _address.Address | None) -> None:
+        """Warns of signs that the client's address is wrong, or is not the key that the application wants.
 
-    def _warn(self, message: str) -> None:
-        if message not in self._cluster.warned:
-            self._cluster.warned.add(message)
-            log.warning("%s", message)
+        If the node's trusted_proxies determine the address, that is left to the node.
+        """
+        is_default_key = self._rule.key is None and not self._reads_request
+        if is_default_key and (unused := result.body.get("unused_key")):
+            self._cluster.warn_once(f'{unused}; set key="config" to use the config\'s key, or set key to a function')
+        if not client and (is_default_key or is_replaced(request)):
+            client = _address.parse(request.peer)
+        if client:
+            self._proxies.check(request, client, not result.allowed)
 
 
 def status_of(error: Exception) -> int:

@@ -35,6 +35,8 @@ class ASGIMiddleware:
         which needs the API token. By default, all count.
     on_denied: an application that responds to denied and blocked requests. The rate limit headers are added to its response.
     trusted_proxies: the addresses or networks of the proxies whose X-Forwarded-For gives the client's address. A Unix socket is 127.0.0.1.
+    client_address_header: the header in which a hosting platform sends the client's address, such as "Fly-Client-IP". It is read only
+        from trusted_proxies. Unless it has exactly one address, X-Forwarded-For applies.
     skip_preflight: lets a CORS preflight skip the limits whose keys it lacks.
     """
 
@@ -53,12 +55,13 @@ class ASGIMiddleware:
         count: Count | None = None,
         on_denied: ASGIApplication | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
+        client_address_header: str | None = None,
         skip_preflight: bool = False,
     ) -> None:
         if not isinstance(client, AsyncClient):
             raise TypeError("ASGIMiddleware requires an AsyncClient")
         self.app, self._client, self._on_denied = app, client, on_denied
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight)
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
         self._guard = Guard(client._cluster, rule)
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
@@ -154,12 +157,13 @@ class WSGIMiddleware:
         count: Count | None = None,
         on_denied: WSGIApplication | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
+        client_address_header: str | None = None,
         skip_preflight: bool = False,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGIMiddleware requires a Client")
         self.app, self._client, self._on_denied = app, client, on_denied
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight)
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
         self._guard = Guard(client._cluster, rule)
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:

@@ -220,13 +220,14 @@ class Client:
         refill_rate: float | str | Callable[[Any], float | str] | None = None,
         skip: Callable[[Any], object] | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
+        client_address_header: str | None = None,
         skip_preflight: bool = False,
     ) -> Decision:
         """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
 
         Given an ASGI scope or a WSGI environ, the functions get a Request. Given the request of a framework, they get that.
         """
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, skip_preflight)
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight)
         guard = Guard(self._cluster, rule, refundable=True)
         return Decision(guard, self._run(guard.check(*Request._of(request))), self._run)
 

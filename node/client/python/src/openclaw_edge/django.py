@@ -35,6 +35,7 @@ def rate_limit(
     count: Count | None = None,
     on_denied: Callable[[HttpRequest], HttpResponse] | None = None,
     trusted_proxies: str | Sequence[str] | None = None,
+    client_address_header: str | None = None,
     skip_preflight: bool = False,
 ) -> Callable[[View], View]:
     """Returns a decorator for a view, which finds the Result in request.rate_limit.
@@ -44,7 +45,8 @@ def rate_limit(
     """
     if not isinstance(client, Client):
         raise TypeError("rate_limit requires a Client, also for async views")
-    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight))
+    rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
+    guard = Guard(client._cluster, rule)
 
     def before(request: HttpRequest) -> Pass | HttpResponse:
         if not hasattr(request, "META"):

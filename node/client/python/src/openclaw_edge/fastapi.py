@@ -96,6 +96,7 @@ def rate_limit(
     skip: Callable[[Request], object] | None = None,
     on_denied: Callable[[Request], Response | Awaitable[Response]] | None = None,
     trusted_proxies: str | Sequence[str] | None = None,
+    client_address_header: str | None = None,
     skip_preflight: bool = False,
 ) -> Callable[[HTTPConnection, Response], Awaitable[Result]]:
     """Returns a dependency whose value is the Result, which is also request.state.rate_limit.
@@ -105,7 +106,8 @@ def rate_limit(
     """
     if not isinstance(client, AsyncClient):
         raise TypeError("rate_limit requires an AsyncClient")
-    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, skip_preflight))
+    rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight)
+    guard = Guard(client._cluster, rule)
 
     async def dependency(request: HTTPConnection, response: Response) -> Result:
         verdict = await client._run(guard.check(_request.Request._from_asgi(request.scope), request))
