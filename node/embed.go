@@ -88,6 +88,12 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 	return admit(m.Guard, r, header, m.take)
 }
 
+// WithCountedPath is for a server that rewrites r.URL. It returns a copy of r for which count_when sees path, which is percent-encoded, instead
+// of the rewritten path, so that no client is banned for a path that it has not requested. count_when still sees r.RequestURI too.
+func WithCountedPath(r *http.Request, path string) *http.Request {
+	return forwarded.WithCountedPath(r, path)
+}
+
 var admit = guarded.Admit.(func(*middleware.Guard, *http.Request, http.Header, guarded.Take) middleware.Decision)
 
 // embeddedMiddleware performs the takes of a middleware.Guard on a node in the same process.

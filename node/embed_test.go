@@ -408,3 +408,39 @@ func TestServeAPIOpensOnePortAndLeavesSystemdAlone(t *testing.T) {
 		t.Error("the node has notified systemd")
 	}
 }
+
+func TestADeferredAPIOpensAndCloses(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := embedded(t, twoUploads)
+	c.ServeAPI, c.DeferAPI, c.HTTP = true, true, busy.Addr().String()
+	n, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	stopped, err := n.Start(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n.SetAPIOpen(true) == nil {
+		t.Error("a busy port was opened")
+	}
+	_ = busy.Close()
+	answers := func() bool {
+		resp, err := http.Get("http://" + c.HTTP + "/healthz")
+		return err == nil && resp.Body.Close() == nil
+	}
+	for _, open := range []bool{true, true, false, false, true} {
+		if err := n.SetAPIOpen(open); err != nil || answers() != open {
+			t.Fatalf("SetAPIOpen(%v) has not worked: %v", open, err)
+		}
+	}
+	stop()
+	if err := <-stopped; err != nil || n.SetAPIOpen(true) == nil || answers() {
+		t.Errorf("the API outlives the node: %v", err)
+	}
+}

@@ -106,13 +106,19 @@ func (n *Node) serve(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	watch := s.reload.watcher()
 	g.Go(func() error { return watch(ctx) })
-	if err := s.listen(ctx, g); err != nil {
-		for _, l := range s.bound {
-			l.Close()
-		}
+	if n.cfg.NoListen && n.cfg.DeferAPI {
+		g.Go(func() error { return s.listenOnDemand(ctx) })
+	} else if err := s.listen(ctx, g, n.cfg.Started); err != nil {
+		s.unbind()
 		g.Go(func() error { return err })
 	}
 	return g.Wait()
+}
+
+func (s *server) unbind() {
+	for _, l := range s.bound {
+		l.Close()
+	}
 }
 
 // bind listens with a share of the process's files. If that fails, help says what to choose instead.
@@ -146,8 +152,8 @@ func (s *server) bindSocket() (l net.Listener, err error) {
 	return l, nil
 }
 
-// listen binds the listeners, and starts what serves and stops them.
-func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
+// listen binds the listeners, and starts what serves and stops them. started may be nil.
+func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(config.Addresses)) error {
 	cfg := &s.node.cfg
 	api, err := s.bind(cfg.HTTP, listen.API, "address with --http")
 	if err != nil {
@@ -222,8 +228,8 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	if grpc != nil {
 		s.reload.warnOfOpenCharges(cfg.Envoy)
 	}
-	if cfg.Started != nil {
-		cfg.Started(bound)
+	if started != nil {
+		started(bound)
 	}
 	s.node.notifySystemd(daemon.SdNotifyReady)
 	g.Go(func() error { return s.node.watchdog(ctx) })

@@ -148,6 +148,16 @@ func (r *reloader) retryIfActive() {
 	}
 }
 
+// warnOfTokens logs a fault in the tokens that c names. They are read only at a start, which may be weeks away.
+func (r *reloader) warnOfTokens(c *config.Config) {
+	if cfg := &r.node.cfg; cfg.NoListen && !cfg.ServeAPI {
+		return
+	}
+	if err := access.Check(c); err != nil {
+		r.node.log.Warn("config: the next start will fail in this environment", "err", err)
+	}
+}
+
 // reload reads the configuration file again. Caller holds mu.
 func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err error) {
 	c, warnings, err := r.read()
@@ -155,6 +165,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		var advice []string
 		advice, err = r.applier.Apply(&c, force)
 		warnings = append(warnings, advice...)
+		r.warnOfTokens(&c)
 	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
 		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))
 	}

@@ -59,6 +59,9 @@ func bare(token string) string { return strings.Trim(strings.TrimSpace(token), `
 // goodToken is what a header can carry and nobody guesses.
 var goodToken = regexp.MustCompile(`^[!-+\--~]{16,}$`)
 
+// plainlyAName matches names of variables that cannot be mistaken for a token: those that are too short for one, and capital words with underscores.
+var plainlyAName = regexp.MustCompile(`^([A-Z_]{1,15}|[A-Z]+[0-9]?(_[A-Z]*[0-9]?)+)$`)
+
 // New reads the tokens. Without a data directory that can be written to there is no
 // operator.token; the node serves all the same.
 func New(c *config.Config, log *slog.Logger) (*Gate, error) {
@@ -124,6 +127,9 @@ func envTokens(setting, env string) (all tokenSet, err error) {
 		return nil, nil
 	}
 	text, set := os.LookupEnv(env)
+	if !set && plainlyAName.MatchString(env) {
+		return nil, fmt.Errorf("%s refers to an environment variable that is not set; set %s to the token", setting, env)
+	}
 	if !set { // perhaps it is the token itself: do not repeat it
 		return nil, fmt.Errorf("%s refers to an environment variable that is not set; it must be the name of a variable that contains the token, such as OPENCLAW_API_TOKEN", setting)
 	}

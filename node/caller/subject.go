@@ -54,6 +54,14 @@ func (s subject) Claim(name string) (values []string, known bool) {
 // RepeatsToken implements match.Claims.
 func (s subject) RepeatsToken() bool { return s.token().Result == jwt.Repeated }
 
+// CountedPath implements match.Rewritten.
+func (s subject) CountedPath() string {
+	if s.http == nil || s.forwarded {
+		return ""
+	}
+	return forwarded.CountedPath(s.http)
+}
+
 // token returns the request's JWT. The result is cached, so the token is verified once even if several limits read it.
 func (r *Request) token() jwt.Token {
 	if r.isVerified {

@@ -107,6 +107,7 @@ type Config struct {
 	KVClient  *http.Client // tests: calls KV, in the place of sockets
 	NoListen  bool         // no listeners but gossip's, and no signals: see Embedded
 	ServeAPI  bool         // with NoListen: the API and the status page are served at HTTP all the same
+	DeferAPI  bool         // with ServeAPI: that port stays closed until Node.SetAPIOpen opens it
 
 	// WallAhead is for testnets: how far this node's wall clock is ahead of the machine's.
 	// Everything that peers, stores and the next start are told of the time goes by it.

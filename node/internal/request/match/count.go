@@ -16,7 +16,23 @@ func Counts(r *Rule, req *Request) bool {
 		return len(r.all) == 0
 	}
 	lacks := func(c *clause) bool { return !c.isSupplied(req) }
-	return r.count.firstBelow(req, uncertain) == nil && !slices.ContainsFunc(r.all, lacks)
+	return r.count.firstBelow(asCounted(req), uncertain) == nil && !slices.ContainsFunc(r.all, lacks)
+}
+
+// Rewritten is implemented by Attributes whose AppView may have a path that the server chose, and not the client.
+type Rewritten interface {
+	CountedPath() string // replaces the paths of the AppView in count_when; "": they stay
+}
+
+// asCounted returns req as count_when sees it.
+func asCounted(req *Request) *Request {
+	view, ok := req.Attributes.(Rewritten)
+	if !ok || view.CountedPath() == "" {
+		return req
+	}
+	paths := []Request{{hasPath: true}}
+	paths[0].setPath(view.CountedPath(), true)
+	return &Request{Attributes: req.Attributes, hasAppPaths: true, appPaths: paths}
 }
 
 // PresenceOnly returns the attributes of the headers whose presence a limit tests, and whose values it does not read. r may be nil.

@@ -1,0 +1,70 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/node/config"
+)
+
+// apiPort is the API's listener on a node with DeferAPI.
+type apiPort struct {
+	mu    sync.Mutex                   // held while the port opens or closes; no request needs it
+	open  func() (func() error, error) // returns the next value of close; nil unless the node is running
+	close func() error                 // nil while the port is closed
+}
+
+// SetAPIOpen opens or closes the API's port, on a running node with [config.Config.DeferAPI]. Closing it also ends its connections. The node keeps
+// deciding requests in either state, and after an error.
+func (n *Node) SetAPIOpen(open bool) (err error) {
+	p := &n.apiPort
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case open && p.open == nil:
+		err = errors.New("node: the API can be opened only on a running node with ServeAPI and DeferAPI")
+	case open && p.close == nil:
+		p.close, err = p.open()
+	case !open && p.close != nil:
+		err = p.close()
+		p.close = nil
+	}
+	return err
+}
+
+func (p *apiPort) setOpener(open func() (func() error, error)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.open = open
+}
+
+// listenOnDemand lets SetAPIOpen control the listeners until ctx is done.
+func (s *server) listenOnDemand(ctx context.Context) error {
+	n := s.node
+	n.apiPort.setOpener(func() (func() error, error) { return s.open(ctx) })
+	if n.cfg.Started != nil {
+		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})
+	}
+	<-ctx.Done()
+	n.apiPort.setOpener(nil)
+	return n.SetAPIOpen(false)
+}
+
+// open listens until stop is called.
+func (s *server) open(ctx context.Context) (stop func() error, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var g errgroup.Group
+	stop = func() error {
+		cancel()
+		return g.Wait()
+	}
+	s.bound = nil
+	if err := s.listen(ctx, &g, nil); err != nil {
+		s.unbind()
+		return nil, errors.Join(err, stop())
+	}
+	return stop, nil
+}
