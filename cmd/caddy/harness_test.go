@@ -128,6 +128,18 @@ func (c *instance) reload(text string) response {
 	return send(c.t, http.MethodPost, "http://"+c.admin+"/load", c.expand(text), "Content-Type", "text/caddyfile", "Cache-Control", "must-revalidate")
 }
 
+func (c *instance) mustReload(text string) {
+	c.t.Helper()
+	if r := c.reload(text); r.status != http.StatusOK || strings.Contains(r.body, `"error"`) {
+		c.t.Fatal(r.body)
+	}
+}
+
+func (c *instance) awaitLog(text string) {
+	c.t.Helper()
+	eventually(c.t, text, func() bool { return strings.Contains(c.log.String(), text) })
+}
+
 func (c *instance) get(path string, header ...string) response {
 	return send(c.t, http.MethodGet, "http://"+c.site+path, "", header...)
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"encoding/base64"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -25,7 +27,7 @@ func TestTheGuideEndsInA429(t *testing.T) {
 	contains(t, guide, "```caddyfile\n"+text+"```")
 	contains(t, guide, "```yaml\n"+read(t, "cmd/caddy/edge.yaml")+"```")
 	c := newInstance(t, "")
-	c.run(strings.NewReplacer("127.0.0.1:8000", "$SITE", "edge.yaml", "edge.yaml {\nhttp $API\n}").Replace(text))
+	c.run(strings.NewReplacer("127.0.0.1:8000", "$SITE", "127.0.0.1:2020", "$API").Replace(text))
 	denial := c.expect("/", nil, 200, 200, 200, 429)
 	contains(t, denial.body, "too many requests")
 	if denial.header.Get("Retry-After") == "" || len(denial.header.Values("X-RateLimit-Reason")) != 1 {
@@ -227,4 +229,67 @@ func TestAForgottenNodeRejoinsItsCluster(t *testing.T) {
 	eventually(t, "a new node", func() bool { return strings.Contains(second.log.String(), "the new node decides requests") })
 	second.awaitReady()
 	shared("203.0.113.2")
+}
+
+func TestAReloadNamesAnUnsetToken(t *testing.T) {
+	t.Parallel()
+	text := caddyfile(edge(""), limited)
+	c := newInstance(t, quota).run(text)
+	c.write("edge.yaml", quota+"admin: {token_env: SHOP_TOKEN}\n")
+	c.awaitLog("SHOP_TOKEN")
+	c.mustReload(text)
+	c.awaitLog("Caddy cannot start")
+	out, err := c.command("validate", text).CombinedOutput()
+	must(t, err)
+	contains(t, string(out), "SHOP_TOKEN")
+}
+
+func TestUsageSurvivesAKillDuringADownload(t *testing.T) {
+	t.Parallel()
+	text := caddyfile(edge(""), "openclaw_limit site\nroot * $DIR\nfile_server")
+	c := newInstance(t, quota+"persist: {snapshot_every: 5m}\n").run(text)
+	must(t, os.Truncate(c.write("film", ""), 1<<30))
+	download, err := client.Get("http://" + c.site + "/film")
+	must(t, err)
+	defer func() { _ = download.Body.Close() }()
+	left := c.expect("/edge.yaml", nil, 200, 200, 200).left()
+	c.child.Signal(syscall.SIGTERM)
+	c.awaitLog("saved usage")
+	c.child.Kill()
+	c.run(text).awaitReady()
+	if got := c.get("/edge.yaml").left(); got != left-1 {
+		t.Errorf("%d tokens are left, want %d", got, left-1)
+	}
+}
+
+func TestTheGuidesClusterStarts(t *testing.T) {
+	t.Parallel()
+	_, section, _ := strings.Cut(read(t, "cmd/openclaw-edge/docs/integrations/caddy.md"), "## Run a cluster")
+	block := func(language string) string {
+		_, rest, _ := strings.Cut(section, "```"+language+"\n")
+		text, _, _ := strings.Cut(rest, "```")
+		return text
+	}
+	text := strings.ReplaceAll(block("caddyfile"), "/etc/caddy", "$DIR") + "http://$SITE {\nopenclaw_limit per-ip\n}\n"
+	onLoopback := strings.NewReplacer("gossip 10.0.1.1:7946", "gossip $GOSSIP", "127.0.0.1:2020", "$API").Replace(text)
+	var all []*instance
+	for i := range 3 {
+		c := newInstance(t, block("yaml"))
+		c.write("gossip.key", base64.StdEncoding.EncodeToString([]byte("thirty-two bytes, as from openssl")[:32]))
+		onLoopback = strings.ReplaceAll(onLoopback, fmt.Sprintf("10.0.1.%d:7946", i+1), c.gossip)
+		all = append(all, c)
+	}
+	if out, err := all[0].command("validate", text).CombinedOutput(); err != nil { // loopback would need no key
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for i, c := range all {
+		c.run(strings.Replace(onLoopback, "{system.hostname}", fmt.Sprint("caddy-", i), 1))
+	}
+	for _, c := range all {
+		c.awaitReady()
+	}
+	all[0].expect("/", nil, 200)
+	eventually(t, "the usage on another Caddy", func() bool {
+		return strings.Contains(send(t, http.MethodGet, "http://"+all[2].api+"/v1/buckets/per-ip/127.0.0.1", "").body, "caddy-0")
+	})
 }

@@ -132,3 +132,59 @@ func TestUploadsStreamsAndWebSockets(t *testing.T) {
 		}
 	}
 }
+
+func TestCountWhenSeesNoRewriteButAStrippedPrefix(t *testing.T) {
+	t.Parallel()
+	c := newInstance(t, `version: 1
+limits:
+  - {name: trap, key: ip, capacity: 1, refill_rate: 1/h, count_when: {path: "/*.php"}}
+  - {name: answered, key: ip, capacity: 1, refill_rate: 1/h, count_when: {path: "/*.php", status: 200}}
+  - {name: php, key: ip, capacity: 1, refill_rate: 1/h, when: {path: "/*.php"}}
+`)
+	c.write("index.php", "")
+	c.run(caddyfile(edge(""), `
+		root * $DIR
+		handle_path /app/* {
+			openclaw_limit trap
+		}
+		handle_path /blog/* {
+			try_files {path} /index.php
+			openclaw_limit answered
+		}
+		handle /when {
+			try_files {path} /index.php
+			openclaw_limit php
+		}
+		handle {
+			uri strip_prefix /en
+			try_files {path} /index.php
+			openclaw_limit trap
+		}`))
+	for i, path := range []string{"/", "/article", "/en/article", "/app/article", "/blog/article", "/blog/old/page.php"} {
+		c.expect(path, from(fmt.Sprint("203.0.113.", i)), 200, 200, 200)
+	}
+	for i, path := range []string{"/shell.php", "/index.php", "/en/shell.php", "/app/shell.php", "/blog/shell.php", "/BLOG//shell%2Ephp", "/when"} {
+		c.expect(path, from(fmt.Sprint("198.51.100.", i)), 200, 429)
+	}
+}
+
+func TestAnUnknownPlaceholderIsLoggedOnce(t *testing.T) {
+	t.Parallel()
+	c := newInstance(t, requestLimits).run(caddyfile(edge(""), `
+		map {path} {tenant} {
+			default shop
+		}
+		openclaw_limit /known keyless {
+			key {tenant}{header.X-Absent}
+		}
+		openclaw_limit /typo keyless {
+			key {http.request.remote_host}
+		}`))
+	c.expect("/known", nil, 200, 429)
+	c.expect("/typo", nil, 400, 400)
+	c.stop()
+	contains(t, c.log.String(), "{http.request.remote_host}")
+	if lines := strings.Count(c.log.String(), "an unknown placeholder"); lines != 1 {
+		t.Errorf("%d lines, want 1", lines)
+	}
+}

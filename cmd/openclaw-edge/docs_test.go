@@ -177,6 +177,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--wait": true, "--cascade": true, // helm's, kubectl's
 		"--entrypoints": true, "--providers": true, "--no-proxy-headers": true, // traefik's, uvicorn's
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
+		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
 		"--data-urlencode": true} // curl's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true

@@ -2,6 +2,9 @@
 //
 //	app.go        the app openclaw_edge: the node's settings, in one Caddy config
 //	host.go       the process's one node, which outlives configs
+//	port.go       when the node's API may use its default port
+//	routes.go     the upstreams and stripped prefixes in a config's routes
+//	exit.go       saving usage before Caddy is killed
 //	handler.go    the HTTP handler openclaw_limit
 //	response.go   header names and statuses of responses
 //	caddyfile.go  the Caddyfile syntax of the app and the handler
@@ -10,16 +13,21 @@ package openclaw
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/caddyserver/caddy/v2"
+	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 
+	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
 )
 
@@ -32,7 +40,7 @@ type Settings struct {
 	Config    string   `json:"config,omitempty"` // "": the built-in limits
 	Node      string   `json:"node,omitempty"`
 	Region    string   `json:"region,omitempty"`
-	HTTP      string   `json:"http,omitempty"`   // the API and the status page
+	HTTP      string   `json:"http,omitempty"`   // the API and the status page, or "off"; "": see defaultPort
 	Gossip    string   `json:"gossip,omitempty"` // "": the node is alone
 	Advertise string   `json:"advertise,omitempty"`
 	Join      []string `json:"join,omitempty"`
@@ -50,7 +58,10 @@ func (s *Settings) read() (config.Config, []string, error) {
 	c.ServeAPI = true
 	c.Node = cmp.Or(s.Node, c.Node)
 	c.Region = cmp.Or(s.Region, c.Region)
-	c.HTTP = cmp.Or(s.HTTP, c.HTTP)
+	c.DeferAPI = s.HTTP == "" || s.HTTP == "off"
+	if !c.DeferAPI {
+		c.HTTP = s.HTTP
+	}
 	c.Gossip, c.Advertise = s.Gossip, s.Advertise
 	c.DataDir = cmp.Or(s.DataDir, filepath.Join(caddy.AppDataDir(), "openclaw-edge"))
 	c.NoVote = c.NoVote || s.NoVote
@@ -75,6 +86,9 @@ type App struct {
 	cfg  config.Config
 	log  *slog.Logger
 	host *host
+
+	servers  map[string]*caddyhttp.Server
+	surveyed *sync.Once // see surveyRoutes
 }
 
 // CaddyModule implements caddy.Module.
@@ -82,10 +96,11 @@ func (App) CaddyModule() caddy.ModuleInfo {
 	return caddy.ModuleInfo{ID: appName, New: func() caddy.Module { return new(App) }}
 }
 
-// Provision only reads, because `caddy validate` calls it too. It finds all that is wrong with a reload: once Caddy calls Start, the new config may
+// Provision starts nothing, because `caddy validate` calls it too. It finds all that is wrong with a reload: once Caddy calls Start, the new config may
 // already be serving requests.
 func (a *App) Provision(ctx caddy.Context) error {
 	a.log = ctx.Slogger()
+	a.surveyed = new(sync.Once)
 	expandErr := a.expand()
 	a.host = cmp.Or(running.Load(), newHost(a.Settings))
 	// Each config has a new registry. The admin endpoint keeps serving it even if the reload fails, so register before any return.
@@ -103,7 +118,48 @@ func (a *App) Provision(ctx caddy.Context) error {
 	if !reflect.DeepEqual(a.Settings, a.host.settings) {
 		return errors.New("a reload cannot change the options of " + appName + "; restart Caddy to apply them")
 	}
-	return nil
+	// This is only a warning, because a running node keeps its tokens, and `caddy validate` rarely has the service's environment.
+	if err := access.Check(&cfg); err != nil {
+		a.log.Warn("Caddy cannot start with this config file and environment", "err", err)
+	}
+	a.watchServers(ctx)
+	return a.saveOnExit(ctx)
+}
+
+// watchServers frees the API's default port for the HTTP servers, which Caddy may start before this app.
+func (a *App) watchServers(ctx caddy.Context) {
+	loaded, err := ctx.AppIfConfigured("http")
+	if err != nil {
+		return // there are none, or Caddy reports their error
+	}
+	a.servers = loaded.(*caddyhttp.App).Servers
+	for _, server := range a.servers {
+		if a.HTTP == "" && listensOnDefault(server.Listen) {
+			a.host.port.record(a, needed)
+		}
+		server.RegisterConnContext(func(ctx context.Context, _ net.Conn) context.Context {
+			a.surveyRoutes()
+			return ctx
+		})
+	}
+}
+
+// surveyRoutes applies what the routes mean for the handlers and the default port. The routes are incomplete during Provision, and may serve requests
+// before Start, so this runs when it is first needed.
+func (a *App) surveyRoutes() {
+	a.surveyed.Do(func() {
+		var upstreams []upstream
+		for _, server := range a.servers {
+			s := surveyOf(server)
+			upstreams = append(upstreams, s.upstreams...)
+			for handler, prefixes := range s.prefixes {
+				handler.prefixes = prefixes
+			}
+		}
+		if a.HTTP == "" {
+			a.host.port.record(a, useByUpstreams(upstreams))
+		}
+	})
 }
 
 // expand replaces global placeholders, such as {env.NAME} and {system.hostname}.
@@ -122,7 +178,10 @@ func (s *Settings) expand() (err error) {
 }
 
 // Start starts the node, or adopts the one that is running.
-func (a *App) Start() error { return a.host.acquire(a) }
+func (a *App) Start() error {
+	a.surveyRoutes()
+	return a.host.acquire(a)
+}
 
 // Stop does nothing. Caddy stops its apps in random order, so handlers may need the node until Cleanup.
 func (a *App) Stop() error { return nil }
@@ -132,6 +191,7 @@ func (a *App) Cleanup() error {
 	if a.host == nil {
 		return nil
 	}
+	a.surveyed.Do(func() {}) // a late connection to a failed config must not claim the port
 	return a.host.release(a)
 }
 

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
+	"sync"
 
 	"github.com/caddyserver/caddy/v2"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -22,9 +25,10 @@ type Handler struct {
 	FailClosed bool   `json:"fail_closed,omitempty"` // a request that cannot be decided gets 503, instead of being allowed
 	Errors     bool   `json:"errors,omitempty"`      // rejections are errors, for handle_errors
 
-	host *host
-	cfg  middleware.Config
-	mark string // the request variable which says that a handler with this limit and key has decided the request
+	app      *App
+	prefixes []string // those that earlier handlers strip from the path; set by App.surveyRoutes
+	cfg      middleware.Config
+	mark     string // the request variable which says that a handler with this limit and key has decided the request
 }
 
 // CaddyModule implements caddy.Module.
@@ -43,15 +47,31 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 	}
 	app := loaded.(*App)
 	h.mark = "openclaw_limit " + h.Limit + " " + h.Key
-	h.host = app.host
+	h.app = app
 	h.cfg = middleware.Config{Limit: h.Limit, ConfiguredKeys: h.Key == "", OnFailure: middleware.FailOpenOnOutage}
 	if h.FailClosed {
 		h.cfg.OnFailure = middleware.FailClosed
 	}
 	if h.Key != "" {
-		h.cfg.Key = func(r *http.Request) string { return replacerOf(r).ReplaceAll(h.Key, "") }
+		h.cfg.Key = h.keyFunc()
 	}
 	return app.checkLimit(h.Limit)
+}
+
+// keyFunc returns a function that expands the key. Only a request shows whether a placeholder is unknown, because any handler can define one.
+func (h *Handler) keyFunc() func(*http.Request) string {
+	var logged sync.Once
+	return func(r *http.Request) string {
+		key, err := replacerOf(r).ReplaceOrErr(h.Key, false, true)
+		if err == nil {
+			return key
+		}
+		logged.Do(func() {
+			h.app.log.Warn("an unknown placeholder in a key is empty, so clients share a bucket or get 400; check its spelling and the order of the directives",
+				"limit", h.Limit, "key", h.Key, "err", err)
+		})
+		return replacerOf(r).ReplaceAll(h.Key, "")
+	}
 }
 
 // ServeHTTP implements caddyhttp.MiddlewareHandler.
@@ -60,13 +80,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 		return next.ServeHTTP(w, r)
 	}
 	caddyhttp.SetVar(r.Context(), h.mark, true)
-	n := h.host.await(r.Context())
+	h.app.surveyRoutes()
+	n := h.app.host.await(r.Context())
 	if n == nil {
 		return caddyhttp.Error(http.StatusServiceUnavailable, errors.New("the rate limiter has not started"))
 	}
 	header := w.Header()
 	useNodeNames(header)
-	d := n.Admit(header, asSent(r), clientOf(r), h.cfg)
+	d := n.Admit(header, h.asSent(r), clientOf(r), h.cfg)
 	useCanonicalNames(header)
 	switch {
 	case d.Allowed:
@@ -91,16 +112,34 @@ func replacerOf(r *http.Request) *caddy.Replacer {
 }
 
 // asSent returns r with the method and target that the client sent. Its URL stays rewritten, so the node treats a rewrite like a mounted router:
-// `when` matches either path, and `unless` only the client's.
-func asSent(r *http.Request) *http.Request {
+// `when` matches either path, and `unless` only the client's. count_when sees no rewrite but a stripped prefix.
+func (h *Handler) asSent(r *http.Request) *http.Request {
 	original, ok := r.Context().Value(caddyhttp.OriginalRequestCtxKey).(http.Request)
 	if !ok || original.Method == r.Method && original.RequestURI == r.RequestURI {
 		return r
 	}
 	sent := *r
 	sent.Method, sent.RequestURI = original.Method, original.RequestURI
-	return &sent
+	return node.WithCountedPath(&sent, h.withoutPrefix(original.URL.Path, r))
 }
+
+// withoutPrefix returns the path that the client sent, percent-encoded and without the prefixes that Caddy has stripped from r.
+func (h *Handler) withoutPrefix(path string, r *http.Request) string {
+	if len(r.URL.Path) > 1 && r.URL.Path[0] == '/' && strings.HasSuffix(path, r.URL.Path) {
+		return r.URL.EscapedPath()
+	}
+	// Another rewrite has replaced the path, as try_files does inside handle_path.
+	path = caddyhttp.CleanPath(path, true)
+	for _, prefix := range h.prefixes {
+		prefix = rooted(replacerOf(r).ReplaceAll(prefix, ""))
+		if len(path) >= len(prefix) && strings.EqualFold(path[:len(prefix)], prefix) {
+			path = rooted(path[len(prefix):])
+		}
+	}
+	return (&url.URL{Path: rooted(path)}).EscapedPath()
+}
+
+func rooted(path string) string { return "/" + strings.TrimPrefix(path, "/") }
 
 // clientOf returns Caddy's client_ip, which follows its trusted_proxies. A client on a Unix socket has none, and counts as 127.0.0.1.
 func clientOf(r *http.Request) netip.Addr {

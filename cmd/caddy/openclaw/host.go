@@ -23,13 +23,15 @@ const (
 )
 
 // host keeps a node running from the first config's Start to the last config's Cleanup. Caddy loads and unloads one config at a time, so only the
-// atomic fields and settled are used concurrently.
+// atomic fields, settled and port are used concurrently.
 type host struct {
 	settings Settings
 	node     atomic.Pointer[node.Node] // nil until it has started
 	log      atomic.Pointer[slog.Logger]
 	settled  chan struct{} // closed when the node has started, or never will
 	settle   func()
+	port     defaultPort
+	saving   sync.WaitGroup // see exitSaver
 
 	apps []*App       // the started configs, oldest first
 	stop func() error // ends supervise, and returns its result
@@ -38,6 +40,7 @@ type host struct {
 func newHost(settings Settings) *host {
 	h := &host{settings: settings, settled: make(chan struct{})}
 	h.settle = sync.OnceFunc(func() { close(h.settled) })
+	h.port.uses = map[*App]portUse{}
 	return h
 }
 
@@ -67,25 +70,26 @@ func (h *host) acquire(a *App) error {
 // release removes a config, which may never have started, and stops the node after the last one.
 func (h *host) release(a *App) error {
 	h.settle()
-	i := slices.Index(h.apps, a)
-	if i < 0 {
+	h.port.forget(a)
+	if len(h.apps) == 0 {
 		return nil
 	}
-	h.apps = slices.Delete(h.apps, i, i+1)
+	h.apps = slices.DeleteFunc(h.apps, func(other *App) bool { return other == a })
 	if len(h.apps) > 0 {
 		h.log.Store(h.apps[len(h.apps)-1].log)
+		h.port.open(h.log.Load()) // every reload ends here, whether it has succeeded or not
 		return nil
 	}
 	running.Store(nil)
+	h.saving.Wait()
 	return h.stop()
 }
 
 // start starts a new node, which then decides all requests.
 func (h *host) start(ctx context.Context, cfg config.Config) (stopped <-chan error, err error) {
 	cfg.Logger = slog.New(followingHandler{current: &h.log})
-	cfg.Started = func(at config.Addresses) {
-		cfg.Logger.Info("node started", "node", cfg.Node, "http", at.HTTP, "gossip", at.Gossip, "data_dir", cfg.DataDir)
-	}
+	var at config.Addresses
+	cfg.Started = func(bound config.Addresses) { at = bound }
 	n, err := node.New(cfg)
 	if err != nil {
 		return nil, err
@@ -93,6 +97,11 @@ func (h *host) start(ctx context.Context, cfg config.Config) (stopped <-chan err
 	if stopped, err = n.Start(ctx); err != nil {
 		return nil, err
 	}
+	if h.settings.HTTP == "" {
+		h.port.setNode(n)
+		at.HTTP = h.port.open(cfg.Logger)
+	}
+	cfg.Logger.Info("node started", "node", cfg.Node, "http", at.HTTP, "gossip", at.Gossip, "data_dir", cfg.DataDir)
 	awaitReady(ctx, n)
 	h.node.Store(n)
 	return stopped, nil
