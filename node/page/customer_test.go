@@ -184,7 +184,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("it asks for a token", visible("#token"))
 	d.Do(chromedp.SendKeys("#token", token+"\r"))
 	d.click("#close") // the customer was still open
-	d.Until("the status page lists the lockout", visible("#keys .locked a"))
+	d.Until("the status page lists the lockout", visible("#bans a"))
 	d.Until("a slow refill is not 0", chromium.Says(`[data-limit="signup"] h3`, "20/h")+" && "+chromium.Says(`[data-limit="trial"] .policy`, "shadow"))
 	d.Until("it adds up the usage", chromium.Says(`[data-limit="monthly"] .tile`, "1,420"))
 	waits, leave := context.WithCancel(t.Context())
@@ -206,7 +206,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("it counts the waiters", chromium.Says(`[data-limit="burst"] .tiles`, "1 waiting"))
 	leave()
 	d.inspect("status")
-	d.click("#keys .locked a")
+	d.click("#bans a")
 	d.denied("lock")
 	d.inspect("locked")
 	d.takeUntil(http.StatusTooManyRequests, 2, "login", ann)

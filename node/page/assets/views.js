@@ -108,16 +108,11 @@ function draw(lines, past, top) {
   text(top, `last ${ago(1000 * shown)}, peak ${few(most)}/s`);
 }
 
-// keys shows those that take most, and those that are locked.
+// keys shows those that take most.
 export function keys(root, top, terms) {
-  const lists = [["Highest usage", top.hot], ["Locked", top.locked_keys ?? []]].map(([title, rows]) => ({ title, rows }));
-  each(root, lists, (l) => l.title, ({ title }) => {
-    const list = h("div"), none = h("p", { class: "aside" }, "none");
-    return { root: h("div", {}, h("h3", {}, title), none, list), show({ rows }) {
-      none.hidden = rows.length > 0;
-      each(list, rows.map((k) => ({ ...k, terms: terms.find((l) => l.name === k.limit) ?? {} })), (k) => k.limit + " " + k.key, title === "Locked" ? locked : taken);
-    } };
-  });
+  const [, none, list] = root.children;
+  none.hidden = top.hot.length > 0;
+  each(list, top.hot.map((k) => ({ ...k, terms: terms.find((l) => l.name === k.limit) ?? {} })), (k) => k.limit + " " + k.key, taken);
 }
 
 // keyLink links a key to its customer page, if the key can be split into its named parts.
@@ -139,11 +134,6 @@ function taken(k) {
     text(left, k.unlimited ? "unlimited" : k.debt > 0 ? `empty, debt ${few(k.debt)}` : k.tokens < 1 ? "empty" : `${number(k.tokens)} of ${number(total)} left`);
     bar.style.width = `${total ? Math.min(100, (100 * k.tokens) / total) : 0}%`;
   } };
-}
-
-function locked(k) {
-  const left = h("small");
-  return { root: h("div", { class: "taken locked" }, keyName(k), left), show: (k) => text(left, "for another " + duration(k.locked_for_ms)) };
 }
 
 export function stores(root, { cluster: { store, stores: all = [], time_ms: now }, stats }) {
