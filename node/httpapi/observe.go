@@ -135,9 +135,7 @@ func (s *API) observers(req *decision.Request) []observed.Limit {
 			o.Conditions = slices.Concat(o.Conditions, s.trust().Tokens.Needs())
 		}
 		if private.Denials(s.Limiter).Logs() { // the line about a ban names its request
-			o.Conditions = slices.Concat(o.Conditions, []string{api.AttrMethod, api.AttrPath})
-			slices.Sort(o.Conditions)
-			o.Conditions = slices.Compact(o.Conditions)
+			o.Logged = []string{api.AttrMethod, api.AttrPath}
 		}
 		if !key.HasClaim(l.KeySpec) && !l.Rule.ReadsClaims() { // claims need the value of the token's header
 			o.PresenceOnly = match.PresenceOnly(l.Rule)

@@ -273,7 +273,7 @@ components:
           description: For a batch, the limits that count by status, with the attributes that their descriptions need.
           items:
             type: object
-            properties: {limit: *string, statuses: {type: array, items: *string}, key_attributes: {type: array, items: *string}, condition_attributes: {type: array, items: *string}, presence_attributes: {type: array, items: *string}}
+            properties: {limit: *string, statuses: {type: array, items: *string}, key_attributes: {type: array, items: *string}, condition_attributes: {type: array, items: *string}, presence_attributes: {type: array, items: *string}, logged_attributes: {type: array, items: *string}}
     Charged:
       type: object
       required: [limit, key, cost, used, remaining, debt]

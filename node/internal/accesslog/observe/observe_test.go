@@ -158,6 +158,19 @@ func TestARedactedHeaderIsOnlyPresent(t *testing.T) {
 	value.wantWarnings(t, "scans cannot count lines that lack header.authorization")
 }
 
+func TestAttributesForTheLogAreOptional(t *testing.T) {
+	log := fmt.Sprintf(`{"msec":%d,"remote_addr":"203.0.113.7","status":401,"request_uri":"/a?b"}`, time.Now().Unix())
+	f := newFake(byAddress)
+	f.limits[0].Logged = []string{"method", "path"}
+	if err := Run(t.Context(), f.options(strings.NewReader(log))); err != nil {
+		t.Fatal(err)
+	}
+	f.want(t, "401 path=%2Fa&peer=203.0.113.7")
+	if all := strings.Join(f.warnings, "\n"); strings.Contains(all, "cannot count") {
+		t.Errorf("warns although the line counts: %s", all)
+	}
+}
+
 func TestLinesAreSentPromptlyAndFollowReloads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{limits: []observed.Limit{}}

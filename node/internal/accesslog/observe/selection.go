@@ -52,7 +52,7 @@ func newSelection(limits []observed.Limit, fields map[string]string) *selection 
 func (s *selection) require(limits []observed.Limit) (needs []need) {
 	var attributes, withheld []string
 	for _, l := range limits {
-		attributes = slices.Concat(attributes, l.Key, l.Conditions)
+		attributes = slices.Concat(attributes, l.Key, l.Conditions, l.Logged)
 		withheld = append(withheld, s.forgeable(l)...)
 	}
 	slices.Sort(attributes)

@@ -29,4 +29,5 @@ type Limit struct {
 	Conditions []string `json:"condition_attributes,omitempty"`
 
 	PresenceOnly []string `json:"presence_attributes,omitempty"` // the headers in Conditions whose values do not matter
+	Logged       []string `json:"logged_attributes,omitempty"`   // wanted for the log line of a ban, but not needed to count
 }

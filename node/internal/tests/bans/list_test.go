@@ -137,7 +137,7 @@ limits:
 		wantLines("by=status status=404 method=GET host=example.com path=/lost ", 1)
 		wantLines("by=charge\n", 2)
 		wantLines("hunter2", 0)
-		o.Want(`POST /v1/observe/missing {"responses":[]}`, `"condition_attributes":\["method","path"\]`)
+		o.Want(`POST /v1/observe/missing {"responses":[]}`, `"logged_attributes":\["method","path"\]`)
 
 		time.Sleep(time.Microsecond) // leave the instant of a tick
 		for i := range 1200 {
