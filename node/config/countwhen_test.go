@@ -105,6 +105,7 @@ func TestSlipsInABanAreOnlyWarnings(t *testing.T) {
 		{"trusted_proxies: []" + ban + "key: ip, count_when: {status: 404}}]", "lacks loopback"},
 		{"trusted_proxies: ['::1']\nkeys: {net: {ip: true, ipv4_prefix: 24}}" + ban + "key: [net, {host: true}], count_when: {status: 404}}]", "lacks loopback"},
 		{ban + "count_when: {path: '/a.php, b.php; /c'}}]", "`[/a.php, /b.php, /c]`"},
+		{ban + "count_when: {path: '/a|/b'}}]", "^(/a|/b)$"},
 		{ban + "lockout: 6M}]", "means minutes"},
 
 		{ban + "key: ip, lockout: [1m, 1H30M], count_when: {path: ['/a,b', '/my file', '/a,%20b']}}]", ""},

@@ -125,6 +125,9 @@ func pathExpression(pattern string) string {
 	if braces.MatchString(pattern) && !regexpSyntax.MatchString(pattern) {
 		pattern = strings.NewReplacer("/**", "(/.*)?", "*", "[^/]*", ".", `\.`, "{", "(", ",", "|", "}", ")").Replace(pattern)
 	}
+	if strings.Contains(pattern, "|") && !strings.Contains(pattern, "(") {
+		pattern = "(" + strings.TrimSuffix(pattern, "$") + ")" // the anchors must apply to every alternative
+	}
 	return "^" + strings.TrimSuffix(pattern, "$") + "$"
 }
 
