@@ -7,13 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node/api"
 )
 
 type denialsCmd struct {
-	Limit string   `placeholder:"LIMIT" help:"Show only this limit, or the limits of this group."`
-	Key   []string `sep:"none" placeholder:"KEY" help:"Show only this key. It may be one part of a composite key, or a customer such as org=acme."`
-	N     int      `short:"n" default:"100" placeholder:"N" help:"Number of rows, from 1 to 1000 (default ${default})."`
+	Limit string       `placeholder:"LIMIT" help:"Show only this limit, or the limits of this group."`
+	Key   cli.Repeated `placeholder:"KEY" help:"Show only this key. It may be one part of a composite key, or a customer such as org=acme."`
+	N     int          `short:"n" default:"100" placeholder:"N" help:"Number of rows, from 1 to 1000 (default ${default})."`
 }
 
 func (*denialsCmd) Help() string {

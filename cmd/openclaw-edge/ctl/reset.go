@@ -55,18 +55,21 @@ func (c *resetCmd) Run(s *session) error {
 
 func (c *resetCmd) resetOne(s *session) error {
 	var params []string
-	done, nothing := "reset", "nothing to reset: the key had no usage, ban or lockout"
+	done, nothing := "reset", "nothing to reset"
 	if c.LockoutOnly {
 		if c.EncodedKey == "" && slices.ContainsFunc(c.Key, func(word string) bool { return strings.HasPrefix(strings.ToLower(word), "only=") }) {
 			return usageError{errors.New("--lockout-only cannot be combined with a key named only; give the key without its name")}
 		}
 		params, done = []string{"only", "lockout"}, "unlocked"
-		nothing = "nothing to unlock: the key was not locked out"
+		nothing = "nothing to unlock"
 	}
 	var got api.Buckets
 	args := keyedArgs{bucketArgs{Limit: c.Limit, Key: c.Key, literal: c.EncodedKey != ""}, c.retryFlags}
 	if _, err := args.post(s, "/v1/reset/", &got, params...); err != nil {
 		return err
+	}
+	if got.NothingFound && len(got.Limits) > 0 {
+		done = nothing
 	}
 	for _, b := range got.Limits {
 		cleared := ""
@@ -77,9 +80,6 @@ func (c *resetCmd) resetOne(s *session) error {
 		if b.RestoredTopUps > 0 {
 			s.warn("the reset of %s restored %s tokens of top-ups that were already spent", b.Limit, number(b.RestoredTopUps))
 		}
-	}
-	if got.NothingFound && len(got.Limits) > 0 {
-		s.say("%s", nothing)
 	}
 	for _, limit := range got.Skipped {
 		s.say("skipped: %s is a prepaid balance, and keeps its usage", limit)
