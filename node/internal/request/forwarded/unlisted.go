@@ -75,7 +75,7 @@ type Detector struct {
 
 // Note examines a request that was limited by its client's address.
 func (d *Detector) Note(log *slog.Logger, c Chain, denied bool) {
-	const advice = "if it is yours, add it to trusted_proxies, or to the application's setting, such as TrustedProxies"
+	const advice = "if it is yours, add it to trusted_proxies, or to the application's setting, such as TrustedProxies, and restart"
 	switch {
 	case !c.Client.IsValid():
 	case IsPrivate(c.Client):
