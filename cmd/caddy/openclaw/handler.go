@@ -43,7 +43,7 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 		return err
 	}
 	if h.Key != "" && !strings.Contains(h.Key, "{http.") {
-		return fmt.Errorf("the key %q has no placeholder for the request, so all clients would share one bucket; omit it to use the limit's own key", h.Key)
+		return fmt.Errorf("the key %q has no placeholder for the request, so all clients would share one bucket; check its spelling, or omit it to use the limit's own key", h.Key)
 	}
 	app := loaded.(*App)
 	h.mark = "openclaw_limit " + h.Limit + " " + h.Key

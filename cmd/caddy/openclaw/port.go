@@ -22,7 +22,7 @@ var defaultAPI = netip.MustParseAddrPort(config.Default().HTTP)
 const (
 	resolveWithin = time.Second            // for all the host names that one check of a config looks up
 	drainWithin   = 250 * time.Millisecond // an unloaded config closes its listeners and forwards its last requests in the background
-	setHTTP       = "set http to another address, or to off, in the global block " + appName
+	setHTTP       = "choose the API's address, or off, with http in the global block " + appName
 )
 
 // portUse is what a config does with the port of defaultAPI.
