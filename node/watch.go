@@ -77,7 +77,7 @@ func (n *Node) newJudge() *reload.Judge {
 
 func (n *Node) newApplier() *reload.Applier {
 	return &reload.Applier{
-		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials,
+		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials, SetRatingsLimit: n.SetRatingsLimit,
 		Level: &n.level, Voters: n.voters, SetVoters: n.setVoters, Isolated: n.isolated(),
 	}
 }

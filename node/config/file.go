@@ -217,6 +217,7 @@ func SameButLimits(a, b Config) bool {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
 		c.Join, c.CompatibilityLevel, c.levelWarnings = nil, 0, nil
 		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
+		c.RatingsLimit = ""
 	}
 	return reflect.DeepEqual(a, b)
 }

@@ -35,7 +35,7 @@ type fileSchema struct {
 	Admin   adminSchema    `yaml:"admin" apply:"restart" doc:"Authentication of operators."`
 	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC, the Redis protocol and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
 	JWT     *jwtSchema     `yaml:"jwt" apply:"reload" doc:"Which [JSON Web Tokens](jwt.md) have claims for keys and conditions. 'issuer' and 'audience' are enough for an OpenID provider. For other issuers, add 'jwks_url', 'jwks_file' or 'secret_env', in any combination, or else 'verified_by'. It is not replicated, so use the same settings on all nodes."`
-	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
+	Ratings *ratingsSchema `yaml:"ratings" apply:"reload" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 	Webhook *webhookSchema `yaml:"webhook" apply:"reload" doc:"The receiver of [usage events](../guides/webhooks.md). Use the same settings on all nodes."`
 }

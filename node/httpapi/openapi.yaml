@@ -519,6 +519,12 @@ components:
         votes: {type: integer, description: up + down}
         score: {type: integer, description: up - down}
         wilson_lower_bound: {type: number, format: double, description: Rankings are sorted by this value.}
+    RatingWithVote:
+      type: object
+      required: [subject, up, down, votes, score, wilson_lower_bound]
+      properties:
+        <<: *rating
+        vote: {type: integer, description: "With a rater: 1, -1, or 0 for no vote."}
     Voted:
       type: object
       required: [subject, up, down, vote, changed]
@@ -1082,6 +1088,43 @@ paths:
       security: &operator [{operatorToken: []}]
       responses: &removed
         "200": {description: The number of removed subjects., content: {application/json: {schema: {type: object, required: [removed], properties: {removed: *integer}}}}}
+        default: *error
+  /v1/rating-lookup:
+    post:
+      operationId: lookUpRatings
+      summary: Read several ratings, and one rater's votes
+      tags: [ratings]
+      security: *read
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [subjects]
+              properties:
+                subjects: {type: array, maxItems: 100, items: *string}
+                rater: {type: string, description: Requires the token that voting requires.}
+      responses:
+        "200":
+          description: The ratings, in the order of the request.
+          content: {application/json: {schema: {type: object, required: [ratings], properties: {ratings: {type: array, items: {$ref: "#/components/schemas/RatingWithVote"}}}}}}
+        default: *error
+  /v1/ranking:
+    get:
+      operationId: getRanking
+      summary: Read a page of a ranking
+      tags: [ratings]
+      security: *read
+      parameters:
+        - {name: top, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 10}}
+        - {name: prefix, in: query, schema: *string}
+        - {name: order, in: query, schema: {type: string, enum: [best, worst], default: best}}
+        - {name: after, in: query, schema: *string, description: The value of next from the previous page of the same order and prefix.}
+      responses:
+        "200":
+          description: The page. The last one has no next.
+          content: {application/json: {schema: {type: object, required: [ratings], properties: {ratings: {type: array, items: {$ref: "#/components/schemas/Rating"}}, next: *string}}}}
         default: *error
   /v1/ratings:
     get:

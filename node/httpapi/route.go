@@ -88,6 +88,8 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/take", access.Open, s.takeBatch},
 		{"GET", "/v1/ratings", access.Reads, s.ranking},
 		{"DELETE", "/v1/ratings", access.Operator, s.removePrefix},
+		{"POST", "/v1/rating-lookup", access.Reads, s.lookUpRatings},
+		{"GET", "/v1/ranking", access.Reads, s.rankingPage},
 		{"GET", "/v1/limits", access.Reads, s.limits},
 		{"GET", "/v1/usage", access.Reads, s.usage},
 		{"GET", "/v1/cluster", access.Reads, s.cluster},

@@ -36,7 +36,7 @@ func (d *deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit fun
 				return true
 			}
 			pages++
-			return packer.Add(page.of.name, &page.Rating, maxBytes)
+			return packer.Add(page.of.Subject, &page.Rating, maxBytes)
 		}
 		for rest := places; len(rest) > 0; {
 			if err := ctx.Err(); err != nil {

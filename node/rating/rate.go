@@ -31,7 +31,7 @@ type Ballot struct {
 type Rating struct {
 	Subject  string
 	Up, Down int64
-	Wilson   float64 // see wilsonLower
+	Wilson   float64 // the lower bound of the 95% Wilson score interval for the share of up votes
 }
 
 // Rated is the answer to a ballot. Nothing was recorded if the take was not allowed.
@@ -59,7 +59,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes, Start: private.StartGate(r.Takes)}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
+	takes, req := decision.Service{Limiter: r.Takes, Start: private.StartGate(r.Takes)}, decision.Request{Name: r.limitName(), Key: b.Payer, Cost: 1, HasCost: true}
 	l := takes.Limit(&req)
 	rater := b.registers(l)
 	r.pages.RLock()
@@ -71,7 +71,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	}
 	switch {
 	case l == nil:
-		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits and restart the node", r.Limit)}
+		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits, as in ratings: {limit: NAME}", req.Name)}
 	case !key.Fits(l.KeySpec, b.Payer):
 		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}
@@ -210,7 +210,7 @@ func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err
 }
 
 func (sub *subject) rating() Rating {
-	return Rating{sub.name, sub.up, sub.down, max(0, sub.rank)}
+	return Rating(sub.Entry)
 }
 
 // LookRating is what is said about a subject; nothing yet about one that nobody has rated.

@@ -2,8 +2,8 @@
 package rating
 
 import (
+	"cmp"
 	"math/bits"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/ranking"
 	"github.com/openclaw/edge/node/items"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -24,7 +25,7 @@ import (
 // Nothing is ever evicted, so there are bounds; what is beyond them is refused.
 //
 //	subjects, by name: up, down, rank ─▶ page, page, …: crdt.Rating each
-//	└─ ordered by name, with the best below each: rank.go
+//	└─ ordered by their votes: package ranking
 //
 // A subject's named votes lie in pages by the low bits of the rater's hash (linear hashing: a
 // page more for every pageVotes votes), so that one vote on a subject with a million raters
@@ -38,12 +39,13 @@ type Ratings struct {
 	bounds  bounds
 	changed atomic.Uint64 // segments, as a set
 	counts  counters
+	limit   atomic.Pointer[string] // replaces Config.Limit; see SetRatingsLimit
 
 	pages    items.Table[votePage] // its lock guards what follows, too
 	subjects map[string]*subject
-	removed  int64       // of the subjects; see remover
-	votes    int64       // registers, withdrawn ones included
-	root     *subject    // of the order by name
+	removed  int64 // of the subjects; see remover
+	votes    int64 // registers, withdrawn ones included
+	ranking  *ranking.Index
 	marks    delta.Marks // the pages that have changed, for snapshots
 	cleared  uint64      // the segments from which votes were removed since the last snapshot, as a set
 }
@@ -80,13 +82,11 @@ type votePage struct {
 }
 
 type subject struct {
-	votePage // the first, and most have no other; anonymous votes are in it
-	more     []*votePage
-	name     string
-	up, down int64 // of all pages
-	held     int64 // registers of all pages
-	rankNode
-	segment uint8
+	votePage      // the first, and most have no other; anonymous votes are in it
+	more          []*votePage
+	ranking.Entry       // the totals of all pages
+	held          int64 // registers of all pages
+	segment       uint8
 }
 
 // Config is what ratings need to know.
@@ -103,8 +103,13 @@ type Config struct {
 
 // New is without any.
 func New(cfg Config) *Ratings {
-	return &Ratings{Config: cfg, bounds: defaultBounds, subjects: make(map[string]*subject)}
+	return &Ratings{Config: cfg, bounds: defaultBounds, subjects: make(map[string]*subject), ranking: ranking.New()}
 }
+
+// SetRatingsLimit changes the limit that votes take from.
+func (r *Ratings) SetRatingsLimit(name string) { r.limit.Store(&name) }
+
+func (r *Ratings) limitName() string { return *cmp.Or(r.limit.Load(), &r.Limit) }
 
 // local is a time that only goes on while the node runs.
 func (r *Ratings) local() int64 { return r.Refill.Local.Load() }
@@ -126,12 +131,10 @@ func (r *Ratings) getOrCreate(name string, most int64) *subject {
 		return nil
 	}
 	name = strings.Clone(name)
-	sub := &subject{name: name, segment: ratingSegmentOf(name)}
+	sub := &subject{Entry: ranking.Entry{Subject: name}, segment: ratingSegmentOf(name)}
 	sub.of = sub
-	sub.rankNode = rankNode{rank: noRank, priority: rand.Uint32(), best: sub}
 	sub.place = r.pages.Add(&sub.votePage)
 	r.subjects[name] = sub
-	r.root = r.root.insert(sub)
 	return sub
 }
 
@@ -183,11 +186,9 @@ func (r *Ratings) change(p *votePage, do func() bool) bool {
 	p.changed = r.local()
 	sub, grown := p.of, int64(len(p.Votes())-held)
 	nowUp, nowDown := p.Counts()
-	sub.up += nowUp - up
-	sub.down += nowDown - down
 	sub.held += grown
 	r.votes += grown
-	r.root.rerank(sub, wilsonLower(sub.up, sub.down))
+	r.ranking.Set(&sub.Entry, sub.Up+nowUp-up, sub.Down+nowDown-down)
 	r.marks.Add(p.place)
 	r.changed.Or(1 << sub.segment)
 	return true

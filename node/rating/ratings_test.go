@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -118,18 +117,6 @@ func TestAnonymousVotesCountOnceOnlyWithAKey(t *testing.T) {
 	wantCounts(t, n, "latte", 1, 2)
 	n.vote(t, "latte", "7f3a", 1) // a rater of that name is somebody else
 	wantCounts(t, n, "latte", 2, 2)
-}
-
-// Formula and figures of Wilson's interval, as published tables have them.
-func TestWilsonLower(t *testing.T) {
-	for _, c := range []struct {
-		up, down int64
-		want     float64
-	}{{0, 0, noRank}, {1, 0, 0.20655}, {0, 9, 0}, {10, 0, 0.72247}, {90, 10, 0.82563}, {5, 5, 0.23659}, {600, 400, 0.56930}} {
-		if got := wilsonLower(c.up, c.down); math.Abs(got-c.want) > 5e-5 {
-			t.Errorf("%d of %d: %.5f, want %.5f", c.up, c.up+c.down, got, c.want)
-		}
-	}
 }
 
 // The ranking by the tree is the one that sorting everything gives, for every prefix.

@@ -45,7 +45,7 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 	stamp := crdt.StampAt(r.Wall())
 	var found []*subject
 	r.pages.Walk(func(_ uint32, p *votePage) {
-		if sub := p.of; p == &sub.votePage && (sub.name == name || prefix && strings.HasPrefix(sub.name, name)) {
+		if sub := p.of; p == &sub.votePage && (sub.Subject == name || prefix && strings.HasPrefix(sub.Subject, name)) {
 			found = append(found, sub)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 type ratingsCmd struct {
 	Subject string `arg:"" optional:"" help:"Subject to show or remove."`
 	Top     int    `placeholder:"N" help:"List the N highest-ranked subjects."`
+	Worst   bool   `help:"With --top, list the lowest-ranked subjects instead."`
 	Prefix  string `placeholder:"TEXT" help:"With --top or --remove, select only subjects that start with this prefix."`
 	Remove  bool   `help:"Permanently remove the subject, or all subjects that match --prefix. Removed subjects accept no more votes. Requires the operator token."`
 }
@@ -29,6 +30,8 @@ openclaw-edge ratings --remove --prefix spam-`
 func (c *ratingsCmd) Run(s *session) error {
 	path := "/v1/ratings/" + url.PathEscape(c.Subject)
 	switch {
+	case c.Worst && c.Top == 0:
+		return usageError{errors.New("--worst requires --top N")}
 	case c.Remove:
 		return c.remove(s)
 	case (c.Subject == "") == (c.Top == 0):
@@ -37,6 +40,8 @@ func (c *ratingsCmd) Run(s *session) error {
 		return usageError{errors.New("--top must be positive")}
 	case c.Prefix != "" && c.Top == 0:
 		return usageError{errors.New("--prefix requires --top N or --remove")}
+	case c.Worst:
+		path = fmt.Sprintf("/v1/ranking?order=worst&top=%d&prefix=%s", c.Top, url.QueryEscape(c.Prefix))
 	case c.Top > 0:
 		path = fmt.Sprintf("/v1/ratings?top=%d&prefix=%s", c.Top, url.QueryEscape(c.Prefix))
 	}

@@ -116,6 +116,8 @@ var exchanges = []struct {
 	{"POST /v1/ratings/tea", `{"vote":1,"rater":"a"}`, 429},
 	{"GET /v1/ratings/tea", "", 200},
 	{"GET /v1/ratings?top=3&prefix=t", "", 200},
+	{"POST /v1/rating-lookup", `{"subjects":["tea"],"rater":"ann"}`, 200},
+	{"GET /v1/ranking?top=1&order=worst", "", 200},
 	{"DELETE /v1/ratings/tea", "", 200},
 	{"DELETE /v1/ratings?prefix=spam-", "", 200},
 	{"GET /v1/denials?n=5", "", 200},

@@ -26,6 +26,8 @@ type Applier struct {
 	Voters    func() int    // returns the active gossip.voters
 	SetVoters func(int)
 
+	SetRatingsLimit func(name string)
+
 	Isolated  bool          // the node has no gossip address
 	JoinFixed bool          // the join list is not the file's, but that of a flag or a Go program
 	Applied   config.Config // the file that the node goes by, except for limits and Envoy's rules
@@ -57,6 +59,10 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 	if c.JWT != nil || a.Applied.JWT != nil { // an unchanged section gets its keys again
 		warnings = a.Tokens.Reload(c.JWT)
 		a.Applied.JWT = c.JWT
+	}
+	if c.RatingsLimit != a.Applied.RatingsLimit {
+		a.SetRatingsLimit(c.RatingsLimit)
+		a.Applied.RatingsLimit = c.RatingsLimit
 	}
 	if c.LogDenials != a.Applied.LogDenials {
 		a.Denials.SetLogging(c.LogDenials)
