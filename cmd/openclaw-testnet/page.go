@@ -85,9 +85,12 @@ func (c *pageCmd) greet(out io.Writer, addr string, taken bool, testnet *local.T
 	}
 	fmt.Fprintf(out, "Targets for Prometheus's http_sd_configs: http://%s/targets\n", addr)
 	fmt.Fprintln(out, "Point your application at a region, and then cut that region off on the page. Takes and checks need no token.")
+	var exports []string
 	for first := range slices.Chunk(testnet.Machines(), c.Nodes) {
 		fmt.Fprintf(out, "  %-6s http://%s\n", first[0].Region, first[0].HTTP)
+		exports = append(exports, strings.ToUpper(first[0].Region)+"=http://"+first[0].HTTP)
 	}
+	fmt.Fprintf(out, "To use these addresses in another terminal:\n  export %s TESTNET=http://%s\n", strings.Join(exports, " "), addr)
 	fmt.Fprintf(out, "For operator commands, such as plan set: export OPENCLAW_ADMIN_TOKEN=%s\n", testnet.OperatorToken)
 }
 
