@@ -118,7 +118,8 @@ func TestTolerancesCiteTheManual(t *testing.T) {
 	for name, id := range model.Citations {
 		items := strings.Count(entries, "\n- **"+id+". ")
 		rows := strings.Count(entries, "\n| "+id+" |")
-		if n := items + rows; n != 1 {
+		anchors := strings.Count(entries, `<a id="`+strings.ToLower(id)+`">`)
+		if n := items + rows + anchors; n != 1 {
 			t.Errorf("%d entries with the ID %s in http-api.md, caveats.md and the sections that it links to; if that is fixed, remove the tolerance %s", n, id, name)
 		}
 	}
