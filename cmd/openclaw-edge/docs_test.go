@@ -388,9 +388,10 @@ func TestTheDocumentsBeginWithHowToRunAndTest(t *testing.T) {
 	}
 }
 
-// TestCommandsOfTheDocumentsWork runs the README's copies of the example's files.
+// TestCommandsOfTheDocumentsWork runs the READMEs' copies of the example's files.
 func TestTheDocumentsShowTheShippedExample(t *testing.T) {
-	readme := documents(t)["README.md"]
+	all := documents(t)
+	readme := all["README.md"] + all["cmd/openclaw-edge/deploy/example/README.md"]
 	for language, file := range map[string]string{"yaml": "edge.yaml", "js": "app.mjs"} {
 		shipped, err := os.ReadFile(filepath.Join("deploy/example", file))
 		if err != nil {

@@ -47,6 +47,8 @@ func (r *reader) play(text string) {
 		for _, c := range commands(block) {
 			if port, ok := applications[c.text]; ok {
 				r.serve(c.text, port)
+			} else if flags, ok := strings.CutPrefix(c.text, "go run ./cmd/openclaw-testnet "); ok {
+				r.startTestnet(flags)
 			} else if staying.MatchString(c.text) {
 				r.start(c)
 			} else {
@@ -80,10 +82,12 @@ type reader struct {
 	env     []string
 	ports   map[string]string // as written: as used
 	running []*served
+
+	patience time.Duration // how long a command may take to show what is written
 }
 
 func newReader(t *testing.T, text string) *reader {
-	r := &reader{t: t, dir: t.TempDir(), ports: map[string]string{}}
+	r := &reader{t: t, dir: t.TempDir(), ports: map[string]string{}, patience: patience}
 	self, err := os.Executable()
 	err = errors.Join(err, os.Symlink(self, filepath.Join(r.dir, "openclaw-edge"))) // TestMain knows the name
 	if err != nil {
@@ -164,7 +168,7 @@ const patience = 30 * time.Second
 func (r *reader) run(c command) {
 	r.t.Helper()
 	want := r.plain(c.output)
-	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(r.patience); ; time.Sleep(200 * time.Millisecond) {
 		out, err := r.bash(c.text).Output()
 		got := r.plain(string(out))
 		if err == nil && (got == want || sameBurst(got, want)) {
@@ -285,7 +289,7 @@ func (r *reader) files(text string) {
 			write(m[1], config)
 		}
 	}
-	for _, name := range []string{"Caddyfile", "haproxy.cfg", "openclaw.lua", "openclaw-edge.service"} {
+	for _, name := range []string{"Caddyfile", "haproxy.cfg", "openclaw.lua", "openclaw-edge.service", "example/edge.yaml"} {
 		write(filepath.Join("cmd/openclaw-edge/deploy", name), deployed(r.t, name))
 	}
 }
