@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -98,6 +99,20 @@ func (w *statusRecorder) WriteHeader(status int) {
 func (w *statusRecorder) Write(b []byte) (int, error) {
 	w.noteBody()
 	return w.ResponseWriter.Write(b)
+}
+
+// ReadFrom lets the underlying writer use sendfile. While the status is open, the first bytes go through Write, because a source that is empty or
+// fails starts no response.
+func (w *statusRecorder) ReadFrom(r io.Reader) (n int64, err error) {
+	if !w.reported {
+		const sniffLen = 512 // what http.DetectContentType reads
+		n, err = io.Copy(struct{ io.Writer }{w}, io.LimitReader(r, sniffLen))
+		if err != nil || n < sniffLen {
+			return n, err
+		}
+	}
+	rest, err := io.Copy(w.ResponseWriter, r)
+	return n + rest, err
 }
 
 func (w *statusRecorder) Flush() {

@@ -2,9 +2,11 @@ package middleware_test
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -75,6 +77,51 @@ func TestCountUsesTheWritersStatusOrWarns(t *testing.T) {
 		}
 		if got := [2]int{refunds, strings.Count(log.String(), "\n")}; got != want {
 			t.Errorf("%T: refunds and warnings are %v, want %v", w, got, want)
+		}
+	}
+}
+
+// readerFrom counts the bytes that could have been sent with sendfile.
+type readerFrom struct {
+	*httptest.ResponseRecorder
+	copied int64
+}
+
+func (w *readerFrom) ReadFrom(r io.Reader) (n int64, err error) {
+	w.copied, err = io.Copy(w.ResponseRecorder, r)
+	return w.copied, err
+}
+
+func TestACopiedBodyUsesReadFromAndItsStatusCounts(t *testing.T) {
+	for name, c := range map[string]struct {
+		explicit, want  int
+		size, forwarded int64
+	}{
+		"an explicit status": {explicit: http.StatusNotFound, want: http.StatusNotFound, size: 2000, forwarded: 2000},
+		"an implicit status": {want: http.StatusOK, size: 2000, forwarded: 2000 - 512},
+		"a short body":       {want: http.StatusOK, size: 10},
+		"an empty body":      {want: http.StatusBadGateway},
+	} {
+		var counted []int
+		g := middleware.Guard{Config: middleware.Config{Count: func(status int) bool { counted = append(counted, status); return true }}}
+		body := strings.Repeat("x", int(c.size))
+		h := g.RefundingHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if c.explicit != 0 {
+				w.WriteHeader(c.explicit)
+			}
+			if n, err := io.Copy(w, io.LimitReader(strings.NewReader(body), c.size)); n != c.size || err != nil {
+				t.Errorf("%s: copied %d bytes: %v", name, n, err)
+			}
+			w.WriteHeader(http.StatusBadGateway) // too late, unless nothing was written
+		}), countRefunds(new(int)))
+		plain, fast := httptest.NewRecorder(), &readerFrom{ResponseRecorder: httptest.NewRecorder()}
+		h.ServeHTTP(plain, httptest.NewRequest(http.MethodGet, "/", nil))
+		h.ServeHTTP(fast, httptest.NewRequest(http.MethodGet, "/", nil))
+		if !slices.Equal(counted, []int{c.want, c.want}) {
+			t.Errorf("%s: counted %v, want %d for each writer", name, counted, c.want)
+		}
+		if plain.Body.String() != body || fast.Body.String() != body || fast.copied != c.forwarded {
+			t.Errorf("%s: bodies of %d and %d bytes, %d through ReadFrom", name, plain.Body.Len(), fast.Body.Len(), fast.copied)
 		}
 	}
 }
