@@ -72,9 +72,9 @@ func New(cfg config.Config) (*Node, error) {
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
-	private.SetRejectsMistakes(n.Limiter, n.rejectsMistakes)
-	private.SetProxies(n.Limiter, cfg.TrustedProxies)
-	n.start = private.StartGate(n.Limiter)
+	private.Of(n.Limiter).Compatibility().Set(cfg.CompatibilityLevel)
+	private.Of(n.Limiter).SetProxies(cfg.TrustedProxies)
+	n.start = private.Of(n.Limiter).StartGate()
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)
 	}
@@ -125,7 +125,6 @@ func newNode(cfg config.Config) *Node {
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.setVoters(cfg.Voters)
-	n.level.Store(int64(cfg.CompatibilityLevel))
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.findings = findings.NewTracker(n.log)

@@ -56,7 +56,9 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: &middleware.Guard{Config: cfg, EmptyKeys: true}}
-	return func(next http.Handler) http.Handler { return guarded.Handler(m.Guard, next, m.take) }
+	return func(next http.Handler) http.Handler {
+		return guarded.Of[middleware.Decision](m.Guard).Wrap(next, m.take)
+	}
 }
 
 // DecideRequest decides a request as Middleware does, for any framework. limit replaces cfg.Limit, and [middleware.Decision.Refund] replaces
@@ -68,7 +70,7 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg), refundable: true}
 	m.EmptyKeys = true
-	return guarded.Decide(m.Guard, r, m.take).(*middleware.Decision)
+	return guarded.Of[middleware.Decision](m.Guard).DecideRequest(r, m.take)
 }
 
 // Admit is a cheaper DecideRequest, for a server that finds the client's address itself. A valid client replaces cfg.TrustedProxies and the node's
@@ -85,7 +87,7 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 	}
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg)}
 	m.EmptyKeys = true
-	return admit(m.Guard, r, header, m.take)
+	return guarded.Of[middleware.Decision](m.Guard).Admit(r, header, m.take)
 }
 
 // WithCountedPath is for a server that rewrites r.URL. It returns a copy of r for which count_when sees path, which is percent-encoded, instead
@@ -93,8 +95,6 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 func WithCountedPath(r *http.Request, path string) *http.Request {
 	return forwarded.WithCountedPath(r, path)
 }
-
-var admit = guarded.Admit.(func(*middleware.Guard, *http.Request, http.Header, guarded.Take) middleware.Decision)
 
 // embeddedMiddleware performs the takes of a middleware.Guard on a node in the same process.
 type embeddedMiddleware struct {

@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/internal/settings/reload"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -78,7 +79,7 @@ func (n *Node) newJudge() *reload.Judge {
 func (n *Node) newApplier() *reload.Applier {
 	return &reload.Applier{
 		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials, SetRatingsLimit: n.SetRatingsLimit,
-		Level: &n.level, Voters: n.voters, SetVoters: n.setVoters, Isolated: n.isolated(),
+		Level: private.Of(n.Limiter).Compatibility(), Voters: n.voters, SetVoters: n.setVoters, Isolated: n.isolated(),
 	}
 }
 

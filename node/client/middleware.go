@@ -28,7 +28,7 @@ func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
 		panic("client: Middleware requires Config.Limit")
 	}
-	return guarded.Handler(c.guard.Guard, next, c.guard.take)
+	return guarded.Of[middleware.Decision](c.guard.Guard).Wrap(next, c.guard.take)
 }
 
 // MiddlewareFor returns middleware for one limit or group. One client can serve any number of them, such as one for each route. OnFailure and
@@ -38,7 +38,9 @@ func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) ht
 	if err := g.Check(); err != nil {
 		panic("client: MiddlewareFor: " + err.Error())
 	}
-	return func(next http.Handler) http.Handler { return guarded.Handler(g.Guard, next, g.take) }
+	return func(next http.Handler) http.Handler {
+		return guarded.Of[middleware.Decision](g.Guard).Wrap(next, g.take)
+	}
 }
 
 // DecideRequest decides a request as the middleware does, for any framework: it applies conditions, configured keys and OnFailure. limit
@@ -51,7 +53,7 @@ func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Con
 	cached, _ := c.needs.Load(use)
 	known, _ := cached.(*[]string)
 	g.needs.Store(known)
-	d := guarded.Decide(g.Guard, r, g.take).(*middleware.Decision)
+	d := guarded.Of[middleware.Decision](g.Guard).DecideRequest(r, g.take)
 	if learned := g.needs.Load(); learned != known {
 		c.needs.Store(use, learned)
 	}

@@ -4,15 +4,17 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// failAtLevel2 reports something that releases accept. It is an error from compatibility level 2 on, and otherwise one of Config.LevelWarnings.
-func (r *reader) failAtLevel2(pos position, format string, args ...any) {
-	if r.level >= 2 {
+// failByRule reports something that releases accept. It is an error if the file's level enforces the rule, and otherwise one of Config.LevelWarnings.
+func (r *reader) failByRule(rule compat.Rule, pos position, format string, args ...any) {
+	if rule.RejectedAt(r.level) {
 		r.fail(pos, format, args...)
 		return
 	}
-	r.levelWarnings = append(r.levelWarnings, r.say(pos, "warning: %s. Compatibility level 2 rejects this", fmt.Sprintf(format, args...)))
+	r.levelWarnings = append(r.levelWarnings, r.say(pos, "warning: %s. Compatibility level %d rejects this", fmt.Sprintf(format, args...), rule))
 }
 
 // LevelWarnings describes what is valid in the file, but would make a node at compatibility level 2 reject it. It leaves out Mistakes, which are
@@ -23,7 +25,7 @@ func (c *Config) LevelWarnings() []string { return slices.Clone(c.levelWarnings)
 func (r *reader) checkHostBits(a at[string], path string) {
 	network, err := netip.ParsePrefix(a.value)
 	if err == nil && network != network.Masked() {
-		r.failAtLevel2(a.pos, "%s: %s has bits beyond its prefix, so it covers all of %s; correct the address or the length", path, a.value, network.Masked())
+		r.failByRule(compat.HostBits, a.pos, "%s: %s has bits beyond its prefix, so it covers all of %s; correct the address or the length", path, a.value, network.Masked())
 	}
 }
 

@@ -29,6 +29,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -201,7 +202,7 @@ func (c *Config) Check() error {
 	if c.Voters < 0 || c.Voters > maxVoters {
 		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)
 	}
-	if c.CompatibilityLevel >= 2 && c.lacksVoters() {
+	if compat.NoVoters.RejectedAt(c.CompatibilityLevel) && c.lacksVoters() {
 		return mistake.ErrNoVoters
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/request/jwks"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
 // JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions. Without any source of keys or
@@ -61,7 +62,7 @@ func (r *reader) checkAudience(section *jwtSchema) {
 	case section.usesDiscovery():
 		r.fail(section.position, missing)
 	case section.KeysURL.set:
-		r.failAtLevel2(section.position, missing)
+		r.failByRule(compat.NoAudience, section.position, missing)
 	}
 }
 
@@ -84,7 +85,9 @@ func (r *reader) checkIssuers(section *jwtSchema) {
 	for _, issuer := range section.Issuer {
 		base, _, isDocument := strings.Cut(issuer.value, "/.well-known/")
 		text := strings.Replace(issuer.value, jwks.TenantID, "tenant", 1)
-		report := r.failAtLevel2
+		report := func(pos position, format string, args ...any) {
+			r.failByRule(compat.ImpossibleIssuer, pos, format, args...)
+		}
 		if section.usesDiscovery() {
 			report = r.fail
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -43,7 +44,7 @@ func (l *lenient[T]) decode(r *reader, path string) (value T) {
 
 // ignore records a mistake in a setting, and warns of it. The parameter consequence is a sentence to append to the warning, and may be empty.
 func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
-	if r.level >= 2 {
+	if compat.IgnoredValue.RejectedAt(r.level) {
 		r.fail(p.position, "%s", p.text)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
@@ -44,13 +45,13 @@ var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Detail: "this cluste
 // hasData reports whether the node holds a customer, a top-up or a bucket that was used.
 func (s *API) hasData() bool {
 	records := s.Customers.Len()
-	return records.Customers+records.Grants > 0 || private.HasUsage(s.Limiter)
+	return records.Customers+records.Grants > 0 || private.Of(s.Limiter).HasUsage()
 }
 
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	var file []byte
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
-		if !merge && private.RejectsMistakes(s.Limiter) && s.hasData() {
+		if !merge && private.Of(s.Limiter).Compatibility().Rejects(compat.RestoreOverData) && s.hasData() {
 			return errNotEmpty
 		}
 		if file, err = backup.Receive(body); err != nil {

@@ -48,8 +48,8 @@ func (s *API) page(w http.ResponseWriter, _ *http.Request, file string) (int, er
 func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
 	set := s.Limiter.InForce()
 	all := api.Limits{Version: set.Set.Edition.Version(), Limits: make([]api.Limit, len(set.All)), Groups: map[string][]string{}, Plans: plansOf(set)}
-	if private.RejectsMistakes(s.Limiter) {
-		all.CompatibilityLevel = 2
+	if level := private.Of(s.Limiter).Compatibility().Get(); level > 1 {
+		all.CompatibilityLevel = level
 	}
 	for i, l := range set.All {
 		all.Limits[i] = view.Limit(s.Limiter, l)

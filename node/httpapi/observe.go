@@ -134,7 +134,7 @@ func (s *API) observers(req *decision.Request) []observed.Limit {
 		if l.Rule.ReadsClaims() {
 			o.Conditions = slices.Concat(o.Conditions, s.trust().Tokens.Needs())
 		}
-		if private.Denials(s.Limiter).Logs() { // the line about a ban names its request
+		if private.Of(s.Limiter).Denials().Logs() { // the line about a ban names its request
 			o.Logged = []string{api.AttrMethod, api.AttrPath}
 		}
 		if !key.HasClaim(l.KeySpec) && !l.Rule.ReadsClaims() { // claims need the value of the token's header

@@ -1,7 +1,6 @@
 package limiter
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -10,20 +9,10 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A ban is a limit with count_when. Deciding and counting are separate steps for it: a take only reads its bucket, and package decision counts the
 // request afterwards, if at all. Both steps ignore the tokens that a partition withholds, or a small quota would ban keys that have done nothing.
-
-func init() {
-	private.SetProxies = func(n any, proxies []netip.Prefix) { n.(*Limiter).proxies = proxies }
-	private.Count = func(n any, l *Limit, key string) bool { return n.(*Limiter).count(l, key, denials.Cause{}) }
-	private.CountFor = func(n any, l *Limit, key string, cause denials.Cause) bool { return n.(*Limiter).count(l, key, cause) }
-	private.ChargeBan = func(n any, l *Limit, key string, tokens int64, request denials.Request) {
-		n.(*Limiter).chargeBan(l, key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
-	}
-}
 
 // isBan reports whether the ask is decided by decideBan.
 func (a *Ask) isBan() bool { return a.Limit.CountWhen != nil && !a.Blocked && !a.Exempt }
@@ -70,8 +59,8 @@ func (n *Limiter) readBan(a *Ask) {
 
 func hasToken(l *Limit, level crdt.Milli) bool { return level+l.Withheld+l.Early >= crdt.Token }
 
-// count counts one request in a ban, and reports whether it did.
-func (n *Limiter) count(l *Limit, key string, cause denials.Cause) bool {
+// Count counts one request in a ban, and reports whether it did.
+func (n internals) Count(l *Limit, key string, cause denials.Cause) bool {
 	if l.Exempts(key) || n.MayCharge(l) != nil {
 		return false
 	}
@@ -88,6 +77,10 @@ func (n *Limiter) count(l *Limit, key string, cause denials.Cause) bool {
 func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 	var room [key.MaxParts]string
 	return slices.ContainsFunc(n.proxies, key.NetworkIn(l.KeySpec, key.Split(len(l.Keys), bucket, room[:0])).Overlaps)
+}
+
+func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials.Request) {
+	n.chargeBan(l, key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
 }
 
 // chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its

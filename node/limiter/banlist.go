@@ -7,18 +7,13 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// banBatch is how many keys eachBan holds at once. It describes them between two parts of its scan, because that opens other buckets.
+// banBatch is how many keys EachBan holds at once. It describes them between two parts of its scan, because that opens other buckets.
 const banBatch = 1000
 
-func init() {
-	private.EachBan = func(n any, limits []*Limit, visit func(*Limit, api.Ban)) { n.(*Limiter).eachBan(limits, visit) }
-}
-
-// eachBan visits the keys that are banned or locked out by one of the limits. It scans the table once, or not at all if no such key can exist.
-func (n *Limiter) eachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
+// EachBan visits the keys that are banned or locked out by one of the limits. It scans the table once, or not at all if no such key can exist.
+func (n internals) EachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
 	type candidate struct {
 		bucketOf
 		isLockout bool

@@ -10,20 +10,17 @@ import (
 // An open estimate holds room in a whole spending chain, but does not decide which quota pays for other usage. So usage is split by what confirmed
 // usage has left of each quota, and can overdraw a quota by the estimates in it.
 
-func init() {
-	private.UseEstimates = func(limiter any, e private.Estimates) any {
-		n := limiter.(*Limiter)
-		n.estimates = e
-		n.locked = &Limiter{shared: n.shared, store: n.store, freedBy: n.freedBy, estimates: e}
-		return n.locked
+func (n internals) UseEstimates(e private.Estimates) any {
+	n.estimates = e
+	n.locked = &Limiter{shared: n.shared, store: n.store, freedBy: n.freedBy, estimates: e}
+	return n.locked
+}
+
+func (n internals) WithoutEstimates(l *Limit, key string, excess crdt.Milli) crdt.Milli {
+	if excess == 0 || !n.mayPassOn(l) {
+		return excess
 	}
-	private.WithoutEstimates = func(limiter any, l *Limit, key string, excess crdt.Milli) crdt.Milli {
-		n := limiter.(*Limiter)
-		if excess == 0 || !n.mayPassOn(l) {
-			return excess
-		}
-		return max(0, excess-n.estimates.Reserved(l, key))
-	}
+	return max(0, excess-n.estimates.Reserved(l, key))
 }
 
 // mayPassOn reports whether a later quota pays for the estimates that no longer fit into l, so that they are no debt.

@@ -189,7 +189,7 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 // It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases understand it. Unlike a top-up through the node's
 // API, it is not idempotent and is not written to disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
-	if err := n.checkNoAllowance(l, key); err != nil {
+	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
 		return err
 	}
 	err := StoreTopUp(n, l, key, tokens)

@@ -5,27 +5,13 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// The Limiter carries the node's compatibility level, because it is the one part that all front ends share.
-func init() {
-	private.SetRejectsMistakes = func(n any, rejects func() bool) { n.(*Limiter).level2 = rejects }
-	private.RejectsMistakes = func(n any) bool { return n.(*Limiter).rejectsMistakes() }
-	private.CheckNoAllowance = func(n any, l *Limit, key string) error { return n.(*Limiter).checkNoAllowance(l, key) }
-	private.HasUsage = func(n any) (used bool) {
-		n.(*Limiter).store.Each(false, func(b *store.Handle) { used = used || len(b.Slots()) > 0 })
-		return used
-	}
-}
-
-func (n *Limiter) rejectsMistakes() bool { return n.level2 != nil && n.level2() }
-
-// checkNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an allowance. Such a quota is renewed by resets, and
+// CheckNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an allowance. Such a quota is renewed by resets, and
 // each would give the top-up away again. All plans count, because the customer may move to any of them.
-func (n *Limiter) checkNoAllowance(l *Limit, key string) error {
-	if l.Window != crdt.Lifetime || !n.rejectsMistakes() {
+func (n internals) CheckNoAllowance(l *Limit, key string) error {
+	if l.Window != crdt.Lifetime || !n.compat.Rejects(compat.AllowanceTopUp) {
 		return nil
 	}
 	hasAllowance := func(l *Limit) bool { return l.Base() > 0 && !l.Unlimited }

@@ -59,10 +59,10 @@ func (d *Decision) Observe(status int) {
 
 // Decide decides one request, and leaves the response to the caller. Applications should call the DecideRequest method of a client or a node instead.
 func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
-	return g.decideRequest(r, take.outcome)
+	return internals{g}.DecideRequest(r, take.outcome)
 }
 
-func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
+func (g internals) DecideRequest(r *http.Request, take guarded.Take) *Decision {
 	if err := g.Check(); err != nil {
 		return new(g.invalid(err))
 	}
@@ -71,7 +71,7 @@ func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
 	}
 	r, header := withCanonicalHeader(r), http.Header{}
 	d := g.decide(r, header, take)
-	d.guard = g
+	d.guard = g.Guard
 	d.request = r
 	d.header = header
 	d.Headers = map[string]string{}
@@ -81,13 +81,13 @@ func (g *Guard) decideRequest(r *http.Request, take guarded.Take) *Decision {
 	return &d
 }
 
-// admit is like decideRequest, but adds the rate limit headers to the response's header.
-func (g *Guard) admit(r *http.Request, header http.Header, take guarded.Take) Decision {
+// Admit is like DecideRequest, but adds the rate limit headers to the response's header.
+func (g internals) Admit(r *http.Request, header http.Header, take guarded.Take) Decision {
 	if err := g.Check(); err != nil {
 		return g.invalid(err)
 	}
 	d := g.decide(r, header, take)
-	d.guard, d.request = g, r
+	d.guard, d.request = g.Guard, r
 	return d
 }
 

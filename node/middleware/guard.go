@@ -56,7 +56,7 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 
 // RefundingHandler is Handler with support for Config.Count.
 func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Handler {
-	return g.handler(next, take.outcome)
+	return internals{g}.Wrap(next, take.outcome)
 }
 
 func (take RefundableTake) outcome(r *http.Request, answer http.Header, key string, keys map[string]string) (guarded.Outcome, error) {
@@ -64,13 +64,12 @@ func (take RefundableTake) outcome(r *http.Request, answer http.Header, key stri
 	return guarded.Outcome{DeniedBy: deniedBy, Refund: refund}, err
 }
 
-func init() {
-	guarded.Handler = func(g any, next http.Handler, take guarded.Take) http.Handler { return g.(*Guard).handler(next, take) }
-	guarded.Decide = func(g any, r *http.Request, take guarded.Take) any { return g.(*Guard).decideRequest(r, take) }
-	guarded.Admit = (*Guard).admit
-}
+func init() { guarded.Hook = func(g *Guard) guarded.Guard[Decision] { return internals{g} } }
 
-func (g *Guard) handler(next http.Handler, take guarded.Take) http.Handler {
+// internals implements guarded.Guard.
+type internals struct{ *Guard }
+
+func (g internals) Wrap(next http.Handler, take guarded.Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.TrustedProxies != nil {
 			r = forwarded.WithAddress(r, forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader))

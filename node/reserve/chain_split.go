@@ -240,7 +240,7 @@ func (r *Reservations) room(head *reservation, p *portion) int64 {
 	if b.Limit.Unlimited {
 		return crdt.MaxUsed
 	}
-	level, overflows := private.Store(r.Takes).OverflowLevel(b.Limit, head.Key)
+	level, overflows := private.Of(r.Takes).Store().OverflowLevel(b.Limit, head.Key)
 	if !overflows {
 		level = b.Level
 	}

@@ -34,7 +34,7 @@ func (s state) NewDraft() private.Draft {
 	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
 		return d.table.FreedBy(l, key, tokens)
 	}
-	cfg.Takes = private.LimiterOn(cfg.Takes, private.Store(cfg.Takes).WithDraft(&d.buckets), freedBy).(*limiter.Limiter)
+	cfg.Takes = private.Of(cfg.Takes).WithStore(private.Of(cfg.Takes).Store().WithDraft(&d.buckets), freedBy).(*limiter.Limiter)
 	d.table = New(cfg)
 	d.table.draft = d
 	d.table.counts = s.r.counts
@@ -108,7 +108,7 @@ func (d *draft) packRecords(number uint64) []byte {
 			asks = d.table.appendBucket(asks, rec)
 		}
 	}
-	buckets := private.Store(d.table.Takes)
+	buckets := private.Of(d.table.Takes).Store()
 	for i := range asks {
 		b := buckets.Open(asks[i].Limit, asks[i].Key, store.Find)
 		b.Close()

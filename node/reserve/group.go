@@ -196,7 +196,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			if a.Limit.InFlight { // gossip waits for mu, so it finds the record
-				private.Store(r.Takes).NoteUse(crdt.Milli(a.Cost)*crdt.Token, a.Level)
+				private.Of(r.Takes).Store().NoteUse(crdt.Milli(a.Cost)*crdt.Token, a.Level)
 			}
 			split := r.splitOf(a, reservations.Reserve, now)
 			rec := r.getOrCreate(r.partID(base, group, a.Limit.Name), reservations.Reserve, now)

@@ -300,7 +300,7 @@ func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 		r.noteOverflow(a)
 		return a.Cost
 	}
-	fitted, overflowed := private.Charge(r.Takes, a.Limit, a.Key, a.Cost)
+	fitted, overflowed := private.Of(r.Takes).Charge(a.Limit, a.Key, a.Cost)
 	if a.Limit.CountWhen != nil { // a ban has no debt, so taking back the whole cost would lift it
 		a.Cost = fitted
 	}

@@ -149,7 +149,7 @@ func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now i
 	if r.isInShadowBucket(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
 		carried = r.carryOver(*rest)
 	}
-	fitted, overflowed := private.Charge(r.Takes, l, head.Key, rest.tokens-carried)
+	fitted, overflowed := private.Of(r.Takes).Charge(l, head.Key, rest.tokens-carried)
 	if overflowed && r.marksOverflow() {
 		rest.tokens, rest.from.overflow = fitted, true
 	}
@@ -174,7 +174,7 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 		r.Takes.Refund(l, key, carried, &old.refunds)
 		carried = 0
 	}
-	fitted, _ := private.Charge(r.Takes, l, key, rest.tokens-carried)
+	fitted, _ := private.Of(r.Takes).Charge(l, key, rest.tokens-carried)
 	rest.tokens, rest.from.overflow = carried+fitted, true
 	return true
 }

@@ -180,7 +180,7 @@ func New(cfg Config) *Reservations {
 		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
 	if cfg.Takes != nil {
-		r.locked = private.UseEstimates(cfg.Takes, estimates{r}).(*limiter.Limiter)
+		r.locked = private.Of(cfg.Takes).UseEstimates(estimates{r}).(*limiter.Limiter)
 	}
 	return r
 }

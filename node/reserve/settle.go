@@ -25,7 +25,7 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 // awaitStart waits until a node that runs without gossip has loaded the reservations it saved before its restart.
 func (r *Reservations) awaitStart() {
 	if r.draft == nil { // the leader's working copy must not wait, as it is used under a lock that startup needs
-		private.StartGate(r.Takes).Wait()
+		private.Of(r.Takes).StartGate().Wait()
 	}
 }
 
@@ -194,7 +194,7 @@ func (r *Reservations) noteEnd(rec *reservation, used int64) {
 		amount = crdt.Milli(rec.Cost) * crdt.Token
 		left = crdt.Milli(r.Takes.MaxInFlight(l.For(rec.Key))-r.Reserved(l, rec.Key))*crdt.Token - amount
 	}
-	private.Store(r.Takes).NoteUse(amount, left)
+	private.Of(r.Takes).Store().NoteUse(amount, left)
 }
 
 // usualParts is how many parts of a reservation are handled without allocating.

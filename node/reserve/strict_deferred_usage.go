@@ -62,7 +62,7 @@ func (s state) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
 			keys = r.shares.appendKeys(keys, first.Name)
 		}
 	}
-	buckets := private.Store(r.Takes)
+	buckets := private.Of(r.Takes).Store()
 	return slices.DeleteFunc(keys, func(key string) bool {
 		b := buckets.Open(l, key, store.Find)
 		defer b.Close()

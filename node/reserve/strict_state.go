@@ -44,7 +44,7 @@ func (s state) Owed(most int) (parts []Part) {
 func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (parts []Part, err error) {
 	buckets := store.Committed{Batch: e.Buckets, Made: made, Spread: from.spreads}
 	if len(e.Records) == 0 {
-		return nil, private.Store(r.Takes).MergeCommitted(buckets)
+		return nil, private.Of(r.Takes).Store().MergeCommitted(buckets)
 	}
 	var all []*reservations.Reservation
 	if err := reservations.Each(e.Records, func(in *reservations.Reservation) { all = append(all, in) }); err != nil {
@@ -53,7 +53,7 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := private.Store(r.Takes).MergeCommitted(buckets); err != nil {
+	if err := private.Of(r.Takes).Store().MergeCommitted(buckets); err != nil {
 		return nil, err
 	}
 	for _, in := range all {

@@ -100,7 +100,7 @@ func (s *Service) checkNoAllowance(g *GrantWrite) error {
 	if l == nil || g.Revoke || isRetry {
 		return nil
 	}
-	return private.CheckNoAllowance(s.Limiter, l, g.Key)
+	return private.Of(s.Limiter).CheckNoAllowance(l, g.Key)
 }
 
 // writeHere applies g to this node's memory, without the log, and adds the changed records to w.
@@ -178,7 +178,7 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 		return grantDecision{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
-	debt := private.WithoutEstimates(s.Limiter, l, t.Key, before.Debt)
+	debt := private.Of(s.Limiter).WithoutEstimates(l, t.Key, before.Debt)
 	out := Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: min(debt.Tokens(), float64(t.Tokens))}
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }

@@ -55,7 +55,7 @@ func (s *Service) count(res *Result) {
 	asks := res.Asks()
 	for i := range asks {
 		if a := &asks[i]; res.counting&(1<<i) != 0 && res.matches(a.Limit.CountWhen) {
-			private.CountFor(s.Limiter, a.Limit, a.Key, cause)
+			private.Of(s.Limiter).Count(a.Limit, a.Key, cause)
 		}
 	}
 }
@@ -86,7 +86,7 @@ type Watch struct {
 // Watches returns the buckets that may count the response to an allowed request, or nil. The result stays valid when r is reused.
 func Watches(s *Service, r *Result) (all []Watch) {
 	r.eachWatch(func(a *limiter.Ask) {
-		cause := private.Denials(s.Limiter).Keep(denials.Cause{Request: r.request})
+		cause := private.Of(s.Limiter).Denials().Keep(denials.Cause{Request: r.request})
 		all = append(all, Watch{a.Limit, strings.Clone(a.Key), cause})
 	})
 	return all
@@ -115,7 +115,7 @@ func (s *Service) Report(watches []Watch, status int) (counted int) {
 	for _, w := range watches {
 		w.cause.By, w.cause.Status = denials.ByStatus, status
 		l := s.Limiter.Find(w.Limit.Name) // a reload or a new window may have replaced the limit
-		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && private.CountFor(s.Limiter, l, w.Key, w.cause) {
+		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && private.Of(s.Limiter).Count(l, w.Key, w.cause) {
 			counted++
 		}
 	}

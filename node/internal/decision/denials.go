@@ -44,7 +44,7 @@ func LogMissingKey(s *Service, req *Request, rejection error) {
 	}
 	for _, l := range req.applying(s.Limits(req), nil) {
 		if _, err := req.keyFor(l); !l.Shadow && isBadRequest(err) {
-			table := private.Denials(s.Limiter)
+			table := private.Of(s.Limiter).Denials()
 			table.Record(&denials.Denial{Limit: l, Reason: api.ReasonNoKey, Cost: req.cost()}, req.described())
 			return
 		}

@@ -370,7 +370,7 @@ func (s *Service) Refresh(res *Result) {
 // calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
 	b := s.bucket(l, key)
-	b.Debt = private.WithoutEstimates(s.Limiter, l, key, b.Debt)
+	b.Debt = private.Of(s.Limiter).WithoutEstimates(l, key, b.Debt)
 	return b
 }
 

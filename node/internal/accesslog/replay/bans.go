@@ -6,6 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/accesslog"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -73,7 +74,7 @@ func (p *player) countBans(g *group, e *accesslog.Entry) {
 			t.unknown[reason]++
 		}
 		last = t
-		isBanned := counts && private.Count(g.limiter, a.Limit, a.Key) && isDenied(g.limiter, a)
+		isBanned := counts && private.Of(g.limiter).Count(a.Limit, a.Key, denials.Cause{}) && isDenied(g.limiter, a)
 		if t.isCompanion {
 			continue
 		}
@@ -99,6 +100,6 @@ func (p *player) countTwin(i, status int) {
 		other.Allowed = other.Allowed || other.Limit.CountWhen != nil || a.Limit.CountWhen.DeniedBy == nil
 	}
 	if counts, _ := decision.Counts(&p.request, p.unbanned, i, status); counts {
-		private.Count(p.twins, p.twins.Find(a.Limit.Name), a.Key)
+		private.Of(p.twins).Count(p.twins.Find(a.Limit.Name), a.Key, denials.Cause{})
 	}
 }

@@ -50,7 +50,7 @@ func (n *node) addLimiter(limits []crdt.Definition) (*limiter.Limiter, error) {
 	if err != nil {
 		return nil, err
 	}
-	private.SetProxies(l, n.proxies)
+	private.Of(l).SetProxies(n.proxies)
 	l.Tick(true)
 	l.Begin()
 	n.limiters = append(n.limiters, l)
@@ -77,7 +77,7 @@ func (n *node) sweep(keys int) {
 		return
 	}
 	for _, l := range n.limiters {
-		private.Store(l).Sweep(n.shard, false)
+		private.Of(l).Store().Sweep(n.shard, false)
 	}
 	n.shard, n.requests = (n.shard+1)%store.Shards, 0
 }

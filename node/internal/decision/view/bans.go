@@ -23,7 +23,7 @@ func Bans(n *limiter.Limiter, q denials.Query) api.Bans {
 		all.Bans = all.Bans[:min(len(all.Bans), q.Rows)]
 	}
 	matches := denials.KeyFilter(q.Key)
-	private.EachBan(n, limits, func(l *limiter.Limit, ban api.Ban) {
+	private.Of(n).EachBan(limits, func(l *limiter.Limit, ban api.Ban) {
 		if !matches(l, ban.Key) {
 			return
 		}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync/atomic"
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
@@ -22,8 +22,8 @@ type Applier struct {
 	Webhooks  *webhook.Sender
 	Tokens    *jwt.Verifier
 	Denials   *denials.Service
-	Level     *atomic.Int64 // the active compatibility_level
-	Voters    func() int    // returns the active gossip.voters
+	Level     *compat.Level
+	Voters    func() int // returns the active gossip.voters
 	SetVoters func(int)
 
 	SetRatingsLimit func(name string)
@@ -69,7 +69,7 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 		a.Applied.LogDenials = c.LogDenials
 	}
 	if c.CompatibilityLevel != a.Applied.CompatibilityLevel {
-		a.Level.Store(int64(c.CompatibilityLevel))
+		a.Level.Set(c.CompatibilityLevel)
 		a.Applied.CompatibilityLevel = c.CompatibilityLevel
 	}
 	return warnings
@@ -78,7 +78,7 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 // checkVoters rejects a file that would leave a voter with a join list but without gossip.voters.
 func (a *Applier) checkVoters(c *config.Config) error {
 	started := a.Judge.Settings
-	if c.CompatibilityLevel < 2 || started.NoVote || a.Isolated {
+	if !compat.NoVoters.RejectedAt(c.CompatibilityLevel) || started.NoVote || a.Isolated {
 		return nil
 	}
 	join, voters := c.Join, a.Voters()

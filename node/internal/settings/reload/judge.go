@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -64,7 +65,7 @@ func (j *Judge) Record(err error) (isNew bool) {
 
 // rule returns what the limits of a file are checked for.
 func rule(c *config.Config) []mistake.Mistake {
-	if c.CompatibilityLevel < 2 {
+	if !compat.RemovedPlan.RejectedAt(c.CompatibilityLevel) {
 		return c.Mistakes
 	}
 	return append([]mistake.Mistake{mistake.RemovedPlanInUse(nameOf(c))}, c.Mistakes...)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -33,10 +34,10 @@ type start struct {
 func (j *Judge) Start(saved, before *crdt.Set) {
 	c, file := j.Settings, j.Limits.InForce()
 	mistakes := rule(c)
-	if c.CompatibilityLevel >= 2 {
-		if c.Voters > 1 || c.NoVote { // a single node applies any version
-			mistakes = append(mistakes, mistake.ReusedVersion(nameOf(c)))
-		}
+	if compat.ReusedVersion.RejectedAt(c.CompatibilityLevel) && (c.Voters > 1 || c.NoVote) { // a single node applies any version
+		mistakes = append(mistakes, mistake.ReusedVersion(nameOf(c)))
+	}
+	if compat.RemovedPlan.RejectedAt(c.CompatibilityLevel) {
 		// A newer file may lack a plan that was added while this node was down.
 		j.start.isPending = saved == nil || file.Newer(saved) || mistake.Check(mistakes, mistake.Working{Set: saved}, file) != nil
 	}

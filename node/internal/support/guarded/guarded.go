@@ -14,9 +14,15 @@ type Outcome struct {
 	Observe  func(status int) // counts the response if its status counts, without blocking; nil: no status does
 }
 
-// Package middleware sets these. It imports this package, so guard, a *middleware.Guard, and decision, a *middleware.Decision, cannot have their types.
-var (
-	Handler func(guard any, next http.Handler, take Take) http.Handler
-	Decide  func(guard any, r *http.Request, take Take) (decision any)
-	Admit   any // func(*middleware.Guard, *http.Request, http.Header, Take) middleware.Decision; a result of type any would be allocated
-)
+// Guard is the internal API of a *middleware.Guard. D is middleware.Decision, which this package cannot import. As an any, it would be allocated.
+type Guard[D any] interface {
+	Wrap(next http.Handler, take Take) http.Handler
+	DecideRequest(r *http.Request, take Take) *D
+	Admit(r *http.Request, header http.Header, take Take) D
+}
+
+// Hook is the function that Of calls. Package middleware sets it.
+var Hook any
+
+// Of returns the internals of a *middleware.Guard. It does not allocate.
+func Of[D, G any](guard G) Guard[D] { return Hook.(func(G) Guard[D])(guard) }

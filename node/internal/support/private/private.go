@@ -1,5 +1,5 @@
 // Package private gives internal packages, mainly the log of strict limits, access to the internals of packages limiter and reserve. Users can import
-// those two packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets the variables below in an
+// those two packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets one hook in an
 // init function.
 package private
 
@@ -12,49 +12,54 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
 var (
-	// Store returns the buckets of a *limiter.Limiter.
-	Store func(limiter any) *store.Store
-	// Denials returns the denial log of a *limiter.Limiter.
-	Denials func(limiter any) *denials.Table
-	// StartGate returns the gate at which the calls of a *limiter.Limiter wait for the node's start.
-	StartGate func(limiter any) *startup.Gate
-	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
-	// how many tokens fit there.
-	Charge func(limiter any, l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
-	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted proxy or banned. It reports whether it did.
-	Count func(limiter any, l *store.Limit, key string) bool
-	// CountFor is Count with a cause, which is logged if it starts a ban.
-	CountFor func(limiter any, l *store.Limit, key string, cause denials.Cause) bool
-	// ChargeBan charges a limit with count_when. The request is logged if that starts a ban.
-	ChargeBan func(limiter any, l *store.Limit, key string, tokens int64, request denials.Request)
-	// EachBan visits the keys that are banned or locked out by one of the limits.
-	EachBan func(limiter any, limits []*store.Limit, visit func(*store.Limit, api.Ban))
-	// SetProxies gives a *limiter.Limiter the trusted proxies, which Count leaves out. It must be called before the limiter is used.
-	SetProxies func(limiter any, proxies []netip.Prefix)
-	// LimiterOn returns a *limiter.Limiter that shares the limits and clocks of limiter, but uses the buckets in s, and freedBy to look up
-	// reservations.
-	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
-	// SetRejectsMistakes gives a *limiter.Limiter the function that RejectsMistakes calls. It must be called before the limiter is used.
-	SetRejectsMistakes func(limiter any, rejects func() bool)
-	// RejectsMistakes reports whether the node of a *limiter.Limiter runs at compatibility level 2 or higher.
-	RejectsMistakes func(limiter any) bool
-	// HasUsage reports whether a *limiter.Limiter has a bucket that was used, even if it has been reset since. A denied take uses none.
-	HasUsage func(limiter any) bool
-	// CheckNoAllowance returns an error if the compatibility level of a *limiter.Limiter forbids a new top-up of l for a key.
-	CheckNoAllowance func(limiter any, l *store.Limit, key string) error
-	// UseEstimates gives a *limiter.Limiter the estimates in its spending chains, before its first use. It returns a view of the limiter for callers
-	// that have locked them.
-	UseEstimates func(limiter any, e Estimates) (locked any)
-	// WithoutEstimates returns how much of a bucket's excess over its capacity is a debt.
-	WithoutEstimates func(limiter any, l *store.Limit, key string, excess crdt.Milli) crdt.Milli
+	// Of returns the internals of a *limiter.Limiter. It does not allocate.
+	Of func(limiter any) Limiter
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
 )
+
+// Limiter is the internal API of a *limiter.Limiter. That is also the type of the results declared as any, which this package cannot import.
+type Limiter interface {
+	// Store returns the buckets.
+	Store() *store.Store
+	// Denials returns the denial log.
+	Denials() *denials.Table
+	// StartGate returns the gate at which calls wait for the node's start.
+	StartGate() *startup.Gate
+	// Compatibility returns the node's compatibility level. It is found here because the limiter is the one part that every front end is given.
+	Compatibility() *compat.Level
+	// SetProxies sets the trusted proxies, which Count leaves out. It must be called before the limiter is used.
+	SetProxies(proxies []netip.Prefix)
+
+	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
+	// how many tokens fit there.
+	Charge(l *store.Limit, key string, tokens int64) (fitted int64, overflowed bool)
+	// HasUsage reports whether any bucket was used, even if it has been reset since. A denied take uses none.
+	HasUsage() bool
+	// CheckNoAllowance returns an error if the compatibility level forbids a new top-up of l for a key.
+	CheckNoAllowance(l *store.Limit, key string) error
+
+	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted proxy or banned. It reports whether it did. The cause
+	// is logged if that starts a ban.
+	Count(l *store.Limit, key string, cause denials.Cause) bool
+	// ChargeBan charges a limit with count_when. The request is logged if that starts a ban.
+	ChargeBan(l *store.Limit, key string, tokens int64, request denials.Request)
+	// EachBan visits the keys that are banned or locked out by one of the limits.
+	EachBan(limits []*store.Limit, visit func(*store.Limit, api.Ban))
+
+	// WithStore returns a limiter that shares the limits and clocks of this one, but uses the buckets in s, and freedBy to look up reservations.
+	WithStore(s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
+	// UseEstimates gives the limiter the estimates in its spending chains, before its first use. It returns a view for callers that have locked them.
+	UseEstimates(e Estimates) (locked any)
+	// WithoutEstimates returns how much of a bucket's excess over its capacity is a debt.
+	WithoutEstimates(l *store.Limit, key string, excess crdt.Milli) crdt.Milli
+}
 
 // Estimates tells a limiter what open reservations hold in the quotas of spending chains. While it is locked, no reservation changes a bucket.
 type Estimates interface {

@@ -66,7 +66,7 @@ func (c *busyCluster) expectConverged() {
 	for key, want := range c.taken {
 		hashes := map[uint64]bool{}
 		for _, m := range c.ms {
-			b := private.Store(m.Limiter).Open(m.Find("busy"), busyKey(key), store.Find)
+			b := private.Of(m.Limiter).Store().Open(m.Find("busy"), busyKey(key), store.Find)
 			var got crdt.Milli
 			if b.Bucket != nil {
 				got, hashes[b.CellsHash()] = b.InWindow(), true
