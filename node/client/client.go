@@ -152,7 +152,7 @@ type Client struct {
 const (
 	failuresToOpen = 5
 	openFor        = time.Second
-	maxReply       = 64 << 10 // bytes: many times what a node says
+	maxReply       = 2 << 20 // bytes: enough for the longest page of a ranking
 )
 
 var defaultTimeout = 250 * time.Millisecond // tests have more
@@ -300,6 +300,12 @@ type call struct {
 	path   string
 	once   bool // it is not repeated if it may have been applied, unless the cluster honors its key
 
+	// Of a call to the Rating API.
+	header     http.Header
+	body       string
+	idempotent bool // every node counts it once, however often it is repeated
+	newRoute   bool // older nodes lack the route, so their 404 moves the call to the next node
+
 	replayOnly bool // see api.HeaderReplay
 
 	takenAt time.Time // of the take that a refund undoes, if known
@@ -332,6 +338,9 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		if err == nil {
 			call.noteNeeds(resp)
 			err = refusal(resp, body)
+		}
+		if call.newRoute && lacksRoute(err) {
+			err = &CallError{Status: http.StatusNotImplemented, Detail: base + " lacks this route; upgrade the node"}
 		}
 		if err == nil && resp.StatusCode == http.StatusBadRequest && call.isLong() { // from nginx or HAProxy: a node's 400 is a refusal
 			err = tooLarge()

@@ -40,7 +40,7 @@ type Request struct {
 func (r Request) call(endpoint string) (call, error) {
 	path, err := r.path(endpoint)
 	if !validKey(r.IdempotencyKey) {
-		err = &CallError{Status: http.StatusBadRequest, Detail: "an IdempotencyKey has up to 255 printable ASCII characters, and no space at either end"}
+		err = invalidKey()
 	}
 	return call{path: path, failover: true, progress: &progress{key: r.IdempotencyKey}}, err
 }

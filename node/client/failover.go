@@ -15,10 +15,10 @@ import (
 )
 
 var (
-	// ErrUnavailable means that no node could serve a call. A charge or reset was not applied.
+	// ErrUnavailable means that no node could serve a call. A charge, reset or vote was not applied.
 	ErrUnavailable = errors.New("client: no node is available")
 
-	// ErrOutcomeUnknown means that a charge or reset may have been applied. Repeat it only if it has your own idempotency key.
+	// ErrOutcomeUnknown means that a charge, reset or vote may have been applied. Repeat it only if it has your own idempotency key or a rater.
 	ErrOutcomeUnknown = errors.New("client: the outcome is unknown")
 )
 
@@ -96,9 +96,10 @@ func responded(err error) bool {
 	return err == nil || errors.Is(err, errUnconfirmed) || errors.As(err, new(*CallError))
 }
 
+// isRejection reports whether no other node would serve the call either. 507 means that the cluster has no room for a vote.
 func isRejection(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status < http.StatusInternalServerError
+	return ok && (refused.Status < http.StatusInternalServerError || refused.Status == http.StatusInsufficientStorage)
 }
 
 // tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once, provided that an idempotency key makes that safe.

@@ -32,19 +32,19 @@ type Fake struct {
 
 // FakeCall is a call that a Fake has received.
 type FakeCall struct {
-	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets
+	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets; or vote, ratings or ranking
 	Limit     string     // the limit or group; for a renewal or settlement, that of the reservation
-	Key       string     // "" with named keys
+	Key       string     // "" with named keys; the subject of a vote
 	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key; a report has remaining
 
 	Queue *api.Queue    // set for a pause, a report, and a take or reservation that waits in a queue; otherwise nil
 	Wait  time.Duration // the longest wait, or the length of a pause, which the Fake only records
 }
 
-// Allow makes later takes and reservations succeed.
+// Allow makes later takes, reservations and votes succeed.
 func (f *Fake) Allow() { f.set("", 0, false) }
 
-// Deny makes the Fake deny later takes and reservations with the given reason, such as api.ReasonRateLimited or api.ReasonBlocked.
+// Deny makes the Fake deny later takes, reservations and votes with the given reason, such as api.ReasonRateLimited or api.ReasonBlocked.
 func (f *Fake) Deny(reason api.Reason, retryAfter time.Duration) {
 	f.set(cmp.Or(reason, api.ReasonRateLimited), retryAfter, false)
 }
@@ -73,6 +73,10 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	path, queued := strings.CutPrefix(path, "wait/")
 	parts := append(strings.SplitN(path, "/", 3), "", "")
 	call := FakeCall{Operation: parts[0], Limit: api.Unescape(parts[1]), Key: api.Unescape(parts[2]), Params: r.URL.Query()}
+	ratingCall, isRating := fakeRatingCall(r, call.Operation, call.Limit)
+	if isRating {
+		call = ratingCall
+	}
 	if queued {
 		call.Queue = &api.Queue{Limit: r.Header.Get(api.HeaderQueue), Tenant: r.Header.Get(api.HeaderTenant), Priority: api.Priority(r.Header.Get(api.HeaderPriority))}
 		call.Wait, _ = time.ParseDuration(r.Header.Get(api.HeaderWait)) // the client has formatted the header, so it is valid
@@ -92,6 +96,8 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch problem := call.check(r.Header.Get(api.HeaderRequest) != ""); {
 	case f.failing:
 		api.Problem{Status: http.StatusServiceUnavailable, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
+	case isRating:
+		f.respondToRating(w, call)
 	case problem != "":
 		api.Problem{Status: http.StatusBadRequest, Detail: problem}.Write(w)
 	default:

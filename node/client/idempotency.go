@@ -53,16 +53,22 @@ func validKey(key string) bool {
 	return len(key) <= 255 && key == strings.TrimSpace(key) && !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
+func invalidKey() error {
+	return &CallError{Status: http.StatusBadRequest, Detail: "an IdempotencyKey has up to 255 printable ASCII characters, and no space at either end"}
+}
+
 // newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the idempotency key in the body or a header, where older
 // nodes ignore it. A refund, a reset or a replay (a request for only the result of an earlier call) would have a different effect without its key, so
 // their key goes in the query, where older nodes reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
-	if c.key == "" {
+	if c.key == "" && c.body == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)
 	}
 	target, param := base+c.route(), keyParam+"="+url.QueryEscape(c.key)
 	header, body := http.Header{}, ""
 	switch {
+	case c.body != "":
+		header, body = c.header.Clone(), c.body
 	case c.replayOnly:
 		header.Set(api.HeaderReplay, "only")
 		target += "&" + param
@@ -119,6 +125,9 @@ func needsRepeat(applied, again *bool) bool { return applied != nil && !*applied
 // mayRetry reports whether the call's idempotency key makes another attempt safe. Calls that must be applied only once require evidence that the
 // cluster honors keys. A take needs a decision, so it is retried unless keys are known to be ignored.
 func (c *Client) mayRetry(call call) bool {
+	if call.idempotent {
+		return true
+	}
 	keys := c.keys.Load()
 	return call.key != "" && (keys == keysHonored || keys != keysIgnored && !call.once)
 }

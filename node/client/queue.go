@@ -98,7 +98,7 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 			declined, failure = got, errQueueUnavailable
 		}
 		n.noteWait(failure, w.call.unsent)
-		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksQueues(failure) && !errors.Is(failure, errSilent) {
+		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksRoute(failure) && !errors.Is(failure, errSilent) {
 			cutOff = failure
 		}
 		return failure
@@ -153,21 +153,21 @@ func tryQueues(ctx context.Context, nodes []*node, attempt func(n *node) error) 
 	var failures []error
 	for _, n := range nodes {
 		err := attempt(n)
-		if err == nil || isRejection(err) && !lacksQueues(err) {
+		if err == nil || isRejection(err) && !lacksRoute(err) {
 			return err
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 		}
 		failures = append(failures, err)
 	}
-	if slices.ContainsFunc(failures, lacksQueues) {
+	if slices.ContainsFunc(failures, lacksRoute) {
 		return errNoQueues
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
 }
 
-// lacksQueues reports whether err is the 404 of an older node that has no queue endpoints, as opposed to the 404 for an unknown limit.
-func lacksQueues(err error) bool {
+// lacksRoute reports whether err is the 404 of an older node that lacks the endpoint, as opposed to the 404 for an unknown limit.
+func lacksRoute(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
 }

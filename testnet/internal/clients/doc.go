@@ -36,8 +36,13 @@ package clients
 //	exit     how                                           {}
 //	start    as reserve, and count, label, work_ms         {}
 //	progress                                               {"served": ["LABEL"], "denied": 0, "errors": 0, "ended": 1}
+//	vote     subject, vote, VOTER                          {"allowed": true, "reason": "", "changed": true, "rating": RATING}
+//	ratings  subjects, rater                               {"ratings": [RATING]}
+//	ranking  top, prefix, order, after                     {"ratings": [RATING], "next": "CURSOR"}
 //
 //	REQUEST   limit, key or keys (an object), and optionally cost, amounts (an object) and idempotency_key
+//	VOTER     optionally rater, idempotency_key and client_address
+//	RATING    {"subject": "latte", "up": 2, "down": 1, "votes": 3, "score": 1, "vote": -1}
 //	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false, "spent": {}}
 //
 // A reply may have more fields. A field that is missing or null equals false, 0 and "".
@@ -61,6 +66,6 @@ package clients
 // A call that fails replies {"error": KIND, "message": "..."}:
 //
 //	invalid      the request was rejected, as for a wrong token or an unknown limit
-//	unknown      a charge or reset may or may not have been applied
+//	unknown      a charge, reset or vote may or may not have been applied
 //	unavailable  a charge, reset or usage call reached no node that could serve it, and nothing was applied
 //	canceled     the wait was canceled

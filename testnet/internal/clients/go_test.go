@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -30,6 +31,11 @@ const goDriverArg = "go-driver"
 
 type goLine struct {
 	client.Request
+	client.RankingQuery
+	Subject, Rater        string
+	Subjects              []string
+	Vote                  int
+	Address               netip.Addr `json:"client_address"`
 	Remaining             int64
 	Work                  milliseconds `json:"work_ms"`
 	Op, How, Token, Label string
@@ -141,6 +147,13 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 			used[b.Limit] = b.Used
 		}
 		return object{"used": used}, err
+	case "vote":
+		return d.client.Vote(ctx, client.Ballot{Subject: l.Subject, Vote: l.Vote, Rater: l.Rater, IdempotencyKey: l.OwnKey, ClientAddress: l.Address})
+	case "ratings":
+		ratings, err := d.client.Ratings(ctx, l.Subjects, l.Rater)
+		return object{"ratings": ratings}, err
+	case "ranking":
+		return d.client.Ranking(ctx, l.RankingQuery)
 	case "load":
 		return d.load(ctx, l), nil
 	case "reserve":

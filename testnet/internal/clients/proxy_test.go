@@ -50,6 +50,9 @@ const (
 
 	full        fault = "full"        // respond with the 429 for a full queue
 	unavailable fault = "unavailable" // respond with the 429 of a node that cannot serve the queue
+
+	noRoom  fault = "no-room"  // respond with the 507 of a cluster that has its maximum of votes
+	noRoute fault = "no-route" // respond with an older node's 404
 )
 
 // proxy stands between one client and one node.
@@ -179,6 +182,10 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case full, unavailable:
 		w.WriteHeader(http.StatusTooManyRequests)
 		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Queue: api.QueueState(f)})
+	case noRoom:
+		api.Problem{Status: 507, Detail: "the cluster has reached its maximum number of subjects"}.Write(w)
+	case noRoute:
+		api.Problem{Status: 404, Detail: "nothing is at this path"}.Write(w)
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
 	case forgotten:

@@ -11,6 +11,7 @@ const lease_js_1 = require("./lease.js");
 const observe_js_1 = require("./observe.js");
 const options_js_1 = require("./options.js");
 const queue_js_1 = require("./queue.js");
+const ratings_js_1 = require("./ratings.js");
 const release_js_1 = require("./release.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
@@ -185,6 +186,15 @@ class Client {
         const body = await this.#fetch({ method: "GET", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("buckets", limit), key) });
         return body.limits ?? [body];
     }
+    async vote(subject, vote, options = {}) {
+        return (0, ratings_js_1.sendVote)(this.#cluster, (0, ratings_js_1.voteCall)(subject, vote, options));
+    }
+    async ratings(subjects, options = {}) {
+        return (await (0, ratings_js_1.readRatings)(this.#cluster, (0, ratings_js_1.lookupCall)(subjects, options))).ratings;
+    }
+    async ranking(options = {}) {
+        return (0, ratings_js_1.readRatings)(this.#cluster, (0, ratings_js_1.rankingCall)(options));
+    }
     async close() {
         this.#scheduler.endHeld();
         if (this.#streams.size > 0)
@@ -199,7 +209,7 @@ class Client {
         const refund = async () => {
             if (result.again === undefined || Date.now() > taken + idempotency_js_1.rememberedFor)
                 call.key = undefined;
-            await this.#refund({ ...call, header: ["X-RateLimit-Age", String(Math.max(0, Date.now() - taken))] }).catch((cause) => {
+            await this.#refund({ ...call, headers: { "X-RateLimit-Age": String(Math.max(0, Date.now() - taken)) } }).catch((cause) => {
                 if (call.key && cause instanceof errors_js_1.UnavailableError)
                     this.#refundLater(call);
                 else
@@ -240,8 +250,8 @@ class Client {
     #refundLater(take) {
         this.#backlog.add(() => this.#refund(take));
     }
-    async #refund({ method, path, description, key, header }) {
-        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, header, once: !key };
+    async #refund({ method, path, description, key, headers }) {
+        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key };
         await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
     async #decide(limit, call, { valid = result_js_1.isDecision, open = this.#open } = {}) {

@@ -49,7 +49,7 @@ class Cluster {
         return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));
     }
     *#candidates(nodes, call, { reached, failures }) {
-        const mayRetry = () => call.key && (this.honorsKeys ?? !call.once);
+        const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once));
         for (const node of nodes) {
             if (call.once && call.inDoubt && !mayRetry())
                 return;
@@ -101,11 +101,15 @@ class Cluster {
             const { status, headers } = reply;
             const body = parseObject(reply.text);
             const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
-            const rejected = status >= 400 && status < 500;
+            const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== errors_js_1.noDetail);
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
             this.#health.end(name, served || rejected || explained);
+            if (call.newRoute && (0, errors_js_1.lacksRoute)(status, detail)) {
+                fail("it lacks this route; upgrade the node", true);
+                continue;
+            }
             if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"]))
                 this.honorsKeys = "again" in body;
             if (served && isUnconfirmed(call, body)) {

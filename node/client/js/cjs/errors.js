@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.noDetail = exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
+exports.lacksRoute = exports.noDetail = exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
 class EdgeError extends Error {
     name = "EdgeError";
 }
@@ -24,3 +24,5 @@ class OutcomeUnknownError extends EdgeError {
 }
 exports.OutcomeUnknownError = OutcomeUnknownError;
 exports.noDetail = "unexpected response";
+const lacksRoute = (status, detail) => status === 404 && detail.startsWith("nothing is at this path");
+exports.lacksRoute = lacksRoute;

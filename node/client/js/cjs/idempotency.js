@@ -25,9 +25,9 @@ function placeKey(call) {
     if (!key)
         return;
     if (path.startsWith("/v1/charge/"))
-        return { header: ["Idempotency-Key", key] };
+        return { headers: { "Idempotency-Key": key } };
     const param = `idempotency_key=${(0, protocol_js_1.encode)(key)}`;
     if ((0, exports.takes)(call) && !call.replayOnly)
-        return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
+        return { headers: { "Content-Type": "application/x-www-form-urlencoded" }, body: param };
     return { path: `${path}${path.includes("?") ? "&" : "?"}${param}` };
 }

@@ -83,12 +83,14 @@ class Pool {
     idleFor(call) {
         return call.waiting && call.key ? this.idleWaits : this.idle;
     }
-    format({ method, path, description, announced, header, waiting, body = "", timeout = this.timeout }) {
+    format({ method, path, description, announced, headers, waiting, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
         let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
         for (const name in waiting)
             waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
-        const extra = header ? `${header.join(": ")}\r\n` : "";
+        let extra = "";
+        for (const name in headers)
+            extra += `${name}: ${headers[name]}\r\n`;
         return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
     }
     close() {

@@ -109,7 +109,7 @@ async function firstAnswer(nodes, send, valid) {
         const rejected = status >= 400 && status < 500 && status !== 429;
         if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
             return answer;
-        if (status === 404 && detail.startsWith("nothing is at this path"))
+        if ((0, errors_js_1.lacksRoute)(status, detail))
             older = true;
         else if (rejected)
             throw new errors_js_1.RequestError(status, detail, headers);

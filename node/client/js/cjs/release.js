@@ -8,7 +8,7 @@ const result_js_1 = require("./result.js");
 function releaseJob(cluster, call, amounts) {
     let id;
     const targets = [[], [], ...[...new Set(call.silent)].map((name) => [name]), []];
-    call = { ...call, silent: [], replayOnly: true, header: ["X-RateLimit-Replay", "only"] };
+    call = { ...call, silent: [], replayOnly: true, headers: { "X-RateLimit-Replay": "only" } };
     return async () => {
         if (!id) {
             call.only = targets[0];

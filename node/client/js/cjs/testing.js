@@ -27,6 +27,8 @@ class FakeClient extends client_js_1.Client {
         const [path, query] = call.path.replace(/^\/v1\/wait\//, "/v1/").split("?");
         const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
         const params = Object.fromEntries(new URLSearchParams(query));
+        if (operation in ratingMethods)
+            return this.#respondToRating(call, { operation: ratingMethods[operation], limit: "", key: limit ?? "", params });
         if (call.key && !(0, idempotency_js_1.isGenerated)(call.key))
             params.idempotency_key = call.key;
         const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
@@ -34,7 +36,7 @@ class FakeClient extends client_js_1.Client {
         const queued = call.waiting && !duration && !remaining && { queue: queueOf(call.waiting) };
         this.calls.push({ operation, limit, key, params: { ...params, ...(duration && { duration }), ...(remaining && { remaining }) }, ...queued });
         if (this.#failing)
-            return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+            return outage();
         const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
         if (detail)
             return reply(400, { detail });
@@ -53,14 +55,35 @@ class FakeClient extends client_js_1.Client {
             this.#served.add(request);
             return reply(200, { ...body, again });
         }
-        const { reason, retryAfterMs } = this.#denial;
-        if (reason === "blocked" || reason === "exceeds_capacity")
-            return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
-        const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
-        return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+        return denied(this.#denial, body);
+    }
+    #respondToRating({ body = "{}", headers = {} }, record) {
+        const { vote, rater, subjects = [] } = JSON.parse(body);
+        const params = { vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
+        for (const [name, value = ""] of Object.entries(params)) {
+            if (`${value}`)
+                record.params[name] = `${value}`;
+        }
+        this.calls.push(record);
+        if (this.#failing)
+            return outage();
+        if (record.operation !== "vote")
+            return reply(200, { ratings: subjects.map((subject) => ratingAfter(subject, 0)) });
+        return this.#denial ? denied(this.#denial, {}) : reply(200, { ...ratingAfter(record.key, vote), changed: vote !== 0 });
     }
 }
 exports.FakeClient = FakeClient;
+const ratingMethods = { ratings: "vote", "rating-lookup": "ratings", ranking: "ranking" };
+function ratingAfter(subject, vote) {
+    return { subject, up: Number(vote > 0), down: Number(vote < 0), votes: Math.abs(vote), score: vote, wilson_lower_bound: 0, vote };
+}
+const outage = () => reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+function denied({ reason, retryAfterMs }, body) {
+    if (reason === "blocked" || reason === "exceeds_capacity")
+        return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
+    const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
+    return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+}
 function problemOf({ operation, key, params }, described) {
     if (Number(params.cost ?? params.used) > 1e12)
         return "a cost must be at most 1000000000000";

@@ -5,15 +5,15 @@ const protocol_js_1 = require("./protocol.js");
 function connect(url, { token, timeout: usual, adaptive }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
     return {
-        async send({ method, path, description, announced, header, body, waiting, signal, timeout = usual }) {
+        async send({ method, path, description, announced, headers: extra, body, waiting, signal, timeout = usual }) {
             const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
             if (waiting)
                 for (const name in waiting)
                     headers.set(name, inUTF8(waiting[name]));
             else if (adaptive || announced)
                 headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
-            if (header)
-                headers.set(...header);
+            for (const name in extra)
+                headers.set(name, extra[name]);
             if (description) {
                 headers.set("X-RateLimit-Request", description);
                 headers.set("X-RateLimit-Amounts", "optional");

@@ -8,6 +8,7 @@ import { Lease, Meter } from "./lease.js";
 import { Observer } from "./observe.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
 import { pauseQueue, reportToQueue, Waiter } from "./queue.js";
+import { lookupCall, rankingCall, readRatings, sendVote, voteCall } from "./ratings.js";
 import { release, releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
@@ -262,6 +263,28 @@ export class Client {
   }
 
   /**
+   * Casts a vote, or withdraws it with 0. A denial by the voting limit is a result, and an outage throws even if the client fails open.
+   * A vote with a `rater` or an `idempotencyKey` can be repeated after any error.
+   * @param {import("./ratings.js").Name} subject @param {1 | -1 | 0} vote @param {import("./ratings.js").Voter} [options]
+   */
+  async vote(subject, vote, options = {}) {
+    return sendVote(this.#cluster, voteCall(subject, vote, options));
+  }
+
+  /**
+   * Reads up to 100 subjects, and returns their ratings in the same order. With a `rater`, each has that rater's `vote`.
+   * @param {readonly import("./ratings.js").Name[]} subjects @param {{rater?: import("./ratings.js").Name | null}} [options]
+   */
+  async ratings(subjects, options = {}) {
+    return (await readRatings(this.#cluster, lookupCall(subjects, options))).ratings;
+  }
+
+  /** Reads one page of a ranking. @param {import("./ratings.js").RankingQuery} [options] */
+  async ranking(options = {}) {
+    return readRatings(this.#cluster, rankingCall(options));
+  }
+
+  /**
    * Denies the queued calls that wait in memory, settles open streams, waits up to five seconds for background retries, and closes idle
    * connections. Await it before `process.exit`.
    */
@@ -283,7 +306,7 @@ export class Client {
     const taken = Date.now();
     const refund = async () => {
       if (result.again === undefined || Date.now() > taken + rememberedFor) call.key = undefined; // the nodes have no record
-      await this.#refund({ ...call, header: ["X-RateLimit-Age", String(Math.max(0, Date.now() - taken))] }).catch((cause) => {
+      await this.#refund({ ...call, headers: { "X-RateLimit-Age": String(Math.max(0, Date.now() - taken)) } }).catch((cause) => {
         if (call.key && cause instanceof UnavailableError) this.#refundLater(call);
         else this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
       });
@@ -332,8 +355,8 @@ export class Client {
   }
 
   /** Without a key, the take must have been allowed. @param {import("./transport.js").Call} take */
-  async #refund({ method, path, description, key, header }) {
-    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, header, once: !key };
+  async #refund({ method, path, description, key, headers }) {
+    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key };
     await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 

@@ -1,5 +1,5 @@
 import { connect } from "#transport";
-import { OutcomeUnknownError, RequestError, UnavailableError, noDetail } from "./errors.js";
+import { OutcomeUnknownError, RequestError, UnavailableError, lacksRoute, noDetail } from "./errors.js";
 import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
@@ -72,7 +72,7 @@ export class Cluster {
    * @param {Node[]} nodes @param {import("./transport.js").Call} call @param {{reached: Node[], failures: string[]}} attempts
    */
   *#candidates(nodes, call, { reached, failures }) {
-    const mayRetry = () => call.key && (this.honorsKeys ?? !call.once); // a take needs a decision, so it does not wait for proof
+    const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once)); // a take needs a decision, so it does not wait for proof
     for (const node of nodes) {
       if (call.once && call.inDoubt && !mayRetry()) return;
       if (call.only?.length && !call.only.includes(node.name)) continue;
@@ -133,12 +133,16 @@ export class Cluster {
       const { status, headers } = reply;
       const body = parseObject(reply.text);
       const detail = typeof body.detail === "string" ? body.detail : noDetail;
-      const rejected = status >= 400 && status < 500;
+      const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== noDetail); // 507: no room for a vote
       const served = status < 500 && valid(body, status);
       const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
       this.#health.end(name, served || rejected || explained);
+      if (call.newRoute && lacksRoute(status, detail)) {
+        fail("it lacks this route; upgrade the node", true);
+        continue;
+      }
       if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"])) this.honorsKeys = "again" in body;
       if (served && isUnconfirmed(call, body)) {
         if (unconfirmed) break;

@@ -24,10 +24,13 @@ export class UnavailableError extends EdgeError {
   name = "UnavailableError";
 }
 
-/** A charge or reset may have been applied. Repeat it only if it has your own idempotency key. */
+/** A charge, reset or vote may have been applied. Repeat it only if it has your own idempotency key or a rater. */
 export class OutcomeUnknownError extends EdgeError {
   name = "OutcomeUnknownError";
 }
 
 /** The detail of a response that has none, and so is not a node's. */
 export const noDetail = "unexpected response";
+
+/** Reports whether a response is the 404 of an older node. @param {number} status @param {string} detail */
+export const lacksRoute = (status, detail) => status === 404 && detail.startsWith("nothing is at this path");

@@ -32,8 +32,8 @@ export const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWi
 export function placeKey(call) {
   const { key, path } = call;
   if (!key) return;
-  if (path.startsWith("/v1/charge/")) return { header: ["Idempotency-Key", key] };
+  if (path.startsWith("/v1/charge/")) return { headers: { "Idempotency-Key": key } };
   const param = `idempotency_key=${encode(key)}`;
-  if (takes(call) && !call.replayOnly) return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
+  if (takes(call) && !call.replayOnly) return { headers: { "Content-Type": "application/x-www-form-urlencoded" }, body: param };
   return { path: `${path}${path.includes("?") ? "&" : "?"}${param}` };
 }

@@ -1,6 +1,6 @@
 // Calls to /v1/wait. Their duration says nothing about a node's health, and older nodes lack the routes, so they do not use Cluster.ask.
 
-import { RequestError, UnavailableError } from "./errors.js";
+import { RequestError, UnavailableError, lacksRoute } from "./errors.js";
 import { generateKey, isGenerated, placeKey } from "./idempotency.js";
 import { denialOf } from "./protocol.js";
 import { isDecision } from "./result.js";
@@ -138,7 +138,7 @@ async function firstAnswer(nodes, send, valid) {
     const detail = detailOf(answer);
     const rejected = status >= 400 && status < 500 && status !== 429;
     if (valid(body, status) || (rejected && denialOf({ reason: body.reason, status, detail }))) return answer;
-    if (status === 404 && detail.startsWith("nothing is at this path")) older = true;
+    if (lacksRoute(status, detail)) older = true;
     else if (rejected) throw new RequestError(status, detail, headers);
     else failures.push(`nodes[${node}]: ${status}: ${detail}`);
   }

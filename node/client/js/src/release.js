@@ -11,7 +11,7 @@ export function releaseJob(cluster, call, amounts) {
   let id;
   // Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; [] is any node.
   const targets = [[], [], ...[...new Set(call.silent)].map((name) => [name]), []];
-  call = { ...call, silent: [], replayOnly: true, header: ["X-RateLimit-Replay", "only"] };
+  call = { ...call, silent: [], replayOnly: true, headers: { "X-RateLimit-Replay": "only" } };
   return async () => {
     if (!id) {
       call.only = targets[0];

@@ -4,9 +4,9 @@ import { connectWith, isFake } from "./symbols.js";
 
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets. Or vote, ratings or ranking.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
- * @property {string} key  "" with named keys.
+ * @property {string} key  "" with named keys. Of a vote, its subject.
  * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms", and a report has remaining.
  * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
@@ -28,13 +28,13 @@ export class FakeClient extends Client {
     Reflect.set(this, isFake, true);
   }
 
-  /** Makes later takes and reservations succeed. */
+  /** Makes later takes, reservations and votes succeed. */
   allow() {
     [this.#denial, this.#failing] = [undefined, false];
   }
 
   /**
-   * Makes later takes and reservations be denied.
+   * Makes later takes, reservations and votes be denied.
    * @param {{reason?: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity", retryAfterMs?: number}} [denial]  Default: rate_limited, for 1 s
    */
   deny({ reason = "rate_limited", retryAfterMs = 1000 } = {}) {
@@ -51,12 +51,13 @@ export class FakeClient extends Client {
     const [path, query] = call.path.replace(/^\/v1\/wait\//, "/v1/").split("?");
     const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
     const params = Object.fromEntries(new URLSearchParams(query));
+    if (operation in ratingMethods) return this.#respondToRating(call, { operation: ratingMethods[operation], limit: "", key: limit ?? "", params });
     if (call.key && !isGenerated(call.key)) params.idempotency_key = call.key;
     const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
     const remaining = call.waiting?.["X-RateLimit-Remaining"];
     const queued = call.waiting && !duration && !remaining && { queue: queueOf(call.waiting) };
     this.calls.push({ operation, limit, key, params: { ...params, ...(duration && { duration }), ...(remaining && { remaining }) }, ...queued });
-    if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+    if (this.#failing) return outage();
     const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
     if (detail) return reply(400, { detail });
     if (duration) return reply(200, { paused_for_ms: parseInt(duration) });
@@ -70,11 +71,38 @@ export class FakeClient extends Client {
       this.#served.add(request);
       return reply(200, { ...body, again });
     }
-    const { reason, retryAfterMs } = this.#denial;
-    if (reason === "blocked" || reason === "exceeds_capacity") return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
-    const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
-    return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+    return denied(this.#denial, body);
   }
+
+  /** Returns what a node without any earlier votes would. @param {import("./transport.js").Call} call @param {FakeCall} record */
+  #respondToRating({ body = "{}", headers = {} }, record) {
+    const { vote, rater, subjects = [] } = JSON.parse(body);
+    const params = { vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
+    for (const [name, value = ""] of Object.entries(params)) {
+      if (`${value}`) record.params[name] = `${value}`;
+    }
+    this.calls.push(record);
+    if (this.#failing) return outage();
+    if (record.operation !== "vote") return reply(200, { ratings: subjects.map((/** @type {string} */ subject) => ratingAfter(subject, 0)) });
+    return this.#denial ? denied(this.#denial, {}) : reply(200, { ...ratingAfter(record.key, vote), changed: vote !== 0 });
+  }
+}
+
+/** The client's methods, by endpoint. @type {Record<string, string>} */
+const ratingMethods = { ratings: "vote", "rating-lookup": "ratings", ranking: "ranking" };
+
+/** @param {string} subject @param {number} vote */
+function ratingAfter(subject, vote) {
+  return { subject, up: Number(vote > 0), down: Number(vote < 0), votes: Math.abs(vote), score: vote, wilson_lower_bound: 0, vote };
+}
+
+const outage = () => reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+
+/** @param {{reason: string, retryAfterMs: number}} denial @param {object} body */
+function denied({ reason, retryAfterMs }, body) {
+  if (reason === "blocked" || reason === "exceeds_capacity") return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
+  const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
+  return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
 }
 
 /** Returns why a node would reject a call, whatever its config. @param {FakeCall} call @param {boolean} described */

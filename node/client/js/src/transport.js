@@ -8,6 +8,8 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
  * @property {boolean} [once]  The call must not be repeated if it may have counted, unless the cluster honors its key.
+ * @property {boolean} [idempotent]  Every node counts the call once, however often it is repeated.
+ * @property {boolean} [newRoute]  Older nodes lack the route, so their 404 moves the call to the next node.
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
@@ -17,7 +19,7 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
- * @property {[string, string]} [header]
+ * @property {Record<string, string>} [headers]
  * @property {string} [body]  In ASCII.
  * @property {Record<string, string>} [waiting]  The headers of a call to /v1/wait. They are sent in UTF-8, instead of X-RateLimit-Timeout.
  * @property {AbortSignal} [signal]  Closes the connection of such a call. A reply that was on its way may still be returned.
@@ -36,11 +38,11 @@ import { isRateLimitHeader } from "./protocol.js";
 export function connect(url, { token, timeout: usual, adaptive }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   return {
-    async send({ method, path, description, announced, header, body, waiting, signal, timeout = usual }) {
+    async send({ method, path, description, announced, headers: extra, body, waiting, signal, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
       if (waiting) for (const name in waiting) headers.set(name, inUTF8(waiting[name]));
       else if (adaptive || announced) headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
-      if (header) headers.set(...header);
+      for (const name in extra) headers.set(name, extra[name]);
       if (description) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");

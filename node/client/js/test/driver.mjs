@@ -30,6 +30,9 @@ const operations = {
   reset: (call) => client.reset(...target(call), cost(call)),
   pause: async (call) => ({ paused_for_ms: await client.pause(...target(call), call.pause_ms) }),
   remaining: async (call) => ({ lowered_by: await client.reportRemaining(...target(call), call.remaining) }),
+  vote: (call) => client.vote(call.subject, call.vote, { rater: call.rater, idempotencyKey: call.idempotency_key, clientAddress: call.client_address }),
+  ratings: async ({ subjects, rater }) => ({ ratings: await client.ratings(subjects, { rater }) }),
+  ranking: ({ top, prefix, order, after }) => client.ranking({ top, prefix, order, after }),
   progress: () => progress,
   usage: async (call) => ({ used: Object.fromEntries((await client.usage(...target(call))).map(({ limit, used }) => [limit, used])) }),
 

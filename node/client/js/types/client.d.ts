@@ -136,6 +136,21 @@ export declare class Client {
     /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
     usage(limit: string, key: Key): Promise<Bucket[]>;
     /**
+     * Casts a vote, or withdraws it with 0. A denial by the voting limit is a result, and an outage throws even if the client fails open.
+     * A vote with a `rater` or an `idempotencyKey` can be repeated after any error.
+     * @param {import("./ratings.js").Name} subject @param {1 | -1 | 0} vote @param {import("./ratings.js").Voter} [options]
+     */
+    vote(subject: import("./ratings.js").Name, vote: 1 | -1 | 0, options?: import("./ratings.js").Voter): Promise<import("./ratings.js").VoteResult>;
+    /**
+     * Reads up to 100 subjects, and returns their ratings in the same order. With a `rater`, each has that rater's `vote`.
+     * @param {readonly import("./ratings.js").Name[]} subjects @param {{rater?: import("./ratings.js").Name | null}} [options]
+     */
+    ratings(subjects: readonly import("./ratings.js").Name[], options?: {
+        rater?: import("./ratings.js").Name | null;
+    }): Promise<import("./ratings.js").Rating[]>;
+    /** Reads one page of a ranking. @param {import("./ratings.js").RankingQuery} [options] */
+    ranking(options?: import("./ratings.js").RankingQuery): Promise<import("./ratings.js").Ranking>;
+    /**
      * Denies the queued calls that wait in memory, settles open streams, waits up to five seconds for background retries, and closes idle
      * connections. Await it before `process.exit`.
      */

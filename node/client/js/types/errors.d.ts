@@ -18,9 +18,11 @@ export declare class RequestError extends EdgeError {
 export declare class UnavailableError extends EdgeError {
     name: string;
 }
-/** A charge or reset may have been applied. Repeat it only if it has your own idempotency key. */
+/** A charge, reset or vote may have been applied. Repeat it only if it has your own idempotency key or a rater. */
 export declare class OutcomeUnknownError extends EdgeError {
     name: string;
 }
 /** The detail of a response that has none, and so is not a node's. */
 export declare const noDetail = "unexpected response";
+/** Reports whether a response is the 404 of an older node. @param {number} status @param {string} detail */
+export declare const lacksRoute: (status: number, detail: string) => boolean;

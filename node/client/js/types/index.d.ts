@@ -4,6 +4,9 @@ export type Bucket = import("./client.js").Bucket;
 export type Config = import("./client.js").Config;
 export type Reservation = import("./client.js").Reservation;
 export type Decision = import("./decision.js").Decision;
+export type Ranking = import("./ratings.js").Ranking;
+export type Rating = import("./ratings.js").Rating;
+export type VoteResult = import("./ratings.js").VoteResult;
 export type Amounts = import("./request.js").Amounts;
 export type Cost = import("./request.js").Cost;
 export type Key = import("./request.js").Key;
@@ -14,6 +17,9 @@ export type Result = import("./result.js").Result;
  * @typedef {import("./client.js").Config} Config
  * @typedef {import("./client.js").Reservation} Reservation
  * @typedef {import("./decision.js").Decision} Decision
+ * @typedef {import("./ratings.js").Ranking} Ranking
+ * @typedef {import("./ratings.js").Rating} Rating
+ * @typedef {import("./ratings.js").VoteResult} VoteResult
  * @typedef {import("./request.js").Amounts} Amounts
  * @typedef {import("./request.js").Cost} Cost
  * @typedef {import("./request.js").Key} Key

@@ -1,7 +1,7 @@
 import { Client } from "./client.js";
 export type FakeCall = {
     /**
-     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
+     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets. Or vote, ratings or ranking.
      */
     operation: string;
     /**
@@ -9,7 +9,7 @@ export type FakeCall = {
      */
     limit: string;
     /**
-     * "" with named keys.
+     * "" with named keys. Of a vote, its subject.
      */
     key: string;
     /**
@@ -23,9 +23,9 @@ export type FakeCall = {
 };
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets. Or vote, ratings or ranking.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
- * @property {string} key  "" with named keys.
+ * @property {string} key  "" with named keys. Of a vote, its subject.
  * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms", and a report has remaining.
  * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
@@ -37,10 +37,10 @@ export declare class FakeClient extends Client {
     constructor({ onFailure }?: {
         onFailure?: "open" | "closed";
     });
-    /** Makes later takes and reservations succeed. */
+    /** Makes later takes, reservations and votes succeed. */
     allow(): void;
     /**
-     * Makes later takes and reservations be denied.
+     * Makes later takes, reservations and votes be denied.
      * @param {{reason?: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity", retryAfterMs?: number}} [denial]  Default: rate_limited, for 1 s
      */
     deny({ reason, retryAfterMs }?: {

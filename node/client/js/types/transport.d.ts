@@ -13,6 +13,14 @@ export type Call = {
      */
     once?: boolean;
     /**
+     * Every node counts the call once, however often it is repeated.
+     */
+    idempotent?: boolean;
+    /**
+     * Older nodes lack the route, so their 404 moves the call to the next node.
+     */
+    newRoute?: boolean;
+    /**
      * Replaces that of the transport.
      */
     timeout?: number;
@@ -48,7 +56,7 @@ export type Call = {
      * The value of X-RateLimit-Timeout, if the transport is not adaptive.
      */
     announced?: number;
-    header?: [string, string];
+    headers?: Record<string, string>;
     /**
      * In ASCII.
      */
@@ -83,6 +91,8 @@ export type Transport = {
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
  * @property {boolean} [once]  The call must not be repeated if it may have counted, unless the cluster honors its key.
+ * @property {boolean} [idempotent]  Every node counts the call once, however often it is repeated.
+ * @property {boolean} [newRoute]  Older nodes lack the route, so their 404 moves the call to the next node.
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
@@ -92,7 +102,7 @@ export type Transport = {
  * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
- * @property {[string, string]} [header]
+ * @property {Record<string, string>} [headers]
  * @property {string} [body]  In ASCII.
  * @property {Record<string, string>} [waiting]  The headers of a call to /v1/wait. They are sent in UTF-8, instead of X-RateLimit-Timeout.
  * @property {AbortSignal} [signal]  Closes the connection of such a call. A reply that was on its way may still be returned.

@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import asdict
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
@@ -98,6 +99,20 @@ class Driver:
 
     async def usage(self, line):
         return {"used": {bucket.limit: bucket.used for bucket in await self.call("usage", line)}}
+
+    async def call_by_name(self, line):
+        result = getattr(self.client, line.pop("op"))(**line)
+        return result if self.blocking else await result
+
+    async def vote(self, line):
+        result = await self.call_by_name(line)
+        return decision(result) | {"changed": result.changed, "rating": result.rating and asdict(result.rating)}
+
+    async def ratings(self, line):
+        return {"ratings": [asdict(rating) for rating in await self.call_by_name(line)]}
+
+    async def ranking(self, line):
+        return asdict(await self.call_by_name(line))
 
     async def wait(self, line):
         options = {"cancel": threading.Event()} if self.blocking else {}

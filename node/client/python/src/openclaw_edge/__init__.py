@@ -7,6 +7,7 @@ send or how long to sleep. _sync and _async run those generators, so both client
 from ._async import AsyncClient, AsyncReservation
 from ._decision import AsyncDecision, Decision, Denial
 from ._middleware import ASGIMiddleware, WSGIMiddleware
+from ._ratings import Ranking, Rating, VoteResult
 from ._request import Request
 from ._sync import Client, Reservation
 from ._types import Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError, Usage
@@ -23,11 +24,14 @@ __all__ = [
     "Key",
     "OutcomeUnknownError",
     "Queue",
+    "Ranking",
+    "Rating",
     "Request",
     "RequestError",
     "Reservation",
     "Result",
     "UnavailableError",
     "Usage",
+    "VoteResult",
     "WSGIMiddleware",
 ]

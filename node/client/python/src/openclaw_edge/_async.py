@@ -3,7 +3,7 @@
 import asyncio
 import os
 import ssl
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager, closing, nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -13,12 +13,13 @@ from typing import Any, Literal, Self
 import aiohttp
 from yarl import URL
 
-from . import _calls, _queue
+from . import _calls, _queue, _ratings
 from ._decision import AsyncDecision
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
+from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
@@ -296,6 +297,28 @@ class AsyncClient:
     async def usage(self, limit: str, key: Key) -> list[Usage]:
         """Reads the bucket of a limit, or of each limit in a group, without consuming tokens."""
         return await self._run(_calls.usage(self._cluster, limit, key))
+
+    async def vote(
+        self, subject: Name, vote: int, *, rater: Name | None = None, idempotency_key: str | None = None, client_address: str | None = None
+    ) -> VoteResult:
+        """Casts a vote of 1 or -1, or withdraws it with 0. A denial is a result, and an outage raises even if the client fails open.
+
+        A vote with a `rater` or an `idempotency_key` can be repeated after any error. Nodes store such a key forever.
+        `client_address` is the visitor whose bucket pays for an anonymous vote, if this program is in the nodes' trusted_proxies.
+        """
+        call = _ratings.vote_call(subject, vote, rater, idempotency_key, client_address)
+        return await self._run(_ratings.send_vote(self._cluster, call))
+
+    async def ratings(self, subjects: Iterable[Name], *, rater: Name | None = None) -> list[Rating]:
+        """Reads up to 100 subjects, and returns their ratings in the same order. With a `rater`, each has that rater's `vote`."""
+        page = await self._run(_ratings.read(self._cluster, _ratings.lookup_call(subjects, rater)))
+        return page.ratings
+
+    async def ranking(
+        self, *, top: int = 10, prefix: str = "", order: Literal["best", "worst"] = "best", after: str | None = None
+    ) -> Ranking:
+        """Reads a page of up to `top` subjects that start with `prefix`. `after` is the `next` of the previous page."""
+        return await self._run(_ratings.read(self._cluster, _ratings.ranking_call(top=top, prefix=prefix, order=order, after=after)))
 
     async def aclose(self) -> None:
         """Settles open streams, waits for settlements in progress, and closes the running loop's connections.

@@ -30,13 +30,19 @@ SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be
 SKIP_SECONDS = 2.0
 AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
-MAX_BODY = 1 << 20
+MAX_BODY = 2 << 20  # enough for the longest page of a ranking
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
 GENERATED = "openclaw-generated-"
 
 
 def generate_key() -> str:
     return GENERATED + secrets.token_hex(16)
+
+
+def check_key(key: str | None) -> None:
+    """An idempotency key must be the same in a header as in a parameter."""
+    if key is not None and not (isinstance(key, str) and re.fullmatch("[ -~]{1,255}", key) and key == key.strip()):
+        raise RequestError(400, "idempotency_key must have 1 to 255 printable ASCII characters, and no space at either end")
 
 
 @dataclass
@@ -54,11 +60,16 @@ class Call:
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
     first: "Node | None" = None  # is asked first: a queue's owner may never hear of a settlement on a node that its waits have left
     replay_only: bool = False  # it finds the reservation with its key, and makes none
+    body: bytes | None = None
+    idempotent: bool = False  # every node counts it once, however often it is repeated
 
     def __post_init__(self) -> None:
-        key = self.key  # it must be the same in a header as in a parameter
-        if key is not None and not (isinstance(key, str) and re.fullmatch("[ -~]{1,255}", key) and key == key.strip()):
-            raise RequestError(400, "idempotency_key must have 1 to 255 printable ASCII characters, and no space at either end")
+        check_key(self.key)
+
+    @property
+    def reads_ratings(self) -> bool:
+        """These routes have no slash after the operation, and older nodes lack them."""
+        return self.operation in ("rating-lookup", "ranking")
 
     @property
     def takes(self) -> bool:
@@ -71,7 +82,7 @@ class Call:
     @property
     def once(self) -> bool:
         """Whether the call must not be repeated if it may have counted, unless the cluster honors its key."""
-        return self.operation in ("charge", "reset") or (self.operation == "refund" and not self.key)
+        return self.operation in ("charge", "reset", "ratings") or (self.operation == "refund" and not self.key)
 
     @property
     def has_generated_key(self) -> bool:
@@ -84,7 +95,7 @@ class Call:
         they reject it.
         """
         if not self.key:
-            return self.path, self.headers, None
+            return self.path, self.headers, self.body
         if self.operation == "charge":
             return self.path, {**self.headers, "Idempotency-Key": self.key}, None
         param = urlencode({"idempotency_key": self.key})
@@ -138,6 +149,11 @@ class Response:
     def queue_unavailable(self) -> bool:
         """Whether the node cannot serve the queue, so that another node should be asked."""
         return self.body.get("queue") == "unavailable"
+
+    @property
+    def lacks_route(self) -> bool:
+        """Whether this is the 404 of an older node."""
+        return self.status == 404 and self.detail.startswith("nothing is at this path")
 
     def error(self) -> RequestError:
         return RequestError(self.status, self.detail or "the request was rejected; check that the URL is that of a node's HTTP API")
@@ -283,7 +299,7 @@ class Cluster:
         unconfirmed = None
         for listed in (*sorted(call.only or self.nodes, key=lambda node: node is not call.first), None):
             # A take needs a decision, so it does not wait for proof.
-            may_retry = call.key and (not call.once if self.honors_keys is None else self.honors_keys)
+            may_retry = call.idempotent or (call.key and (not call.once if self.honors_keys is None else self.honors_keys))
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
                 break
             node = listed or reached[0]
@@ -309,7 +325,7 @@ class Cluster:
         if unconfirmed:  # undecided must not fail open
             return unconfirmed
         if call.once and call.in_doubt:
-            raise OutcomeUnknownError(f"the outcome of the {call.operation} is unknown: " + "; ".join(causes))
+            raise OutcomeUnknownError(f"the outcome of the {call.operation} call is unknown: " + "; ".join(causes))
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
     def send_held(self, node: Node, call: Call, hold: float) -> Steps[Response | Failure]:
@@ -345,8 +361,9 @@ class Cluster:
         headers, timeout = {**self._headers, **own_headers}, asked or DEFAULT_TIMEOUT
         if self._timeout is None or (call.takes and not asked):
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
-        method = "GET" if call.operation == "buckets" else "POST"
-        request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{path}", headers, self._timeout or timeout)
+        method = "GET" if call.operation in ("buckets", "ranking") else "POST"
+        route = call.operation if call.reads_ratings else f"{call.operation}/"
+        request = (node.origin, method, f"{node.prefix}/v1/{route}{path}", headers, self._timeout or timeout)
         before, call.in_doubt = call.in_doubt, True  # in case the caller is canceled
         outcome: Response | Failure = yield Send(*request, fresh=False, body=body)
         if isinstance(outcome, Failure) and outcome.stale and not call.once:
@@ -373,9 +390,14 @@ class Cluster:
                 node.failed(outcome.cause)
             return outcome
 
+        if call.reads_ratings and outcome.lacks_route:
+            node.responded()
+            return Failure("it lacks this route; upgrade the node", sent=False)
+
         status = outcome.status
-        empty = status in (202, 204) if call.operation == "refund" else status == 204 and call.headers
-        if 400 <= status < 500 or empty or (status < 300 and any(name in outcome.body for name in call.expect)):
+        rejected = 400 <= status < 500 or (status == 507 and outcome.detail)  # 507: no room for a vote
+        empty = status in (202, 204) if call.operation == "refund" else status == 204 and call.headers and not call.body
+        if rejected or empty or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
             if call.key and ("again" in outcome.body or status == 200 or "x-ratelimit-ignored" in outcome.headers):
                 self.honors_keys = "again" in outcome.body

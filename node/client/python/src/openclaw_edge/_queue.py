@@ -46,10 +46,6 @@ def _milliseconds(seconds: float) -> int:
     return math.ceil(min(max(0.001, seconds), MAX_WAIT) * 1000)
 
 
-def _has_no_queues(response: Response) -> bool:
-    return response.status == 404 and response.detail.startswith("nothing is at this path")
-
-
 def cost_of(cost: int | None, amounts: Amounts | None) -> float:
     """Returns the largest amount, because only the nodes know which one the queue's limit counts. They also reject invalid ones."""
     return max(amount for amount in (1, cost, *(amounts or {}).values()) if isinstance(amount, int))
@@ -163,7 +159,7 @@ class Waiter:
                 cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.avoided())
                 if time.monotonic() > deadline + OUTAGE_SECONDS:  # the margin lets a timeout of 0 get past a stopped node
                     break
-            elif _has_no_queues(outcome):
+            elif outcome.lacks_route:
                 self._older[node] = time.monotonic() + RECHECK_SECONDS
             elif outcome.queue_unavailable:
                 declined = outcome
@@ -221,7 +217,7 @@ def _control(cluster: Cluster, call: Call) -> Steps[float]:
             causes.append(f"{node.origin}: {outcome.cause}")
         elif outcome.status < 300:
             return float(outcome.body[call.expect[0]])
-        elif not _has_no_queues(outcome):
+        elif not outcome.lacks_route:
             raise outcome.error()
     if len(causes) == len(cluster.nodes):
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))

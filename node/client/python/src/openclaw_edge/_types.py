@@ -97,4 +97,4 @@ class UnavailableError(Error):
 
 
 class OutcomeUnknownError(Error):
-    """A charge or reset was sent but not confirmed. It may have been applied, so repeat it only if it has your own idempotency key."""
+    """A charge, reset or vote may have been applied. Repeat it only if it has your own idempotency key or a rater."""

@@ -1,5 +1,6 @@
 """Fake clients for an application's tests."""
 
+import json
 import math
 import threading
 from dataclasses import dataclass
@@ -16,17 +17,20 @@ __all__ = ["FakeAsyncClient", "FakeCall", "FakeClient"]
 
 NODE = "http://fake.invalid"
 
+_OUTAGE = Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
+_RATING_METHODS = {"ratings": "vote", "rating-lookup": "ratings", "ranking": "ranking"}  # by endpoint
+
 
 @dataclass(frozen=True)
 class FakeCall:
     """A call that a fake has received."""
 
     operation: str
-    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets."""
+    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets. Or vote, ratings or ranking."""
     limit: str
     """Of a renewal or settlement, that of its reservation."""
     key: str
-    """Empty with named keys."""
+    """Empty with named keys. Of a vote, its subject."""
     params: dict[str, str]
     """Such as the cost, amounts, named keys and the application's own idempotency_key.
 
@@ -66,13 +70,13 @@ class _Fake:
     _served: tuple[FakeCall, ...] = ()  # the calls with an idempotency key
 
     def allow(self) -> None:
-        """Makes later takes and reservations succeed."""
+        """Makes later takes, reservations and votes succeed."""
         self._denial, self._failing = None, False
 
     def deny(
         self, reason: Literal["rate_limited", "undecided", "blocked", "exceeds_capacity"] = "rate_limited", retry_after: float = 1
     ) -> None:
-        """Makes later takes and reservations be denied."""
+        """Makes later takes, reservations and votes be denied."""
         self._denial, self._failing = (reason, retry_after), False
 
     def fail(self) -> None:
@@ -82,7 +86,9 @@ class _Fake:
     def _respond(self, send: Send) -> Response:
         """Returns what a node would. A reservation's ID is the name of its limit."""
         path, _, query = send.target.replace("/v1/wait/", "/v1/", 1).partition("?")
-        operation, limit, key, *_ = *map(unquote, path.split("/")[2:]), ""
+        operation, limit, key, *_ = *map(unquote, path.split("/")[2:]), "", ""
+        if operation in _RATING_METHODS:
+            return self._respond_to_rating(send, FakeCall(_RATING_METHODS[operation], "", limit, dict(parse_qsl(query))))
         queue = {name: send.headers[header] for name, header in HEADERS.items() if header in send.headers}
         call = FakeCall(operation, limit, key, dict(parse_qsl(query)), queue if send.waits else None)
         if operation == "pause":
@@ -94,7 +100,7 @@ class _Fake:
             call.params["idempotency_key"] = own_key
         self.calls.append(call)
         if self._failing:
-            return Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
+            return _OUTAGE
         if operation == "pause":
             return Response(200, {}, {"paused_for_ms": int(call.params["duration"].removesuffix("ms"))})
         if operation == "report":
@@ -111,11 +117,38 @@ class _Fake:
                 body["again"] = call in self._served
                 self._served += (call,)
             return Response(200, {}, body)
-        reason, wait = self._denial
-        if reason in ("blocked", "exceeds_capacity"):
-            return Response(403 if reason == "blocked" else 400, {}, {"reason": reason, "detail": "the fake was told to deny"})
-        body |= {"allowed": False, "id": "", "remaining": 0, "reason": reason, "retry_after_ms": math.ceil(wait * 1000)}
-        return Response(429, {"x-ratelimit-reason": reason, "retry-after": str(max(1, math.ceil(wait)))}, body)
+        return _denied(*self._denial, body)
+
+    def _respond_to_rating(self, send: Send, call: FakeCall) -> Response:
+        """Returns what a node without any earlier votes would."""
+        body = json.loads(send.body or b"{}")
+        subjects = body.get("subjects", [])
+        params = body | {
+            "subjects": ",".join(subjects),
+            "idempotency_key": send.headers.get("Idempotency-Key", ""),
+            "client_address": send.headers.get("X-Forwarded-For", ""),
+        }
+        call.params.update({name: str(value) for name, value in params.items() if value != ""})
+        self.calls.append(call)
+        if self._failing:
+            return _OUTAGE
+        if call.operation != "vote":
+            return Response(200, {}, {"ratings": [_rating_after(subject, 0) for subject in subjects]})
+        if self._denial:
+            return _denied(*self._denial, {})
+        return Response(200, {}, _rating_after(call.key, body["vote"]) | {"changed": body["vote"] != 0})
+
+
+def _rating_after(subject: str, vote: int) -> dict[str, Any]:
+    up, down = max(vote, 0), max(-vote, 0)
+    return {"subject": subject, "up": up, "down": down, "votes": up + down, "score": vote, "wilson_lower_bound": 0.0, "vote": vote}
+
+
+def _denied(reason: str, wait: float, body: dict[str, Any]) -> Response:
+    if reason in ("blocked", "exceeds_capacity"):
+        return Response(403 if reason == "blocked" else 400, {}, {"reason": reason, "detail": "the fake was told to deny"})
+    body |= {"allowed": False, "id": "", "remaining": 0, "reason": reason, "retry_after_ms": math.ceil(wait * 1000)}
+    return Response(429, {"x-ratelimit-reason": reason, "retry-after": str(max(1, math.ceil(wait)))}, body)
 
 
 class FakeClient(_Fake, Client):

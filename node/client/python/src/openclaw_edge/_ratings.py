@@ -1,0 +1,123 @@
+"""The operations of the Rating API."""
+
+import ipaddress
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote, urlencode
+from uuid import UUID
+
+from ._calls import decision, to_bytes
+from ._failover import Call, Cluster, Response, Steps, check_key
+from ._types import OutcomeUnknownError, RequestError, Result
+
+Name = str | int | UUID
+"""A subject or a rater, of up to 255 bytes. An integer or a UUID stands for its text."""
+
+JSON = {"Content-Type": "application/json"}
+
+
+@dataclass(frozen=True)
+class Rating:
+    """The totals of a subject."""
+
+    subject: str
+    up: int
+    down: int
+    votes: int
+    """up + down"""
+    score: int
+    """up - down"""
+    wilson_lower_bound: float
+    """A conservative estimate of the share of up votes."""
+    vote: int = 0
+    """The vote that was cast or looked up; 0 is none."""
+
+
+@dataclass(frozen=True)
+class Ranking:
+    """A page of a ranking."""
+
+    ratings: list[Rating]
+    next: str | None = None
+    """Pass it as `after` to read the next page. None on the last page."""
+
+
+class VoteResult(Result):
+    """The decision on a vote. It is true if the vote was counted."""
+
+    @property
+    def rating(self) -> Rating | None:
+        """The rating after the vote, or None if the vote was denied."""
+        return _rating(self.body) if self.allowed else None
+
+    @property
+    def changed(self) -> bool:
+        """False if the node already had this vote, possibly from an attempt whose response was lost."""
+        return self.body.get("changed") is True
+
+
+def vote_call(subject: Name, vote: int, rater: Name | None, key: str | None, address: str | None) -> Call:
+    if isinstance(vote, bool) or vote not in (1, -1, 0):  # False would withdraw a vote
+        raise RequestError(400, "the vote must be 1, -1, or 0 to withdraw a vote")
+    check_key(key)
+    headers = dict(JSON)
+    if key:
+        headers["Idempotency-Key"] = key
+    if address:
+        try:
+            headers["X-Forwarded-For"] = str(ipaddress.ip_address(str(address).partition("%")[0]))  # without an IPv6 zone
+        except ValueError:
+            raise RequestError(400, "client_address must be one IP address") from None
+    path = quote(_text(subject), safe="").replace(".", "%2E")  # proxies remove the segments . and ..
+    rater = "" if rater is None else _text(rater)
+    return Call("ratings", path, ("subject",), headers, body=_json(vote=int(vote), rater=rater), idempotent=bool(rater or key))
+
+
+def send_vote(cluster: Cluster, call: Call) -> Steps[VoteResult]:
+    response = yield from cluster.send(call)
+    if response.status == 200:
+        response = Response(200, response.headers, {**response.body, "allowed": True})
+    result = decision("", response)
+    if not result.allowed and call.in_doubt:  # the first attempt may have taken the last token
+        raise OutcomeUnknownError("the outcome of the vote is unknown: it got no response, and its retry was denied")
+    return VoteResult(**vars(result))
+
+
+def lookup_call(subjects: Iterable[Name], rater: Name | None) -> Call:
+    if isinstance(subjects, str | bytes):
+        raise TypeError("subjects must be a list, not a single subject")
+    body = _json(subjects=[_text(subject) for subject in subjects], rater="" if rater is None else _text(rater))
+    return Call("rating-lookup", "", ("ratings",), JSON, body=body)
+
+
+def ranking_call(**params: object) -> Call:
+    query = urlencode({name: to_bytes(str(value)) for name, value in params.items() if value not in (None, "")})
+    return Call("ranking", f"?{query}", ("ratings",))
+
+
+def read(cluster: Cluster, call: Call) -> Steps[Ranking]:
+    response = yield from cluster.send(call)
+    if response.status != 200:
+        raise response.error()
+    return Ranking([_rating(body) for body in response.body["ratings"]], response.body.get("next"))
+
+
+def _rating(body: Mapping[str, Any]) -> Rating:
+    return Rating(body["subject"], body["up"], body["down"], body["votes"], body["score"], body["wilson_lower_bound"], body.get("vote", 0))
+
+
+def _text(name: object) -> str:
+    if isinstance(name, bool) or not isinstance(name, str | int | UUID):
+        raise TypeError(f"a subject or rater must be a string, an integer or a UUID, not {type(name).__name__}")
+    text = name if isinstance(name, str) else str(name)
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        raise RequestError(400, "subjects and raters must be valid Unicode") from None
+    return text
+
+
+def _json(**fields: object) -> bytes:
+    return json.dumps(fields, ensure_ascii=False).encode()
