@@ -35,9 +35,13 @@ func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
 	for _, text := range []string{"2001:db8::/64", "lockout pending", "shadow, allowed", "locked out", markupKey} {
 		d.Until("the list has "+text, chromium.Says("#bans", text))
 	}
+	d.want(http.StatusTooManyRequests, 0, "POST /v1/take/trap/2001:db8::7", "")
+	d.Until("the denial is a ban", chromium.Says("#denials", "banned"))
+	d.Until("the limit has the singular", chromium.Says(`[data-limit="trap"]`, "1 token, 1/h"))
 	d.inspect("bans")
 
 	d.click(`#bans a[href^="#ip=2001"]`)
+	d.Until("the customer is banned", chromium.Says("#why", "is banned by trap")+" && "+chromium.Says(`[data-usage="trap"] .status`, "banned"))
 	d.click(`[data-usage="trap"] [data-action="reset"]`)
 	d.confirm("Reset trap")
 	d.click("#close")

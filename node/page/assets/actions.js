@@ -24,9 +24,9 @@ export const unlock = (who, { limit }) => ({
   receipt: () => `Unlocked ${limit} for ${who.name}.`,
 });
 
-export const reset = (who, { limit, window, used, capacity, topped_up }) => ({
+export const reset = (who, { limit, window, used, capacity, topped_up, terms }) => ({
   title: `Reset ${limit} for ${who.name}`, verb: "Reset",
-  consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`
+  consequence: `This sets the usage to 0 and ends any ${terms.count_when ? "ban" : "lockout"}. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`
     + (topped_up && used > capacity ? ` Warning: the customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.` : ""),
   request: () => bucket("reset", limit, who),
   receipt: ({ limits: [b], nothing_found }) => nothing_found ? `${who.name} had nothing to reset in ${limit}.`

@@ -5,7 +5,7 @@ import { ask, session } from "./api.js";
 import { confirm } from "./confirm.js";
 import { coverage, denialTable, gaps, readDenials, rowID } from "./denials.js";
 import { attribute, h, number, text } from "./dom.js";
-import { conditions, date, duration, exactRate, few, rate } from "./format.js";
+import { conditions, date, duration, exactRate, few, lockedWord, quantity, rate, unitFor } from "./format.js";
 import { headline, shortfalls, unseen } from "./verdict.js";
 import { each } from "./views.js";
 import { names, visible } from "./wrong.js";
@@ -173,7 +173,7 @@ function balance({ quotas }, own) {
     attribute(root, "class", "usage chain" + (allowed ? "" : " denies"));
     attribute(tag, "class", "status " + (neutral ? "turn" : allowed ? "good" : "bad"));
     text(tag, neutral ?? verdict(first));
-    text(total, unlimited ? "Unlimited" : `${number(left)}${first.counts ? " " + first.counts : ""} left in total`);
+    text(total, unlimited ? "Unlimited" : `${quantity(left, first.counts)} left in total`);
     text(wait, neutral || first.next.allowed ? "" : outlook(first));
     const turn = (u) => (u === funded[0] ? "spent next" : funded.includes(u) ? "spent later" : "empty");
     each(list, parts.map((u) => ({ ...u, turn: turn(u) })), (u) => u.limit, (u) => usage(u, own));
@@ -226,14 +226,14 @@ function verdict({ next, blocked, locked_for_ms, terms, short }) {
   if (short) return "too little left";
   if (next.allowed) return "allows";
   if (blocked) return "blocked";
-  if (locked_for_ms) return "locked";
+  if (locked_for_ms || (terms.count_when && next.reason === "rate_limited")) return lockedWord(terms);
   return { rate_limited: terms.in_flight ? "all in use" : "exhausted", exceeds_capacity: "no capacity" }[next.reason] ?? next.reason;
 }
 
 // outlook says what is left, or when a denial ends. The tokens of a locked or blocked key are of no use, so it does not mention them.
-function outlook({ next, locked_for_ms, remaining, unlimited }) {
+function outlook({ next, locked_for_ms, remaining, unlimited, terms }) {
   if (next.allowed) return unlimited ? "" : `${number(remaining)} left`;
-  if (locked_for_ms) return `locked for ${duration(locked_for_ms)}`;
+  if (locked_for_ms) return `${lockedWord(terms)} for ${duration(locked_for_ms)}`;
   return next.retry_after_ms > 0 && next.retry_after_ms !== never ? `retry in ${duration(next.retry_after_ms)}` : "";
 }
 
@@ -247,7 +247,7 @@ function details(u) {
     u.override_until && `The override ends ${date(u.override_until)}`,
     u.reserved > 0 && !terms.in_flight && `${few(u.reserved)} of the usage is reserved`,
     u.debt > 0 && `Debt of ${few(u.debt)}`,
-    u.lockout_step > 0 && `Lockout step ${u.lockout_step}; the next one lasts ${duration(u.next_lockout_ms)}`,
+    u.lockout_step > 0 && `${terms.count_when ? "Ban" : "Lockout"} step ${u.lockout_step}; the next one lasts ${duration(u.next_lockout_ms)}`,
   ].filter(Boolean).join("\n");
 }
 
@@ -269,11 +269,12 @@ function usage({ limit }, own) {
     h("div", { class: "actions" }, unlock.root, topUp.root, reset.root));
   return { root, show(now) {
     u = now;
-    const total = u.capacity + (u.topped_up ?? 0), width = (tokens) => `${total ? Math.min(100, (100 * tokens) / total) : 0}%`, unit = u.counts ? " " + u.counts : "";
+    const total = u.capacity + (u.topped_up ?? 0), width = (tokens) => `${total ? Math.min(100, (100 * tokens) / total) : 0}%`;
+    const unit = (amount) => (u.counts ? " " + unitFor(amount, u.counts) : "");
     attribute(root, "class", "usage" + (u.turn || passes(u) ? "" : " denies"));
     attribute(tag, "class", "status " + (u.turn ? "turn" : passes(u) ? "good" : "bad"));
     text(tag, u.turn ?? verdict(u));
-    text(figures, `${few(u.used)}${u.unlimited ? "" : " of " + number(total)}${unit} used`);
+    text(figures, `${few(u.used)}${u.unlimited ? "" : " of " + number(total)}${unit(u.unlimited ? u.used : total)} used`);
     text(left, outlook(u.turn ? { ...u, next: { allowed: true } } : u));
     text(bought, topUpLines(u.topUps));
     meter.hidden = Boolean(u.unlimited);
@@ -281,7 +282,7 @@ function usage({ limit }, own) {
     reserved.style.width = width(u.reserved);
     text(facts, details(u));
     text(applies, conditions(u.terms));
-    text(before, u.previous ? `Previous window: ${few(u.previous.used)}${unit} used by ${date(u.previous.resets_at)}` : "");
+    text(before, u.previous ? `Previous window: ${few(u.previous.used)}${unit(u.previous.used)} used by ${date(u.previous.resets_at)}` : "");
     const changeable = own && u.terms.keys && !u.terms.in_flight;
     unlock.offer(changeable && u.locked_for_ms);
     const rejected = actions.rejected(config, u);

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { attribute, h, number, text } from "./dom.js";
-import { timeOfDay } from "./format.js";
+import { quantity, timeOfDay } from "./format.js";
 import { each, keyLink } from "./views.js";
 import { ago, names, visible } from "./wrong.js";
 
@@ -41,7 +41,7 @@ export const noDenials = (log) => (isComplete(log) ? `No request has been denied
 // gaps says what the log lacks, or returns "".
 export const gaps = (log) => [
   log.missing.length > 0 && `The denials of ${names(log.missing)} are missing: no response, or an older release.`,
-  log.dropped > 0 && `${number(log.dropped)} denials of rarely denied keys were dropped for lack of room.`,
+  log.dropped > 0 && `${quantity(log.dropped, "denials")} of rarely denied keys ${log.dropped === 1 ? "was" : "were"} dropped for lack of room.`,
   !log.since && "A node runs an older release, which does not say when its records begin.",
   log.truncated && `Only the ${maxRows} most denied rows are listed.`,
 ].filter(Boolean).join(" ");
@@ -60,6 +60,7 @@ export function denialTable(root, rows, limits, most = Infinity) {
 
 function reasonText({ reason, locked }, terms) {
   if (reason !== "rate_limited") return { exceeds_capacity: "exceeds capacity", no_key: "missing key" }[reason] ?? reason;
+  if (terms.count_when) return "banned";
   if (locked) return "locked out";
   return terms.in_flight ? "too many at once" : terms.window && !terms.sliding ? "over quota" : "rate limited";
 }

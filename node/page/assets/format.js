@@ -8,6 +8,15 @@ export function few(x) {
   return number(round, round < 10 && round % 1 ? 1 : 0);
 }
 
+/**
+ * unitFor returns the singular of a common unit if the amount is 1. Other units are names from the config, and stay as they are.
+ * @type {(amount: number, unit: string) => string}
+ */
+export const unitFor = (amount, unit) => (amount === 1 ? unit.replace(/\b(token|request|call|credit|byte|cent|second|message|segment|denial)s$/, "$1") : unit);
+
+/** @type {(amount: number, unit?: string) => string} */
+export const quantity = (amount, unit = "") => `${number(amount)} ${unitFor(Math.round(amount), unit)}`.trim();
+
 // rate shows tokens per second in a unit in which a slow rate does not round to 0.
 export function rate(perSecond) {
   const [unit, seconds] = [["s", 1], ["m", 60], ["h", 3600]].find(([, n]) => perSecond * n > 0.999 || !perSecond) ?? ["d", 86400];
@@ -29,6 +38,9 @@ export const date = (time) => new Date(time).toLocaleString("en-GB", { day: "num
 
 // timeOfDay adds the date if the time, which is age ms ago, could be mistaken for a more recent one.
 export const timeOfDay = (time, age = 0) => (age > 12 * 3600e3 ? date(time) : new Date(time).toLocaleTimeString("en-GB", { timeZoneName: "short" }));
+
+/** @type {(limit: {count_when?: string}) => string} */
+export const lockedWord = (limit) => (limit.count_when ? "banned" : "locked");
 
 // conditions says to which requests a limit applies, or "" if it applies to all.
 export const conditions = ({ when, unless }) =>

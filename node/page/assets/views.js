@@ -1,7 +1,7 @@
 // What the page shows to an operator: members, limits, keys, stores.
 
 import { attribute, h, number, svg, text } from "./dom.js";
-import { conditions, duration, exactRate, few, rate } from "./format.js";
+import { conditions, duration, exactRate, few, lockedWord, quantity, rate, unitFor } from "./format.js";
 import { ago, names, visible } from "./wrong.js";
 
 // each keeps one element for each item, by its key, so that nobody loses the focus or a selection. make returns {root, show}.
@@ -60,8 +60,9 @@ function limit({ name }) {
     h("div", { class: "tiles" }, offers.root, allows.root, refuses.root, keys.root), chart,
     h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " denied  ", slow), top));
   return { root, show(l) {
-    text(policy, (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
-    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}${l.sliding ? ", sliding" : ""}` : `${l.counts ?? "tokens"}, ${exactRate(l)}`;
+    text(policy, (l.count_when ? "ban, " : "") + (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
+    const unit = (plural) => unitFor(l.capacity, plural);
+    const back = l.in_flight ? unit("concurrent requests") : l.window ? `${unit(l.counts ?? "")} per ${l.window}${l.sliding ? ", sliding" : ""}` : `${unit(l.counts ?? "tokens")}, ${exactRate(l)}`;
     text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}${l.then ? ", then " + l.then : ""}`);
     text(applies, conditions(l));
     if (l.in_flight) {
@@ -79,7 +80,7 @@ function limit({ name }) {
     if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
     // A share of the requests would mislead: another node counts the allowed ones of strict limits and queues.
     else say(refuses, few(l.refused) + "/s", l.denied > 0 ? `${number(l.denied)} since start` : "", l.refused > 0 ? "note" : "");
-    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} empty`, l.locked && `${number(l.locked)} locked`].filter(Boolean).join(", ") || "not full", "");
+    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} empty`, l.locked && `${number(l.locked)} ${lockedWord(l)}`].filter(Boolean).join(", ") || "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
     if (l.waiters) text(keys.word, `${keys.word.textContent}, ${number(l.waiters)} waiting on this node`);
     slow.hidden = !l.past.some((p) => p.low);
@@ -142,7 +143,7 @@ export function stores(root, { cluster: { store, stores: all = [], time_ms: now 
     ["Latest", store.last_snapshot ? `${ago(now - Date.parse(store.last_snapshot))} old` : "none yet"],
     ["Health", all.map((s) => `${s.name} ${s.healthy ? "works" : "is failing"}`).join(", ")],
   ];
-  if (store.pending_segments > 0) rows.push(["Pending", `${number(store.pending_segments)} segments for ${all[0].name}`]);
+  if (store.pending_segments > 0) rows.push(["Pending", `${quantity(store.pending_segments, "segments")} for ${all[0].name}`]);
   each(root, rows, (r) => r[0], ([label]) => {
     const value = h("dd");
     return { root: h("div", {}, h("dt", {}, label), value), show: (r) => text(value, r[1]) };

@@ -94,6 +94,8 @@ func (k *Key) why() string {
 		return l.Customer(a.Key).Name + " is blocked"
 	case a.Undecided:
 		return fmt.Sprintf("The strict limit %s denies all requests on this node, which reaches no leader", name)
+	case l.CountWhen != nil && (a.LockedFor > 0 || left < crdt.Token):
+		return fmt.Sprintf("The customer is banned by %s%s; %s", name, k.step(), k.banEnd())
 	case a.LockedFor > 0 && a.RetryAfter == a.LockedFor:
 		return fmt.Sprintf("The customer exceeded %s and is locked out for another %s%s", name, span(a.LockedFor), k.step())
 	case a.LockedFor > 0:
@@ -133,6 +135,14 @@ func (k *Key) step() string {
 		return ""
 	}
 	return fmt.Sprintf(" (step %d of %d)", k.Bucket.LockoutStep, len(k.Numbers.Lockouts()))
+}
+
+// banEnd returns a clause that says when a ban will end.
+func (k *Key) banEnd() string {
+	if k.Next.RetryAfter == api.Never {
+		return "the ban lasts until it is reset"
+	}
+	return "the ban ends in " + span(k.Next.RetryAfter)
 }
 
 // relief returns a clause that says when or how a denial for lack of tokens will end.

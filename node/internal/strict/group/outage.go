@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
@@ -137,7 +138,7 @@ func (g *Group) memberCauses(o founding.Obstacles) (causes, absent []string) {
 	case g.cfg.NonVoter && g.own.Term == 0: // it cannot tell a first log from a lost one
 		add(gone, "it does not reach %s, for which the voters wait")
 	case g.mayLackDecisions(o):
-		add(gone, "it does not reach %s, which may have usage and payments that the other voters lack")
+		add(gone, "it does not reach %s, which may have "+g.DataAtRisk()+" that the other voters lack")
 	default:
 		forMajority = append(forMajority, gone...)
 	}
@@ -200,4 +201,14 @@ func names(all []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(all[:maxNames], ", "), len(all)-maxNames)
 	}
 	return strings.Join(all, ", ")
+}
+
+// DataAtRisk names what a missing voter may hold. Only quotas can be topped up.
+func (g *Group) DataAtRisk() string {
+	for _, l := range g.data.Limiter.InForce().All {
+		if l.Strict && l.Window != crdt.NoWindow {
+			return "usage and payments (top-ups)"
+		}
+	}
+	return "usage"
 }

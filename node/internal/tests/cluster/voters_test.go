@@ -67,7 +67,7 @@ func TestOnlyTheFirstStrictLimitWaitsForAMissingVoter(t *testing.T) {
 			if strings.Contains(warnings, "does not reach edge-2") != wantWaits || explains != wantWaits {
 				t.Errorf("after %s the reload says %q, and a peer %q", before, warnings, reason)
 			}
-			if body := nodes[0].Do("POST /-/forget/edge-2", ""); strings.Contains(body, "payments") {
+			if body := nodes[0].Do("POST /-/forget/edge-2", ""); strings.Contains(body, "may have strict usage") {
 				t.Errorf("nothing can be lost, but forget says %s", body)
 			}
 			nodes[2].Stop = func() {}
