@@ -17,6 +17,15 @@ var ErrHelp = errors.New("help requested")
 // EnvError reports an environment variable with an invalid value.
 type EnvError struct{ error }
 
+// wordError reports a word that is neither a command nor an argument.
+type wordError struct {
+	error
+	word string
+}
+
+// Word returns the word without credentials, so that a program can add a hint of its own.
+func (e wordError) Word() string { return api.Redact(e.word) }
+
 // Typed rewrites two forms that users commonly try: "help take" becomes "take --help", and "--version" becomes "version".
 func Typed(args []string) []string {
 	switch {
@@ -128,9 +137,9 @@ func (l *line) readWord(word string) error {
 		known = append(known, c.Name)
 	}
 	if len(known) > 0 {
-		return unknown("unknown command", word, known)
+		return wordError{unknown("unknown command", word, known), word}
 	}
-	return fmt.Errorf("unexpected argument %s", api.Redact(word))
+	return wordError{fmt.Errorf("unexpected argument %s", api.Redact(word)), word}
 }
 
 // unknown returns the error for an unknown flag or command, and suggests similar names from the list known.

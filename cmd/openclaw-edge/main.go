@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/cmd/cli"
@@ -20,7 +19,6 @@ import (
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/access"
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 )
 
@@ -162,7 +160,7 @@ func start(args []string) int {
 		return 0
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-edge: error:", err)
-		fmt.Fprintln(os.Stderr, hint(command, args))
+		fmt.Fprintln(os.Stderr, hint(command, args, err))
 		if errors.As(err, new(cli.EnvError)) {
 			return 1
 		}
@@ -187,24 +185,6 @@ func start(args []string) int {
 		return 1
 	}
 	return 0
-}
-
-// hint says what to try after a parse error in the command at.
-func hint(at *cli.Command, args []string) string {
-	var names []string
-	for _, c := range others() {
-		names = append(names, c.Name)
-	}
-	if at.Parent == nil && len(args) > 0 {
-		if !strings.HasPrefix(args[0], "-") {
-			if near := api.Nearest(args[0], names); near != "" {
-				return fmt.Sprintf("Did you mean \"openclaw-edge %s\"?", near)
-			}
-		} else if i := slices.IndexFunc(args, func(word string) bool { return slices.Contains(names, word) }); i > 0 {
-			return fmt.Sprintf("To run %q, put it before the flags: openclaw-edge %[1]s [flags]", args[i])
-		}
-	}
-	return fmt.Sprintf("Run \"%s --help\" for usage.", at.Path())
 }
 
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.

@@ -8,6 +8,7 @@
 //	yaml.go           how a file is read
 //	lenient.go        settings whose mistakes are warnings
 //	compatibility.go  what compatibility level 2 rejects
+//	fieldhint.go      what an unknown field probably stands for
 //	datawarnings.go   which changes of the limits affect customer data
 //	file.go           the file as a whole. Each section has a file of its own
 package config

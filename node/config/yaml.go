@@ -18,7 +18,6 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -280,10 +279,8 @@ func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
 			if len(r.problems) >= maxProblems {
 				continue // it would not be reported, and finding the nearest name is slow
 			}
-			names, hint := slices.Sorted(maps.Keys(known)), ""
-			if near := api.Nearest(key.Value, names); near != "" {
-				hint = " (did you mean " + near + "?)"
-			}
+			names := slices.Sorted(maps.Keys(known))
+			hint := fieldHint(key.Value, names, path)
 			r.fail(positionOf(key), "%s: unknown field %q%s; expected one of %s", name(path), key.Value, hint, strings.Join(names, ", "))
 			continue
 		}
