@@ -189,6 +189,7 @@ func (n *Node) newCollections() (err error) {
 	})
 	n.history = history.New(n.log, func() time.Time { return n.Limiter.ChangeTime() })
 	n.history.Grantees = n.customers.GrantedKeys
+	n.history.Inventory = n.inventory
 	n.Limiter, err = limiter.New(limiter.Config{
 		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,

@@ -95,3 +95,9 @@ func (r *reader) claimSpec(name at[string], path string) string {
 	}
 	return "claim=" + strings.ReplaceAll(url.QueryEscape(name.value), "+", "%20")
 }
+
+// keyParts parses a limit's key setting.
+func keyParts(d *crdt.Definition) []key.Part {
+	_, places := d.KeyNames()
+	return key.Parts(key.Parse(places))
+}

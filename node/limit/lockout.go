@@ -1,22 +1,17 @@
 package limit
 
 import (
-	"fmt"
 	"strings"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store/counter"
 )
 
 // A limit with a lockout has a hidden second limit, Limit.Locks, with one bucket for each key that is locked out (see crdt.Bucket.Lock). Requests
 // cannot refer to the hidden limit.
 
-// locksMark is part of the name of every hidden lockout limit. Config files do not allow it in a name.
-const locksMark = "!"
-
 // IsLocksName reports whether name is the name of a hidden lockout limit.
-func IsLocksName(name string) bool { return strings.Contains(name, locksMark) }
+func IsLocksName(name string) bool { return strings.Contains(name, counter.LocksMark) }
 
 // HasTooManySteps reports whether a hidden lockout limit must evict keys whose lockout has ended. Such keys are kept to remember their lockout count,
 // but may fill only half of the limit's buckets, so that there is always room for max_buckets running lockouts.
@@ -28,7 +23,7 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 		return nil
 	}
 	d := crdt.Definition{
-		Name:     fmt.Sprintf("%.40s%s%016x", l.Name, locksMark, xxhash.Sum64String(l.Name)),
+		Name:     counter.LocksName(l.Name),
 		Capacity: crdt.Milli(l.LockoutAfter(crdt.MaxLockoutSteps).Milliseconds()), Rate: crdt.LockRate, Policy: l.Policy, MaxBuckets: l.MaxBuckets, Key: l.Key, Strict: l.Strict,
 	}
 	keepsSteps := len(l.LockoutMore) > 0

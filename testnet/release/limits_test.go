@@ -85,6 +85,10 @@ func TestEveryNodeWarnsOfAChangeThatResetsUsage(t *testing.T) {
 	}
 	first := process.Start(t, process.Options{Config: config(1, "lifetime")})
 	second := process.Start(t, process.Options{Node: "edge-2", Join: []string{first.Gossip}, Config: config(1, "lifetime")})
+	first.Ready(patience)
+	second.Ready(patience)
+	expect(t, first, "POST /v1/take/calls/ann", http.StatusOK)
+	expect(t, second, "POST /v1/take/calls/bob", http.StatusOK)
 	for _, want := range []int{1, 0} {
 		var done api.Reloaded
 		_, body := reloadWith(t, first, config(2, "5h"))

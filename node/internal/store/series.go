@@ -188,3 +188,17 @@ func (s *Store) publish(h *holders) {
 func (s *Store) KeepsWindow(name string, first uint32) bool {
 	return s.catalog.has(window{name, first}, func(in *series) bool { return s.active.Load().bySeries[in.id] != nil || s.isRecent(&in.note) })
 }
+
+// LimitsWithBuckets returns the names of the limits that have buckets, active or set aside. The result is not complete if buckets may have
+// been dropped for lack of room to set them aside.
+func (s *Store) LimitsWithBuckets() (names map[string]bool, complete bool) {
+	s.catalog.mu.Lock()
+	defer s.catalog.mu.Unlock()
+	names = map[string]bool{}
+	for _, in := range s.catalog.byID {
+		if in.counts.Held.Load() > 0 {
+			names[in.name] = true
+		}
+	}
+	return names, max(s.aside[0].Load(), s.aside[1].Load()) < maxAside
+}

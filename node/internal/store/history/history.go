@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/settings/datachange"
 )
 
 // maxRetired bounds the remembered changes of what limits count. They are not dropped by age, because renewals can keep a reservation open for any
@@ -29,6 +29,8 @@ type History struct {
 
 	// Grantees returns the keys that have a top-up in a window of a limit. It may be nil, and must be set before Begin.
 	Grantees func(limit string, window uint32) []string
+	// Inventory returns what else has customer data, or nil if that is unknown. It may be nil, and must be set before Begin.
+	Inventory func() *datachange.Inventory
 
 	failing bool // the last write failed; only Save uses this field
 
@@ -89,7 +91,6 @@ func (h *History) update(change func()) {
 			h.retired = h.appendRetired(h.retired, &before.Limits[i])
 		}
 		h.retired = slices.Delete(h.retired, 0, max(0, len(h.retired)-maxRetired))
-		h.warnings = append(config.DataWarnings(before.Limits, after.Limits), h.topUpWarnings(before, after)...)
 	}
 	h.recorded = after
 	if h.path != "" {
@@ -98,12 +99,36 @@ func (h *History) update(change func()) {
 			h.unsaved.Before = before.Bytes()
 		}
 	}
-	warnings := h.warnings
 	h.mu.Unlock()
+	if before != nil {
+		h.warn(before, after)
+	}
+}
 
+// warn logs the warnings of a change, and keeps them for TakeWarnings. The caller must not hold mu, because Inventory locks parts that call History.
+func (h *History) warn(before, after *crdt.Set) {
+	warnings := append(h.dataWarnings(before, after), h.topUpWarnings(before, after)...)
+	h.mu.Lock()
+	h.warnings = warnings
+	h.mu.Unlock()
 	for _, warning := range warnings {
 		h.log.Warn("config: "+warning, "version", after.Edition.Version(), "previous", before.Edition.Version())
 	}
+}
+
+// dataWarnings describes the changes that affect existing data, or may.
+func (h *History) dataWarnings(before, after *crdt.Set) (warnings []string) {
+	changes := datachange.Between(before.Limits, after.Limits)
+	var data *datachange.Inventory
+	if len(changes) > 0 && h.Inventory != nil {
+		data = h.Inventory()
+	}
+	for _, c := range changes {
+		if c.Affects(data) || h.grantees(before.Find(c.Limit)) > 0 {
+			warnings = append(warnings, c.Warning)
+		}
+	}
+	return warnings
 }
 
 // appendRetired appends what a former limit counted, unless the current set counts the same. Caller holds mu.

@@ -14,16 +14,24 @@ func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 	now := h.now()
 	for i := range before.Limits {
 		old := &before.Limits[i]
-		window := presentWindow(old, now)
-		if h.Grantees == nil || window == 0 || window == presentWindow(after.Find(old.Name), now) {
+		if presentWindow(old, now) == presentWindow(after.Find(old.Name), now) {
 			continue
 		}
-		if keys := len(h.Grantees(old.Name, window)); keys > 0 {
+		if keys := h.grantees(old); keys > 0 {
 			warnings = append(warnings, fmt.Sprintf("limit %s: top-ups are set aside with the usage (keys with top-ups: %d); "+
 				"to make them apply again, restore the limit's previous definition or grant them again with new Idempotency-Keys", old.Name, keys))
 		}
 	}
 	return warnings
+}
+
+// grantees counts the keys that have a top-up in the present window of a limit, which may be nil.
+func (h *History) grantees(d *crdt.Definition) int {
+	window := presentWindow(d, h.now())
+	if h.Grantees == nil || window == 0 {
+		return 0
+	}
+	return len(h.Grantees(d.Name, window))
 }
 
 // presentWindow returns the number (see crdt.Generation) that identifies a quota's current window, or 0 for any other limit and for nil.
