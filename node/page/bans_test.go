@@ -14,7 +14,7 @@ import (
 const bansConfig = `
 keys: {user: {header: X-User}}
 limits:
-  - {name: trap, key: ip, capacity: 1, refill_rate: 1/h, lockout: 2h, count_when: {path: /trap}}
+  - {name: trap, key: ip, capacity: 1, refill_rate: 3/h, lockout: 2h, count_when: {path: /trap}}
   - {name: tried, key: ip, capacity: 1, refill_rate: 1/h, shadow: true, count_when: {status: 404}}
   - {name: login, key: user, capacity: 1, refill_rate: 1/h, lockout: 30m}
 `
@@ -37,7 +37,7 @@ func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
 	}
 	d.want(http.StatusTooManyRequests, 0, "POST /v1/take/trap/2001:db8::7", "")
 	d.Until("the denial is a ban", chromium.Says("#denials", "banned"))
-	d.Until("the limit has the singular", chromium.Says(`[data-limit="trap"]`, "1 token, 1/h"))
+	d.Until("the limit has the singular", chromium.Says(`[data-limit="trap"]`, "1 token, 3/h"))
 	d.inspect("bans")
 
 	d.click(`#bans a[href^="#ip=2001"]`)

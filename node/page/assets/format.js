@@ -23,8 +23,12 @@ export function rate(perSecond) {
   return `${Number((perSecond * seconds).toPrecision(3)).toLocaleString("en", { maximumFractionDigits: 9 })}/${unit}`;
 }
 
-// exactRate is the configured refill rate of a limit.
-export const exactRate = (l) => (l.rate.includes("/") ? l.rate : l.rate + "/s");
+// exactRate is the configured refill rate of a limit. It prefers whole tokens, because the node writes 3/h as 0.05/m.
+export function exactRate(l) {
+  const scaled = rate(l.refill_rate);
+  if (l.rate.startsWith("0.") && !scaled.includes(".")) return scaled;
+  return l.rate.includes("/") ? l.rate : l.rate + "/s";
+}
 
 // duration shows a wait in its two largest units.
 export function duration(ms) {

@@ -80,7 +80,7 @@ function limit({ name }) {
     if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
     // A share of the requests would mislead: another node counts the allowed ones of strict limits and queues.
     else say(refuses, few(l.refused) + "/s", l.denied > 0 ? `${number(l.denied)} since start` : "", l.refused > 0 ? "note" : "");
-    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} empty`, l.locked && `${number(l.locked)} ${lockedWord(l)}`].filter(Boolean).join(", ") || "not full", "");
+    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} ${l.count_when && !l.lockout_seconds && !l.inShadow ? "banned" : "empty"}`, l.locked && `${number(l.locked)} ${lockedWord(l)}`].filter(Boolean).join(", ") || "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
     if (l.waiters) text(keys.word, `${keys.word.textContent}, ${number(l.waiters)} waiting on this node`);
     slow.hidden = !l.past.some((p) => p.low);
