@@ -35,6 +35,9 @@ func (c call) subject() string {
 	if c.namesReservation() {
 		return ""
 	}
+	if c.operation() == "ratings" {
+		return "/ratings" // all votes have one limit, which their paths do not name
+	}
 	_, rest, _ := strings.Cut(strings.TrimPrefix(c.path, "/v1/"), "/")
 	return rest[:strings.IndexAny(rest+"?", "/?")]
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
@@ -38,6 +39,9 @@ func newRatingBody(r rating.Rating) ratingBody {
 func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	b, err := s.readBallot(w, r, rest)
 	if err != nil {
+		return 0, err
+	}
+	if err := s.checkTimeout(w, r, &decision.Request{Name: s.Ratings.RatingsLimit()}); err != nil {
 		return 0, err
 	}
 	out, err := s.Ratings.Rate(b)

@@ -17,7 +17,7 @@ func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, vo
 		return nil, nil, api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), maxLookup)
 	}
 	takes := decision.Service{Limiter: r.Takes}
-	l := takes.Limit(&decision.Request{Name: r.limitName()})
+	l := takes.Limit(&decision.Request{Name: r.RatingsLimit()})
 	for _, name := range subjects {
 		b := Ballot{Subject: name, Rater: rater, Vote: 1}
 		if err := b.Check(); err != nil {

@@ -59,7 +59,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes, Start: private.Of(r.Takes).StartGate()}, decision.Request{Name: r.limitName(), Key: b.Payer, Cost: 1, HasCost: true}
+	takes, req := decision.Service{Limiter: r.Takes, Start: private.Of(r.Takes).StartGate()}, decision.Request{Name: r.RatingsLimit(), Key: b.Payer, Cost: 1, HasCost: true}
 	l := takes.Limit(&req)
 	rater := b.registers(l)
 	r.pages.RLock()

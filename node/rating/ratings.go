@@ -109,7 +109,8 @@ func New(cfg Config) *Ratings {
 // SetRatingsLimit changes the limit that votes take from.
 func (r *Ratings) SetRatingsLimit(name string) { r.limit.Store(&name) }
 
-func (r *Ratings) limitName() string { return *cmp.Or(r.limit.Load(), &r.Limit) }
+// RatingsLimit returns the name of the limit that votes take from.
+func (r *Ratings) RatingsLimit() string { return *cmp.Or(r.limit.Load(), &r.Limit) }
 
 // local is a time that only goes on while the node runs.
 func (r *Ratings) local() int64 { return r.Refill.Local.Load() }

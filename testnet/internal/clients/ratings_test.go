@@ -248,3 +248,21 @@ func (v voter) checkReads(subjects []any) {
 	v.equal("no subjects", len(column(v.call("ratings", object{"subjects": subjects[:0]}, nil), "subject")), 0)
 	v.call("ratings", object{"subjects": subjects[:101]}, object{"error": "invalid"})
 }
+
+func TestAStrictVotingLimitAsksOnceForALongerTimeout(t *testing.T) {
+	config := strings.Replace(ratingsConfig(1000), "window:", "strict: true, window:", 1)
+	n := process.Start(t, process.Options{Config: config, Env: []string{"OPENCLAW_API_TOKEN=" + token}})
+	eachVoter(t, "clients", []*process.Node{n}, func(v voter) {
+		v.connect(v.t, object{"timeout_ms": nil})
+		vote := func() bool {
+			return v.call("vote", object{"subject": newKey(), "vote": 1, "rater": "ann"}, nil)["allowed"] == true
+		}
+		n.Eventually(patience, "responds within the default timeout", vote)
+		if v.proxies[0].count("ratings") < 2 {
+			v.t.Error("the first vote was not repeated with a longer timeout")
+		}
+		v.proxies[0].resetCounts()
+		v.equal("a vote on another subject", vote(), true)
+		v.equal("its requests", v.proxies[0].count("ratings"), 1)
+	})
+}

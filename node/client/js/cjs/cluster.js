@@ -166,7 +166,11 @@ class Cluster {
 }
 exports.Cluster = Cluster;
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
-const subjectOf = (call) => (namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3]);
+function subjectOf(call) {
+    if (call.path.startsWith("/v1/ratings/"))
+        return "/ratings";
+    return namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3];
+}
 function isUnconfirmed(call, body) {
     if (call.path.startsWith("/v1/settle/"))
         return call.strict && !body.applied;

@@ -204,7 +204,10 @@ export class Cluster {
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
 
 /** Returns a call's limit, or "" if it names a reservation. @param {import("./transport.js").Call} call */
-const subjectOf = (call) => (namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3]);
+function subjectOf(call) {
+  if (call.path.startsWith("/v1/ratings/")) return "/ratings"; // all votes have one limit, which their paths do not name
+  return namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3];
+}
 
 /** Reports whether a further attempt may improve a response. @param {import("./transport.js").Call} call @param {any} body */
 function isUnconfirmed(call, body) {

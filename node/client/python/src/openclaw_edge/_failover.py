@@ -108,6 +108,8 @@ class Call:
     @property
     def subject(self) -> str:
         """The call's limit, or "" if it names a reservation."""
+        if self.operation == "ratings":
+            return "/ratings"  # all votes have one limit, which their paths do not name
         return "" if self.names_reservation else self.path.partition("?")[0].partition("/")[0]
 
 
