@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/rating"
@@ -47,6 +48,9 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 	out, err := s.Ratings.Rate(b)
 	if err != nil {
 		return 0, err
+	}
+	if b.Rater == "" {
+		s.proxies.Note(s.Logger, forwarded.ChainOf(r, forwarded.Client(r, s.TrustedProxies)), !out.Take.Allowed)
 	}
 	res := s.decisions.ResultOf(limiter.Ask{Key: key.Rewrite(out.Take.Limit.KeySpec, b.Payer), Decision: out.Take})
 	if !res.Allowed {

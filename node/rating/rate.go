@@ -199,7 +199,7 @@ func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err
 			return out, false, errFull(b)
 		}
 	}
-	if changed {
+	if changed || r.change(p, func() bool { return p.restamp(rater, b.Vote, stamp) }) {
 		r.touch(p)
 		r.split(sub)
 	}
@@ -207,6 +207,13 @@ func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err
 		changed = out.Up != before.Up || out.Down != before.Down
 	}
 	return out, changed, nil
+}
+
+// restamp moves a repeated vote to the present, so that it wins over a change that this node has not heard of yet.
+func (page *votePage) restamp(rater uint64, value int, now crdt.Stamp) bool {
+	var repeated ratings.Rating
+	repeated.Vote(rater, value, now)
+	return page.Join(&repeated)
 }
 
 func (sub *subject) rating() Rating {

@@ -44,18 +44,14 @@ class Ranking:
     """Pass it as `after` to read the next page. None on the last page."""
 
 
+@dataclass(frozen=True)
 class VoteResult(Result):
     """The decision on a vote. It is true if the vote was counted."""
 
-    @property
-    def rating(self) -> Rating | None:
-        """The rating after the vote, or None if the vote was denied."""
-        return _rating(self.body) if self.allowed else None
-
-    @property
-    def changed(self) -> bool:
-        """False if the node already had this vote, possibly from an attempt whose response was lost."""
-        return self.body.get("changed") is True
+    rating: Rating | None = None
+    """The rating after the vote, or None if the vote was denied."""
+    changed: bool = False
+    """False if the node already had this vote, possibly from an attempt whose response was lost."""
 
 
 def vote_call(subject: Name, vote: int, rater: Name | None, key: str | None, address: str | None) -> Call:
@@ -82,7 +78,8 @@ def send_vote(cluster: Cluster, call: Call) -> Steps[VoteResult]:
     result = decision("", response)
     if not result.allowed and call.in_doubt:  # the first attempt may have taken the last token
         raise OutcomeUnknownError("the outcome of the vote is unknown: it got no response, and its retry was denied")
-    return VoteResult(**vars(result))
+    rating = _rating(result.body) if result.allowed else None
+    return VoteResult(**vars(result), rating=rating, changed=result.body.get("changed") is True)
 
 
 def lookup_call(subjects: Iterable[Name], rater: Name | None) -> Call:

@@ -150,3 +150,18 @@ func TestARatersVotesNeedTheTokenOfVoting(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLastVoteWinsEvenIfItsNodeSawNoChange(t *testing.T) {
+	harness.Story(t, 3, limits, func(net *memnet.Network, nodes []*harness.Operator) {
+		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		for i, vote := range []int{1, -1, 1} {
+			nodes[i%2].Want(fmt.Sprintf(`POST /v1/ratings/a {"vote":%d,"rater":"ann"}`, vote), fmt.Sprintf(`"changed":%t`, i < 2))
+			time.Sleep(time.Second)
+		}
+		harness.Partition(net, false, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		time.Sleep(30 * time.Second)
+		for _, o := range nodes {
+			o.Want("GET /v1/ratings/a", `"up":1,"down":0`)
+		}
+	})
+}
