@@ -80,7 +80,9 @@ func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 }
 
 func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials.Request) {
-	n.chargeBan(l, key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
+	if !l.Exempts(key) {
+		n.chargeBan(l.For(key), key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
+	}
 }
 
 // chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its

@@ -58,7 +58,7 @@ func (s *Service) ChargeHere(req *Request, res *Result) {
 			limiter.ChargeChain(s.Limiter, a)
 		case a.Exempt:
 		case isBan(a.Limit) && a.Cost > 0:
-			private.Of(s.Limiter).ChargeBan(a.Limit, a.Key, a.Cost, res.request)
+			private.Of(s.Limiter).ChargeBan(req.Set.Find(a.Limit.Name), a.Key, a.Cost, res.request)
 		default:
 			s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
 		}
