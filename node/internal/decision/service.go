@@ -266,7 +266,7 @@ func (s *Service) notALimit(req *Request) error {
 
 // Execute carries out a request that Prepare has accepted.
 func (s *Service) Execute(req *Request, res *Result) error {
-	if req.Op == Reset {
+	if req.Op == Reset && len(res.Asks()) > 0 {
 		res.nothingFound = !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return s.hasStateToReset(a.Limit, a.Key, req.LockoutOnly) })
 	}
 	if req.Op == Reset && !req.LockoutOnly {
