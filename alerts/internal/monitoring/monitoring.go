@@ -60,7 +60,7 @@ func findPrograms() (prometheus, alertmanager string, err error) {
 	alertmanager = find("alertmanager", "prometheus-alertmanager") // Debian's name
 	if len(missing) > 0 {
 		err = fmt.Errorf("cannot find %s on the PATH\n"+
-			"On Debian or Ubuntu, run: sudo apt install prometheus prometheus-alertmanager\n"+
+			"On Debian or Ubuntu, run: sudo apt install --no-install-recommends prometheus prometheus-alertmanager\n"+
 			"Elsewhere, download from https://prometheus.io/download/ and add the programs to the PATH", strings.Join(missing, " or "))
 	}
 	return prometheus, alertmanager, err
