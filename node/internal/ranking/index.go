@@ -13,8 +13,8 @@ import (
 const (
 	degree = 32
 
-	// maxSorted is the most subjects with a prefix that Page finds by name and sorts. Searching the ranking for so few could visit all of it.
-	maxSorted = 1000
+	// sortedPerSeek is about how many entries can be found by name and sorted in the time of one seek in the ranking.
+	sortedPerSeek = 8
 )
 
 // lastName sorts after every subject.
@@ -69,30 +69,14 @@ func (q *Query) isUnread(e *Entry) bool { return q.After == nil || q.compare(q.A
 // Page returns up to q.Count entries, and whether more follow. Its cost does not depend on the number of earlier pages.
 func (x *Index) Page(q Query) (page []*Entry, more bool) {
 	q.Count = max(0, q.Count)
-	page, areAll := x.withPrefix(q.Prefix)
-	if areAll {
-		page = slices.DeleteFunc(page, func(e *Entry) bool { return !q.isUnread(e) })
-		slices.SortFunc(page, q.compare)
-	} else {
-		page = x.search(&q)
-	}
+	page = x.find(&q)
 	return page[:min(len(page), q.Count)], len(page) > q.Count
 }
 
-// withPrefix returns the entries with a prefix, unless it is empty or they are more than maxSorted.
-func (x *Index) withPrefix(prefix string) (found []*Entry, areAll bool) {
-	if prefix == "" {
-		return nil, false
-	}
-	x.byName.AscendRange(&Entry{Subject: prefix}, &Entry{Subject: prefix + lastName}, func(e *Entry) bool {
-		found = append(found, e)
-		return len(found) <= maxSorted
-	})
-	return found, len(found) <= maxSorted
-}
-
-// search returns a page and the entry after it. Tied entries are sorted by name, so it skips those without the prefix in at most two seeks a tie.
-func (x *Index) search(q *Query) (page []*Entry) {
+// find returns at least a page and the entry after it, if they exist. It walks the ranking, where tied entries are sorted by name, so it skips
+// those without the prefix in at most two seeks a tie. That is slow for a prefix that is rare or ranks far down. So whenever the effort has doubled,
+// find sorts the entries with the prefix instead, if that costs no more.
+func (x *Index) find(q *Query) (page []*Entry) {
 	first, walk := x.byRank.Min, x.byRank.AscendGreaterOrEqual
 	prefixStart, tieEnd := q.Prefix, lastName
 	if q.Worst {
@@ -117,10 +101,30 @@ func (x *Index) search(q *Query) (page []*Entry) {
 		}
 		return len(page) <= q.Count
 	}
-	for next != nil {
+	for seeks, checkAt := 0, 2; next != nil; seeks++ {
+		if seeks == checkAt {
+			if all, ok := x.sortPrefix(q, seeks*sortedPerSeek); ok {
+				return all
+			}
+			checkAt *= 2
+		}
 		from := next
 		next = nil
 		walk(from, visit)
 	}
 	return page
+}
+
+// sortPrefix returns all unread entries of a query in order, unless more than limit entries have its prefix.
+func (x *Index) sortPrefix(q *Query, limit int) (all []*Entry, ok bool) {
+	x.byName.AscendRange(&Entry{Subject: q.Prefix}, &Entry{Subject: q.Prefix + lastName}, func(e *Entry) bool {
+		all = append(all, e)
+		return len(all) <= limit
+	})
+	if len(all) > limit {
+		return nil, false
+	}
+	all = slices.DeleteFunc(all, func(e *Entry) bool { return !q.isUnread(e) })
+	slices.SortFunc(all, q.compare)
+	return all, true
 }

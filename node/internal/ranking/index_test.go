@@ -60,6 +60,25 @@ func TestPagesEqualASortedList(t *testing.T) {
 	}
 }
 
+// addNewcomers adds 2,000 subjects with the prefix new/ and so few votes that most others rank above them.
+func addNewcomers(x *Index) {
+	for i := range int64(2000) {
+		x.Set(&Entry{Subject: fmt.Sprint("new/", i)}, i%2, 1+i%3)
+	}
+}
+
+// Each seek allocates once, so allocations measure the work.
+func TestBetterSubjectsDoNotSlowDownAPrefix(t *testing.T) {
+	work := func(others int) float64 {
+		x, _ := filled(others)
+		addNewcomers(x)
+		return testing.AllocsPerRun(5, func() { x.Page(Query{Count: 10, Prefix: "new/"}) })
+	}
+	if few, many := work(2000), work(20_000); many > few {
+		t.Errorf("%v allocations behind 20,000 subjects, but %v behind 2,000", many, few)
+	}
+}
+
 func TestACursorOutlivesItsSubject(t *testing.T) {
 	x, _ := filled(100)
 	q := Query{Count: 10}
@@ -119,6 +138,12 @@ func BenchmarkPage(b *testing.B) {
 				}
 			})
 		}
+		addNewcomers(x)
+		b.Run(fmt.Sprintf("subjects=%d/newcomers", subjects), func(b *testing.B) {
+			for b.Loop() {
+				x.Page(Query{Count: 100, Prefix: "new/"})
+			}
+		})
 		b.Run(fmt.Sprintf("subjects=%d/sort", subjects), func(b *testing.B) {
 			for b.Loop() {
 				slices.SortFunc(slices.Clone(all), bestFirst)
