@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/goccy/go-yaml/ast"
+
 	"github.com/openclaw/edge/node/api"
 )
 
@@ -18,9 +20,13 @@ var synonyms = map[string][]string{
 	"exempt":      {"allowlist", "whitelist", "ignoreip"},
 }
 
-// fieldHint returns a remark on what an unknown field probably stands for, or "". known lists the fields of the mapping at path.
-func fieldHint(field string, known []string, path string) string {
+// fieldHint returns a remark on what an unknown field probably stands for, or "". The mapping at path accepts the fields in known, and has
+// those in given.
+func fieldHint(field string, known []string, given []*ast.MappingValueNode, path string) string {
 	meant := limitSetting(field)
+	if meant == "refill_rate" && slices.ContainsFunc(given, excludesRefillRate) {
+		meant = "capacity"
+	}
 	if slices.Contains(known, meant) {
 		return " (did you mean " + meant + "?)"
 	}
@@ -31,6 +37,11 @@ func fieldHint(field string, known []string, path string) string {
 		return " (did you mean " + meant + ", in an entry of limits?)"
 	}
 	return ""
+}
+
+func excludesRefillRate(pair *ast.MappingValueNode) bool {
+	field := pair.Key.GetToken().Value
+	return field == "window" || field == "in_flight"
 }
 
 // limitSetting returns the setting of a limit that a field is a name for, or "".

@@ -8,14 +8,16 @@ import (
 
 func TestFieldsOfOtherRateLimitersGetAHint(t *testing.T) {
 	for text, want := range map[string]string{
-		"limits: [{burst: 1}]":           `"burst" (did you mean capacity?)`,
-		"limits: [{rate: 1}]":            `"rate" (did you mean refill_rate?)`,
-		"limits: [{bucket_capacity: 1}]": `"bucket_capacity" (did you mean capacity?)`,
-		"limits: [{dryRun: true}]":       `"dryRun" (did you mean shadow?)`,
-		"bucket_capacity: 1":             `"bucket_capacity" (did you mean capacity, in an entry of limits?)`,
-		"refill_rate: 1":                 `"refill_rate" (did you mean refill_rate, in an entry of limits?)`,
-		"limit: []":                      `"limit" (did you mean limits?)`,
-		"gossip: {rate: 1}":              `"rate"`,
+		"limits: [{burst: 1}]":                 `"burst" (did you mean capacity?)`,
+		"limits: [{rate: 1}]":                  `"rate" (did you mean refill_rate?)`,
+		"limits: [{rate: 1, window: day}]":     `"rate" (did you mean capacity?)`,
+		"limits: [{in_flight: true, rate: 1}]": `"rate" (did you mean capacity?)`,
+		"limits: [{bucket_capacity: 1}]":       `"bucket_capacity" (did you mean capacity?)`,
+		"limits: [{dryRun: true}]":             `"dryRun" (did you mean shadow?)`,
+		"bucket_capacity: 1":                   `"bucket_capacity" (did you mean capacity, in an entry of limits?)`,
+		"refill_rate: 1":                       `"refill_rate" (did you mean refill_rate, in an entry of limits?)`,
+		"limit: []":                            `"limit" (did you mean limits?)`,
+		"gossip: {rate: 1}":                    `"rate"`,
 	} {
 		if _, _, err := Parse("edge.yaml", []byte(text)); !strings.Contains(fmt.Sprint(err), want+"; expected one of") {
 			t.Errorf("%s: got %v, want %s", text, err, want)

@@ -280,7 +280,7 @@ func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
 				continue // it would not be reported, and finding the nearest name is slow
 			}
 			names := slices.Sorted(maps.Keys(known))
-			hint := fieldHint(key.Value, names, path)
+			hint := fieldHint(key.Value, names, pairs, path)
 			r.fail(positionOf(key), "%s: unknown field %q%s; expected one of %s", name(path), key.Value, hint, strings.Join(names, ", "))
 			continue
 		}
