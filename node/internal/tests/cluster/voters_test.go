@@ -75,6 +75,22 @@ func TestOnlyTheFirstStrictLimitWaitsForAMissingVoter(t *testing.T) {
 	}
 }
 
+func TestAnOutageMentionsPaymentsOnlyWithAStrictQuota(t *testing.T) {
+	for yaml, want := range map[string]string{
+		strictYAML: "may have usage and payments (top-ups) that",
+		"limits: [{name: login, capacity: 1, refill_rate: 1, strict: true}, {name: offer, capacity: 1, window: day}]": "may have usage that",
+	} {
+		harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
+			time.Sleep(5 * time.Second)
+			harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+			time.Sleep(30 * time.Second)
+			if reason := nodes[0].Cluster().StrictUnavailable; !strings.Contains(reason, want) {
+				t.Errorf("the reason is %q, want %q", reason, want)
+			}
+		})
+	}
+}
+
 func TestANodeWithStrictLimitsAndPeersAsksForVoters(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, voters int

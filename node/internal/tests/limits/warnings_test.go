@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -80,6 +81,20 @@ func TestAnEditWarnsAboutDataThatPeersMayHave(t *testing.T) {
 			nodes[2].OK("POST /v1/take/quota/ann")
 			time.Sleep(20 * time.Second)
 			wantWarnings(nodes[0], c.how, c.want)
+		})
+	}
+}
+
+func TestAnEditWarnsAboutDataThatAnUnreadStoreMayHave(t *testing.T) {
+	for hangs, want := range map[bool]string{false: "", true: allSubjects} {
+		harness.Story(t, 1, beforeEdit, func(_ *memnet.Network, nodes []*harness.Operator) {
+			kv := fixture.NewSharedStore(t)
+			if hangs {
+				kv.Hung = make(chan struct{})
+			}
+			nodes[0].Config.Stores = &config.Stores{Primary: kv, Shared: true}
+			nodes[0].Restart()
+			wantWarnings(nodes[0], "reload", want)
 		})
 	}
 }
