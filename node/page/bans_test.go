@@ -15,6 +15,7 @@ const bansConfig = `
 keys: {user: {header: X-User}}
 limits:
   - {name: trap, key: ip, capacity: 1, refill_rate: 3/h, lockout: 2h, count_when: {path: /trap}}
+  - {name: slow, key: ip, capacity: 1, refill_rate: 1/h, lockout: 5m, count_when: {path: /slow}}
   - {name: tried, key: ip, capacity: 1, refill_rate: 1/h, shadow: true, count_when: {status: 404}}
   - {name: login, key: user, capacity: 1, refill_rate: 1/h, lockout: 30m}
 `
@@ -51,5 +52,11 @@ func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
 		d.want(http.StatusOK, 0, fmt.Sprintf("POST /v1/charge/trap/192.0.2.%d?cost=1", i), "")
 	}
 	d.Until("the list is cut", chromium.Says("#bans-title", "32")+" && "+chromium.Says("#bans-card", "Only the 20 longest"))
+
+	d.want(http.StatusOK, 0, "POST /v1/charge/slow/192.0.2.29?cost=1", "")
+	d.want(http.StatusTooManyRequests, 0, "POST /v1/take/slow/192.0.2.29", "")
+	d.Until("the denial is listed", chromium.Says("#denials", "192.0.2.29"))
+	d.click(`#denials a[href^="#ip=192.0.2.29"]`)
+	d.Until("a ban outlasts a short lockout", `/banned for (1\sh|\d\d\smin)/.test(document.querySelector('[data-usage="slow"]').innerText)`)
 	d.Quiet()
 }

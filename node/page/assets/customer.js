@@ -231,10 +231,12 @@ function verdict({ next, blocked, locked_for_ms, terms, short }) {
 }
 
 // outlook says what is left, or when a denial ends. The tokens of a locked or blocked key are of no use, so it does not mention them.
-function outlook({ next, locked_for_ms, remaining, unlimited, terms }) {
+function outlook(u) {
+  const { next, locked_for_ms, remaining, unlimited, terms } = u;
   if (next.allowed) return unlimited ? "" : `${number(remaining)} left`;
-  if (locked_for_ms) return `${lockedWord(terms)} for ${duration(locked_for_ms)}`;
-  return next.retry_after_ms > 0 && next.retry_after_ms !== never ? `retry in ${duration(next.retry_after_ms)}` : "";
+  if (locked_for_ms && !terms.count_when) return `locked for ${duration(locked_for_ms)}`;
+  const ends = next.retry_after_ms > 0 && next.retry_after_ms !== never;
+  return ends ? `${verdict(u) === "banned" ? "banned for" : "retry in"} ${duration(next.retry_after_ms)}` : "";
 }
 
 // details lists what explains a bar.

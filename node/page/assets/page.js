@@ -177,7 +177,7 @@ function showMore() {
   stores($("stores"), s);
   if (s.top) {
     keys($("keys"), s.top, s.terms);
-    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.locked)} locked out. Rates include all reachable nodes.`);
+    text($("keys-sum"), `${number(s.top.live_keys)} not full. Rates include all reachable nodes.`);
   }
   text($("pause"), s.cluster.refill_paused ? "Resume refill" : "Pause refill");
   text($("failover"), s.stats.failover ? "Disable backup buckets" : "Enable backup buckets");
