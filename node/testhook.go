@@ -69,6 +69,7 @@ func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics ht
 
 func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err error) {
 	r := &reloader{node: p.n, file: path, applier: p.n.newApplier()}
+	r.applier.Applied.RatingsLimit = p.n.RatingsLimit()
 	done, err := r.onRequest(force)
 	warnings = done.Warnings.List()
 	if done.StrictUnavailable != "" {

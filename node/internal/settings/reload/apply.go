@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
@@ -61,8 +62,7 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 		a.Applied.JWT = c.JWT
 	}
 	if c.RatingsLimit != a.Applied.RatingsLimit {
-		a.SetRatingsLimit(c.RatingsLimit)
-		a.Applied.RatingsLimit = c.RatingsLimit
+		warnings = append(warnings, a.applyRatingsLimit(c)...)
 	}
 	if c.LogDenials != a.Applied.LogDenials {
 		a.Denials.SetLogging(c.LogDenials)
@@ -73,6 +73,18 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 		a.Applied.CompatibilityLevel = c.CompatibilityLevel
 	}
 	return warnings
+}
+
+// applyRatingsLimit applies a changed ratings.limit. Other nodes get the file's limits but not this setting, so it warns if theirs may be gone.
+func (a *Applier) applyRatingsLimit(c *config.Config) (warnings []string) {
+	old := a.Applied.RatingsLimit
+	a.SetRatingsLimit(c.RatingsLimit)
+	a.Applied.RatingsLimit = c.RatingsLimit
+	isKept := slices.ContainsFunc(c.Limits, func(d crdt.Definition) bool { return d.Name == old })
+	if isKept || len(a.Gossip.View().Known) <= 1 {
+		return nil
+	}
+	return []string{fmt.Sprintf("ratings.limit applies only to this node; change it on every node, because one that still names %s responds to votes with 404", old)}
 }
 
 // checkVoters rejects a file that would leave a voter with a join list but without gossip.voters.
