@@ -1,6 +1,6 @@
 # Token bucket alerts: low refill, denied requests, overflow buckets, and Envoy requests that nothing limits.
 #
-# The annotation "promised" is the longest delay before an alert fires: its window plus its "for".
+# The annotation "promised" is the longest delay before an alert fires, from when Prometheus first sees the problem.
 groups:
   - name: openclaw-buckets
     interval: 15s

@@ -128,12 +128,12 @@ type persistSchema struct {
 	SnapshotEvery  at[time.Duration] `yaml:"snapshot_every" default:"10s" range:"1s..1h" doc:"Interval between snapshots. If all nodes crash, usage since the last snapshot is lost."`
 	ReconcileEvery at[time.Duration] `yaml:"reconcile_every" default:"5m" range:"1s..24h" doc:"Interval at which stored data left by other nodes and earlier runs is merged."`
 	KV             *kvSchema         `yaml:"kv" doc:"The primary snapshot store. The settings other than 'backend' are allowed only with 'backend: cloudflare'."`
-	Redis          *redisSchema      `yaml:"redis" doc:"Redis as the fallback store when the primary store fails, or as the only store with 'backend: none'."`
+	Redis          *redisSchema      `yaml:"redis" doc:"Redis as the fallback store when the primary store fails, or as the primary store with 'backend: none'."`
 }
 
 type kvSchema struct {
 	position
-	Backend     at[string] `yaml:"backend" default:"local" enum:"local,cloudflare,none" doc:"'local' uses the data directory, 'cloudflare' uses Workers KV, and 'none' disables the primary store."`
+	Backend     at[string] `yaml:"backend" default:"local" enum:"local,cloudflare,none" doc:"'local' uses the data directory, 'cloudflare' uses Workers KV, and 'none' uses Redis if it is set, and otherwise saves no snapshots."`
 	AccountID   at[string] `yaml:"account_id" doc:"Cloudflare account ID. Required for Workers KV."`
 	NamespaceID at[string] `yaml:"namespace_id" doc:"Workers KV namespace ID. Use one namespace per cluster. Required for Workers KV."`
 	TokenEnv    at[string] `yaml:"token_env" doc:"Environment variable that holds a Cloudflare API token with the permission Workers KV Storage: Edit. Required for Workers KV."`
