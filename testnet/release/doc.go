@@ -1,5 +1,5 @@
-// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024, d343fc4, 5391c9f and db8ef44. Programs written against
-// any of them keep working, and the data that they stored opens completely.
+// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024, d343fc4, 5391c9f, db8ef44 and 3b61665.
+// Programs written against any of them keep working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released
 //	disks, Redis, KV and backups        TestWhatWasStoredOpensWhole                testdata/stored/COMMIT

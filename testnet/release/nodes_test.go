@@ -23,9 +23,10 @@ const (
 	fifthRelease   = "d343fc4"
 	sixthRelease   = "5391c9f"
 	seventhRelease = "db8ef44"
+	eighthRelease  = "3b61665"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 

@@ -48,8 +48,15 @@ func checkSeventhRelease(t *testing.T, store string) {
 }
 
 // startClusterFromBackup restores a backup file through the first of three empty nodes.
-func (f fixture) startClusterFromBackup(t *testing.T) (nodes []*process.Node) {
-	start := f.starter(t, "kv: {backend: local}")
+func (f fixture) startClusterFromBackup(t *testing.T) []*process.Node {
+	nodes := startEmptyCluster(f.starter(t, "kv: {backend: local}"))
+	awaitCoordinator(nodes...)
+	restore(t, nodes[0], readFile(t, f.path("edge.backup")))
+	return nodes
+}
+
+// startEmptyCluster starts three nodes with empty data directories.
+func startEmptyCluster(start func(process.Options) *process.Node) (nodes []*process.Node) {
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region}
 		if i > 0 {
@@ -57,8 +64,6 @@ func (f fixture) startClusterFromBackup(t *testing.T) (nodes []*process.Node) {
 		}
 		nodes = append(nodes, start(o))
 	}
-	awaitCoordinator(nodes...)
-	restore(t, nodes[0], readFile(t, f.path("edge.backup")))
 	return nodes
 }
 

@@ -99,6 +99,9 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	for _, store := range []string{"trio-killed", "trio-voters", "backup"} {
 		checks[seventhRelease+"/"+store] = func(t *testing.T) { checkSeventhRelease(t, store) }
 	}
+	for _, store := range []string{"trio-deltas", "kv", "redis"} {
+		checks[eighthRelease+"/"+store] = func(t *testing.T) { checkEighthRelease(t, store) }
+	}
 	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
 	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
 	checks[thirdRelease+"/votes file"] = checkVotesFile
@@ -235,6 +238,11 @@ func replaceRosterAddresses(t *testing.T, file string) {
 }
 
 func (f fixture) startOnRedis(t *testing.T) []*process.Node {
+	return []*process.Node{f.redisStarter(t)(process.Options{})}
+}
+
+// redisStarter is like starter, for nodes that share a Redis server with the fixture's data.
+func (f fixture) redisStarter(t *testing.T) func(process.Options) *process.Node {
 	server := redis.Start(t, redis.Options{})
 	var hashes map[string]map[string][]byte
 	f.readJSON(t, "redis.json", &hashes)
@@ -245,11 +253,15 @@ func (f fixture) startOnRedis(t *testing.T) []*process.Node {
 			}
 		}
 	}
-	start := f.starter(t, fmt.Sprintf("kv: {backend: none}, redis: {url: %q}", server.URL()))
-	return []*process.Node{start(process.Options{})}
+	return f.starter(t, fmt.Sprintf("kv: {backend: none}, redis: {url: %q}", server.URL()))
 }
 
 func (f fixture) startOnKV(t *testing.T) []*process.Node {
+	return []*process.Node{f.kvStarter(t)(process.Options{})}
+}
+
+// kvStarter is like starter, for nodes that share a KV namespace with the fixture's data.
+func (f fixture) kvStarter(t *testing.T) func(process.Options) *process.Node {
 	store := kv.New(kv.Config{})
 	server := httptest.NewServer(store)
 	t.Cleanup(func() { store.Close(); server.CloseClientConnections(); server.Close() })
@@ -264,11 +276,14 @@ func (f fixture) startOnKV(t *testing.T) []*process.Node {
 	}
 	start := f.starter(t, fmt.Sprintf("kv: {backend: cloudflare, account_id: account, "+
 		"namespace_id: namespace, token_env: KV_TOKEN, base_url: %q}", server.URL+kv.BasePath))
-	dir := t.TempDir()
-	if err := kv.Rested(dir); err != nil {
-		t.Fatal(err)
+	return func(o process.Options) *process.Node {
+		o.Env = []string{"KV_TOKEN=token"}
+		o.Dir = t.TempDir()
+		if err := kv.Rested(o.Dir); err != nil {
+			t.Fatal(err)
+		}
+		return start(o)
 	}
-	return []*process.Node{start(process.Options{Env: []string{"KV_TOKEN=token"}, Dir: dir})}
 }
 
 // startFromBackup restores a backup file into an empty node.

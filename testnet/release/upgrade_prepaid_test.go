@@ -27,6 +27,7 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
 	t.Run(sixthRelease, func(t *testing.T) { upgradePrepaidBalances(t, sixthRelease, true) })
 	t.Run(seventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, seventhRelease, true) })
+	t.Run(eighthRelease, func(t *testing.T) { upgradePrepaidBalances(t, eighthRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {
