@@ -6,6 +6,8 @@
 #   bash testnet/test.sh full    also the long stories, all seeds, all releases, the packages and Kubernetes
 #   bash testnet/test.sh STAGE   one stage of full
 #
+#   bash testnet/test.sh explore [MINUTES [PATTERN]]   the randomized tests on new seeds; it needs only Go
+#
 # Package testnet/tier decides which Go tests belong to which command. A test that lacks a tool or root is skipped, and listed at the end.
 # With TESTNET_NO_SKIPS=1, it fails. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
 set -euo pipefail
@@ -14,8 +16,8 @@ cd "$(dirname "$0")/.."
 stages='packages|processes|simulator|race|lint|caddy'
 command=${1:-default}
 known="^(default|check|full|all|$stages)\$"
-if (($# > 1)) || ! [[ $command =~ $known ]]; then
-	echo "usage: bash testnet/test.sh [check|full], or with one stage of full: [$stages]" >&2
+if [[ $command != explore ]] && { (($# > 1)) || ! [[ $command =~ $known ]]; }; then
+	echo "usage: bash testnet/test.sh [check | full | explore MINUTES], or with one stage of full: [$stages]" >&2
 	exit 2
 fi
 if [[ $command == all || ($command == default && -n ${OPENCLAW_LONG-}) ]]; then command=full; fi
@@ -32,6 +34,12 @@ timeout=1h # of each package
 log=$(mktemp -d)
 trap 'wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
 failed=
+
+if [[ $command == explore ]]; then
+	go build -o "$log/explore" ./testnet/internal/explore
+	"$log/explore" "${@:2}"
+	exit
+fi
 
 # step NAME runs the function test_NAME. A failure is recorded with fail, so the run goes on.
 step() {

@@ -1,4 +1,4 @@
-name: Long tests and mutations
+name: Long tests, new seeds and mutations
 
 on:
   schedule:
@@ -13,6 +13,25 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       long: true
+
+  explore:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Play the randomized tests on new seeds
+        run: |
+          git config --global --add safe.directory "$PWD"
+          bash testnet/test.sh explore 120
+      - name: Keep the output of the failures
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failed-histories
+          path: /tmp/openclaw-explore-*
 
   mutations:
     runs-on: ubuntu-24.04

@@ -5,6 +5,8 @@
 //	not the full tier a tenth of them; see package tier
 //	OPENCLAW_LONG=1   ten times as many, every deliberate bug, long chaos
 //	OPENCLAW_SEED=27  this one alone, as a failed test printed it
+//
+// bash testnet/test.sh explore plays every test that calls List or Run on new seeds.
 package seeds
 
 import (
