@@ -64,7 +64,7 @@ func (c *resetCmd) resetOne(s *session) error {
 		nothing = "nothing to unlock"
 	}
 	var got api.Buckets
-	args := keyedArgs{bucketArgs{Limit: c.Limit, Key: c.Key, literal: c.EncodedKey != ""}, c.retryFlags}
+	args := keyedArgs{bucketArgs{Limit: c.Limit, Key: c.Key, Literal: c.EncodedKey != ""}, c.retryFlags}
 	if _, err := args.post(s, "/v1/reset/", &got, params...); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ type bucketArgs struct {
 	Limit string   `arg:"" complete:"limits" help:"Name of a limit or group, as listed by \"openclaw-edge limits\"."`
 	Key   []string `arg:"" help:"Bucket key, such as a user ID or an IP address. Give multiple keys as NAME=VALUE: org=acme user=ann."`
 
-	literal bool // Key is one key, even if it looks like NAME=VALUE
+	Literal bool `help:"Read the key as one value, even if it looks like NAME=VALUE."`
 }
 
 // check looks for names. One word is a key, whatever it has in it.
@@ -42,7 +42,7 @@ func (b *bucketArgs) call(s *session, method, call string, params []string) (sta
 	if err := b.check(); err != nil {
 		return 0, nil, err
 	}
-	byName := len(b.Key) > 1 || strings.Contains(b.Key[0], "=") && !b.literal
+	byName := len(b.Key) > 1 || strings.Contains(b.Key[0], "=") && !b.Literal
 	status, body, err = s.call(method, b.path(call, byName, params))
 	var p *problem
 	name, _, _ := strings.Cut(b.Key[0], "=")
