@@ -142,8 +142,8 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 		case strict && !a.Chain.ReachesStrict && !deniedOutright(asks):
 			a.Chain.ReachesStrict = true
 			return nil, nil
-		case !fits: // ask the first quota for the whole cost, so that it denies and counts the request
-			parts = append(parts, a.leaving(c.heldInFirst))
+		case !fits: // the first quota denies and counts the request, even if its own tokens would cover the cost
+			parts = append(parts, a.leaving(c.limits[0].Effective()))
 		default:
 			for k, share := range shares[:c.n] {
 				c.shares[k] = share
@@ -271,9 +271,6 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 
 // ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's buckets. It is for use within this module.
 func ChargeChain(n *Limiter, a *Ask) {
-	if a.Blocked && a.Limit.Exempts(a.Key) { // Ask.Exempt is never set for a blocked customer, so check the key
-		return
-	}
 	if n.needsLock(a) {
 		n.estimates.Lock()
 		defer n.estimates.Unlock()

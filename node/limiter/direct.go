@@ -108,6 +108,7 @@ func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	}
 	a.Prepare(n, &k)
 	a.Blocked, a.TooLarge = false, false
+	a.Exempt = a.Limit.ExemptsCustomer(k.Parts())
 	return a, nil
 }
 

@@ -190,6 +190,9 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 	if a.Blocked {
 		res.noteBlock(cmp.Or(limit.AddressBlock(a.Limit, k), a.Limit.CustomerOf(k.Parts())))
 	}
+	if a.Blocked && req.Op == Charge { // a block does not apply to charges, so it does not end an exemption
+		a.Exempt = a.Limit.ExemptsCustomer(k.Parts())
+	}
 	a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
 	if !req.Op.takes() {
 		a.Chain = limiter.Chain{}
