@@ -131,11 +131,11 @@ func (n *Limiter) atLeastLeaseIfStopped(l *Limit, wait time.Duration) time.Durat
 // reservations have expired and been refunded.
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
-	at, ok := n.freedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
-	if !ok || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
+	if missing <= 0 || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
 		return
 	}
-	if wait := max(0, at.Sub(n.Now())) + limit.TwoTicks; wait < d.RetryAfter {
+	at, ok := n.freedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
+	if wait := max(0, at.Sub(n.Now())) + limit.TwoTicks; ok && wait < d.ResetAfter {
 		d.RetryAfter, d.ResetAfter = wait, wait
 	}
 }
@@ -161,6 +161,7 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 		limit.CarryDebt(next, &b, l.Capacity)
 	}
 	then := Decision{Limit: next, Cost: d.Cost, Level: next.Effective() - next.Withheld - b.Used()}
+	refilled := n.refillTime(l, left)
 	left += limit.TwoTicks
 	if next.Unlimited || then.Level >= d.want() {
 		d.ResetAfter, d.RetryAfter = left, left
@@ -173,6 +174,9 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	case next.RefillRate() != crdt.Rate{}: // the new rate applies only from the expiry on
 		d.ResetAfter = left + min(then.ResetAfter, api.Never-left)
 		d.RetryAfter = d.ResetAfter
+	case next.Steps(): // the windows that start before the expiry have been counted already
+		d.ResetAfter = refilled + then.ResetAfter
+		d.RetryAfter = d.ResetAfter
 	default:
 		d.ResetAfter, d.RetryAfter = max(left, then.ResetAfter), max(left, then.RetryAfter)
 	}
@@ -182,21 +186,25 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 // d.Level, because d.Level is not read from the bucket when a capacity of 0 denies the request.
 func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Milli {
 	l := d.Limit
-	resets := after >= n.clock.Until(l.End())
 	switch {
 	case l.InFlight:
 		return l.Capacity - d.Level
-	case l.Window != crdt.NoWindow && resets:
+	case l.Window != crdt.NoWindow && after >= n.clock.Until(l.End()):
 		return 0
-	case l.Steps() && !resets:
-		after = 0
-	case l.Steps():
-		after = max(after, l.Period())
 	}
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
 	if b.Bucket == nil {
 		return 0
 	}
-	return b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(after))
+	return b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(n.refillTime(l, after)))
+}
+
+// refillTime returns how far a limit's clock advances during the next d. That of a window shorter than a minute advances by whole windows.
+func (n *Limiter) refillTime(l *Limit, d time.Duration) time.Duration {
+	if !l.Steps() {
+		return d
+	}
+	elapsed := l.Period() - n.untilReset(l)
+	return (elapsed + d).Truncate(l.Period())
 }
