@@ -103,6 +103,7 @@ func (n *Limiter) chargeBan(l *Limit, key string, tokens int64, cause denials.Ca
 	if hasToken(l, level) {
 		charged = min(crdt.Milli(tokens)*crdt.Token, max(crdt.Token, level+l.Withheld))
 		b.Advance(&l.Definition, r)
+		b.DiscardSurplus()
 		b.Charge(&l.Definition, r, charged, b.OwnSlot())
 		b.Count(store.Counted)
 	}

@@ -152,8 +152,8 @@ func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, 
 		refund(&b, -amount)
 	} else {
 		b.Advance(&l.Definition, r)
-		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // drop negative usage, which would pay for later takes; a past window has none
-			b.Discard()
+		if l.IsPresent() { // a past window has no later takes
+			b.DiscardSurplus()
 		}
 		used := b.Used()
 		if l.Sliding > 0 && (l.Shadow || limit.IsOverflow(key)) { // these buckets have no debt, so their window can hold more than Used reports

@@ -118,6 +118,13 @@ func (h *Handle) markChange() {
 	}
 }
 
+// DiscardSurplus drops negative usage, which would pay for a charge, unless a correction is going to undo it.
+func (h *Handle) DiscardSurplus() {
+	if !h.KeepsSurplus(h.store.now().UnixMilli()) {
+		h.Discard()
+	}
+}
+
 // Key returns the bucket's key.
 func (h *Handle) Key() string { return h.row.key() }
 
