@@ -186,10 +186,16 @@ func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Mil
 	return given
 }
 
-// RechargeTake reverses a duplicate refund in a sliding window's log of takes, as TakeBack does in the bucket's slots.
+// RechargeTake reverses a duplicate refund in a sliding window's log of takes, as TakeBack does in the bucket's slots. If t.At is the zero time, it
+// reverses a duplicate credit.
 func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
-	if b.cells != nil && t.Amount > 0 {
-		now := b.expireCells(d, r)
+	if b.cells == nil || t.Amount <= 0 {
+		return
+	}
+	now := b.expireCells(d, r)
+	if t.At.IsZero() {
+		b.cells.RechargeNewest(b.cellWriter(id), int64(t.Amount))
+	} else {
 		b.cells.Recharge(d.slidingWindow(), now, b.cellWriter(id), t.inCells(now))
 	}
 }

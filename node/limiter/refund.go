@@ -1,7 +1,6 @@
 package limiter
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -180,9 +179,19 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	if b.Bucket == nil || amount == 0 { // if the bucket is gone, so is the duplicate refund
 		return
 	}
-	b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
-	if l.Sliding > 0 {
-		take := crdt.PastTake{At: time.UnixMilli(cmp.Or(record.TakenAt, n.Now().UnixMilli())), Amount: amount}
-		b.RechargeTake(&b.Limit.Definition, l.Reading(), take, b.OwnSlot())
+	d, r := &b.Limit.Definition, l.Reading()
+	b.Advance(d, r)
+	hadDebt := b.Used() > b.InWindow()
+	b.TakeBack(d, r, amount, b.OwnSlot(), record.before)
+	if l.Sliding == 0 {
+		return
+	}
+	take := crdt.PastTake{Amount: amount}
+	if record.TakenAt != 0 {
+		take.At = time.UnixMilli(record.TakenAt)
+	}
+	b.RechargeTake(d, r, take, b.OwnSlot())
+	if !hadDebt { // the token bucket may have got less than the cells, because it had refilled
+		b.Forgive(b.InWindow())
 	}
 }

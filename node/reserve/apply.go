@@ -197,9 +197,10 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.adjustAside(rec, more)
 		return
 	}
-	if from := rec.source(); more < 0 && l.Window == crdt.NoWindow && from.counter == counterOf(l) && l.Stored(key) == key && net-more <= rec.Cost {
-		rec.refunds.TakenAt = from.takenAt // Refund looks for a reset itself, so the usual settlement opens its bucket only once
-		r.Takes.Refund(l, key, -more, &rec.refunds)
+	rec.refunds.TakenAt = rec.TakenAt() // a frozen record does not keep it
+	isInBucket := l.Quota().Window == crdt.NoWindow && rec.Counter() == counterOf(l) && l.Stored(key) == key
+	if more < 0 && isInBucket && net-more <= rec.Cost {
+		r.Takes.Refund(l, key, -more, &rec.refunds) // it looks for a reset itself, so the usual settlement opens its bucket only once
 		return
 	}
 	ended := !r.isInWindow(l.For(key), rec.made(), rec.source())
@@ -228,18 +229,26 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		more -= excess
 	}
 	if more < 0 {
-		rec.refunds.TakenAt = rec.TakenAt() // a reset may come before Refund locks the bucket
 		r.Takes.Refund(l, l.Stored(key), -more, &rec.refunds)
 		return
 	}
-	twice := min(more, rec.RefundedTwice())
-	if rec.Request >= reservations.Credit { // its amount was given back at once, so this undoes a duplicate
-		twice = more
+	twice := min(more, rec.uncorrected(net-more))
+	if rec.Request >= reservations.Credit { // its amount was given back at once, from the newest takes, so this undoes a duplicate
+		twice, rec.refunds.TakenAt = more, 0
 	}
 	if twice > 0 {
 		r.Takes.TakeBack(l, l.Stored(key), twice, rec.refunds)
 	}
 	r.Takes.AdjustAt(l, l.Stored(key), more-twice)
+}
+
+// uncorrected returns the duplicate refunds that have yet to be taken back from an account that stands at net.
+func (rec *reservation) uncorrected(net int64) int64 {
+	twice := rec.RefundedTwice()
+	if twice >= rec.Cost && net >= 0 { // the estimate has expired twice, which has been corrected, so what follows is the usage of a late settlement
+		return 0
+	}
+	return twice
 }
 
 // adjustExactly tries limiter.Exact. Of two nodes that make the same change, at least one finds another writer's tokens in the account.

@@ -41,9 +41,29 @@ func (l *Log) Refund(w Window, now time.Duration, by Writer, t Take) (refunded i
 
 // Recharge reverses a Refund that was made twice. The tokens count in their old cell again, and do not extend its life.
 func (l *Log) Recharge(w Window, now time.Duration, by Writer, t Take) {
-	if candidates := l.cellsNear(w, now, t.At); len(candidates) > 0 {
-		c := &candidates[0]
-		l.raise(c, c.shareOf(by), t.Tokens, 0)
+	l.recharge(l.cellsNear(w, now, t.At), by, t.Tokens)
+}
+
+// RechargeNewest reverses a RefundNewest that was made twice.
+func (l *Log) RechargeNewest(by Writer, n int64) { l.recharge(l.cells, by, n) }
+
+// recharge adds n tokens to those of the cells that have had refunds. It first fills the cells that are below zero, where the duplicate had no effect.
+// The rest goes to the newest of them, so that no token leaves the window too early.
+func (l *Log) recharge(cells []cell, by Writer, n int64) {
+	var newest *cell
+	for i := range cells {
+		c := &cells[i]
+		if !slices.ContainsFunc(c.shares, func(s share) bool { return s.refunded > 0 }) {
+			continue
+		}
+		newest = c
+		if deficit := min(n, c.cleared-c.net); deficit > 0 {
+			l.raise(c, c.shareOf(by), deficit, 0)
+			n -= deficit
+		}
+	}
+	if newest != nil && n > 0 {
+		l.raise(newest, newest.shareOf(by), n, 0)
 	}
 }
 
