@@ -161,13 +161,14 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		_, settled := rec.Used()
 		return op.Kind == limiter.OpReserve && (settled || now.Unix() > rec.ID.Deadline())
 	}
+	isBlocked := op.Kind.Takes() && slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked })
 	switch {
 	case op.Kind == limiter.OpRefund:
 		return r.refundKey(op, base, now.Unix()), nil
-	case slices.ContainsFunc(known, hasEnded):
+	case !isBlocked && slices.ContainsFunc(known, hasEnded):
 		op.Repeat = limiter.Ended
 		return parts, nil
-	case complete && !slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked && op.Kind.Takes() }):
+	case !isBlocked && complete:
 		r.correct(parts, now.Unix())
 		r.replay(op, known)
 		return parts, nil

@@ -65,8 +65,8 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	if take.inOverflow() { // an overflow bucket is never reset or credited
 		return
 	}
-	creditedAt := max(b.EpochAt(), b.CreditedAt())
-	mayLack := creditedAt >= take.TakenAt() || l.Strict && creditedAt > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
+	// A credit before the take counts too, because the refund of an even earlier take may then have returned this take's tokens.
+	mayLack := max(b.EpochAt(), b.CreditedAt()) > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
 	if !b.IsQuota() || !mayLack { // without a credit or a reset, any missing usage is just not replicated yet
 		return
 	}
