@@ -272,7 +272,8 @@ func (l *Limit) differs(was *Limit) bool {
 		return false
 	}
 	entersShadow := l.Shadow && !was.Shadow
-	return l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota() || entersShadow
+	changesWindow := l.Quota() != was.Quota() || l.Sliding != was.Sliding // it sets the rate of each override
+	return l.Rate != was.Rate || l.Capacity < was.Capacity || changesWindow || entersShadow
 }
 
 // Adopt adjusts a bucket whose limit changes from was to l. It first refills the bucket up to now at the old rate. If the key has used more than the
@@ -280,7 +281,11 @@ func (l *Limit) differs(was *Limit) bool {
 // lowered by mistake.
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
-		b.Advance(&was.Definition, l.Reading())
+		at := l.Reading()
+		if !was.Steps() { // the clock of a new short window may be behind
+			at = max(at, was.Reading())
+		}
+		b.Advance(&was.Definition, at)
 		// A short window refills a whole window in advance (see stepClock), and the bucket is owed that refill. Forgive the amount directly. Advancing
 		// b.Mark to the step instead would put it ahead of the refill clock, and stop the refill until that clock has caught up.
 		if was.Steps() {

@@ -139,8 +139,10 @@ func (s *Store) applyFate(h *holders, b row, r record) (changed row) {
 
 // circumstancesOf collects the inputs of fateOf. to is the bucket's claimant, or nil.
 func (s *Store) circumstancesOf(h *holders, b row, r *record, to *Limit) circumstances {
+	// A starting node has revived this token bucket as it was stored. The copy has the refill since then, which matters most if it has become full.
+	hasRefill := to != nil && b.entry != nil && r.stoppedAt != 0 && !r.isQuota()
 	return circumstances{
-		lapsed:    s.hasLapsed(r),
+		lapsed:    s.hasLapsed(r) && !hasRefill,
 		erased:    s.isRecordErased(h, r),
 		noRoom:    to == nil && s.exceedsMaxAside(h, b, r),
 		claimed:   to != nil,

@@ -26,7 +26,7 @@ func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 	if isQuota(owner) && isQuota(next) && owner.First == next.First {
 		owner = next
 	}
-	return record{seriesKeyOf(was, owner), key, b, note{policy: was.Policy}}
+	return record{seriesKeyOf(was, owner), key, b, note{policy: was.Policy, was: was}}
 }
 
 // isQuota reports whether l is a quota. It returns false for nil.

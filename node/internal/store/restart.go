@@ -1,6 +1,7 @@
 package store
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 	"time"
@@ -36,9 +37,18 @@ func (s *Store) previousRun(h *holders) *edit {
 	if err != nil {
 		return nil
 	}
+	if steps := s.steps.Load(); steps != nil {
+		limit.RestoreSteps(old, *steps)
+	}
 	e.old = holdersOf(old)
 	s.restart.Store(e)
 	return e
+}
+
+// RestoreSteps is limit.RestoreSteps for the active limits, and for those of the previous run, whose short windows an edit may have removed.
+func (s *Store) RestoreSteps(saved json.RawMessage) {
+	s.steps.Store(&saved)
+	limit.RestoreSteps(s.InForce(), saved)
 }
 
 // noteEarlier remembers the newest set from a store or a peer that is older than the active limits. A node with a new disk has no record of its

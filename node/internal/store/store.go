@@ -6,6 +6,7 @@
 package store
 
 import (
+	"encoding/json"
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
@@ -51,10 +52,11 @@ type table struct {
 
 	catalog  catalog
 	reach    reach
-	editing  sync.Mutex               // held during an edit, which a sweep must not see half done
-	restart  atomic.Pointer[edit]     // see previousRun
-	earlier  atomic.Pointer[crdt.Set] // see noteEarlier
-	ahead    sync.Map                 // a set of aheadMark; see rewind
+	editing  sync.Mutex                      // held during an edit, which a sweep must not see half done
+	restart  atomic.Pointer[edit]            // see previousRun
+	earlier  atomic.Pointer[crdt.Set]        // see noteEarlier
+	steps    atomic.Pointer[json.RawMessage] // see RestoreSteps
+	ahead    sync.Map                        // a set of aheadMark; see rewind
 	caughtUp atomic.Bool
 	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
 	whole    [families]atomic.Uint64 // those with a change that no delta can express

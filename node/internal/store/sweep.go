@@ -73,10 +73,15 @@ func (w *sweep) visit(b row) {
 func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()
 	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // wait, because concurrent credits on other nodes may still leave a surplus
+	hasExpired := w.reachesAll && w.hasExpired(l, &b.Bucket)
 	switch {
 	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
 		w.erase(b)
-	case w.reachesAll && w.hasExpired(l, &b.Bucket):
+	case hasExpired && w.awaitsPeers(b, l):
+		b.Advance(&l.Definition, r)
+		w.resave(b)
+		return false
+	case hasExpired:
 		w.bury(b, l.Name)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
@@ -89,6 +94,14 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		return false
 	}
 	return true
+}
+
+// awaitsPeers reports whether an expired token bucket has to stay for one more sweep, after its refill has been recorded.
+//
+// A bucket is refilled when it is used, at the rate that applies then. So the node that lowers a customer's rate first refills the bucket, and sends it to
+// its peers. It cannot do that once it has evicted the bucket, so by then each peer must have swept its own copy, and recorded that it is full.
+func (w *sweep) awaitsPeers(b row, l *Limit) bool {
+	return len(w.view.Members) > 1 && l.Window == crdt.NoWindow && !isLocks(l) && !l.Expired(&b.Bucket, b.Mark)
 }
 
 // maintain caps the debt of a bucket that stays, and compacts it or sends it to peers if that is due.
