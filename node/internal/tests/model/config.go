@@ -75,6 +75,8 @@ type Limit struct {
 	WarnAt     []int64 // percent, ascending
 	MaxBuckets int     // 0 means the default, which the generated tests never reach
 
+	TTL time.Duration // the model ignores it, because the eviction of a full bucket must change no result
+
 	OnPartition  string // empty means quorum
 	When, Unless []Condition
 	CountWhen    *CountWhen

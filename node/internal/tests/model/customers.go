@@ -142,6 +142,7 @@ func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	for id, was := range before.buckets {
 		if b := m.buckets[id]; m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 && m.belongsTo(b, c) && m.Tolerates(PartitionedAccount) {
 			b.Used, b.Margin = was.Used, max(b.Margin, was.Margin)
+			b.mayOwe = true
 			b.mayHaveRefilled(m.SizeOf(b).Rate)
 		}
 	}

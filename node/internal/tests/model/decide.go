@@ -66,7 +66,8 @@ type Verdict struct {
 	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp and Level are then sums.
 	Shares []Verdict
 
-	held     int64 // what Level lacks for the estimates in other quotas; see holdRoom
+	stored   Bucket // like Bucket, but with the Used and Margin of a sliding window's token bucket
+	held     int64  // what Level lacks for the estimates in other quotas; see holdRoom
 	request  Request
 	position int // of the request, among those of the decision
 }
@@ -197,6 +198,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 		v.Bucket = m.Visible(b)
 	}
 	b.requested = b.requested || r.served
+	v.stored = *b
 	v.Level = v.Effective()*Token - m.Used(b)
 	for _, e := range earlier {
 		if e.Bucket.BucketID == b.BucketID && e.takes() {

@@ -105,15 +105,23 @@ func (g *generator) newChainConfig() model.Config {
 
 // The exemption of a chain's first quota covers the later ones, also for a blocked address. Random histories rarely combine these.
 func TestChargeOfExemptBlockedAddressMatchesModel(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		chargeExemptBlockedAddress(t, strict)
+	}
+}
+
+func chargeExemptBlockedAddress(t *testing.T, strict bool) {
 	h := newChainHistory(1, 1)
 	key, address := []string{model.AddressKey}, model.Customer{Name: model.AddressKey, Value: "10.1.2.3"}
 	h.config = model.Config{Limits: []model.Limit{
 		{Name: "a", Key: key, Window: "day", Exempt: []string{"10.0.0.0/8"}, Then: "b"},
-		{Name: "b", Key: key, Window: "day"},
+		{Name: "b", Key: key, Window: "day", Strict: strict},
 	}}
 	h.steps = []step{{run: func(w *world, _ *generator) {
 		w.change(address, model.Change{Blocked: new(true)})
 		w.decodeOK(w.send("POST", "/v1/charge/a/"+address.Value+"?cost=4", ""), new(any))
+		_, err := w.node().Charge("a", address.Value, 2)
+		w.check(err)
 		w.model.Lookup(h.config.Limits[1], model.Keys{address.Name: address.Value}) // adds b's bucket to the model, so the final audit checks it is unused
 	}}}
 	if _, report := h.play(t); report != "" {

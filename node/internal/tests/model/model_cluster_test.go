@@ -115,6 +115,16 @@ func (c *cluster) isolate(m *member) {
 	}
 }
 
+// delay sets the delay of the links between one node and all others.
+func (c *cluster) delay(m *member, d time.Duration) {
+	for _, other := range c.members {
+		if other != m {
+			m.Net.Link(m.Addr, other.Addr, memnet.Link{Delay: d})
+			m.Net.Link(other.Addr, m.Addr, memnet.Link{Delay: d})
+		}
+	}
+}
+
 // heal ends a partition, and waits until the cluster is ready.
 func (c *cluster) heal() error {
 	c.isolated.Net.HealAll()

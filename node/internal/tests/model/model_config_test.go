@@ -348,7 +348,7 @@ func limitYAML(l model.Limit) string {
 	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
 	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
 	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true") + when(l.Then != "", ", then: "+l.Then)
-	text += slidingYAML(l.Sliding) + countWhenYAML(l.CountWhen)
+	text += slidingYAML(l.Sliding) + countWhenYAML(l.CountWhen) + when(l.TTL > 0, ", ttl: "+l.TTL.String())
 	for _, s := range settings {
 		text += when(s.yaml(l) != "", ", "+s.name+": "+s.yaml(l))
 	}

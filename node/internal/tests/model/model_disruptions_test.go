@@ -172,3 +172,29 @@ func raceCredits(w *world, g *generator) {
 	w.logf("the next credits reach all nodes at the same moment")
 	w.credit(c, g.Perm(len(w.cluster.members))...)
 }
+
+// suspend holds back the packets from and to the current node for 6 s, as SIGSTOP does. It calls meanwhile once the others have given up on that node.
+func (w *world) suspend(meanwhile func()) {
+	m, began := w.node(), time.Now()
+	w.logf("suspend")
+	holdUntil := func(after time.Duration) {
+		for left := time.Until(began.Add(after)); left > 0; left = time.Until(began.Add(after)) {
+			w.cluster.delay(m, time.Until(began.Add(6*time.Second)))
+			w.sleep(min(left, 200*time.Millisecond))
+		}
+	}
+	holdUntil(5 * time.Second)
+	meanwhile()
+	holdUntil(6 * time.Second)
+	w.cluster.delay(m, 0)
+	w.check(w.cluster.awaitReady())
+	w.model.RefillOnOtherSides(time.Since(began.Add(w.cluster.config.Lease * 3 / 2)))
+	w.sleep(w.cluster.config.Lease)
+}
+
+// auditAll compares every node with the model.
+func auditAll(w *world, _ *generator) {
+	for w.at = range w.cluster.members {
+		w.audit()
+	}
+}

@@ -56,7 +56,7 @@ func repeatTake(w *world, g *generator) {
 		return
 	}
 	rec := w.send("POST", k.url("take"), "")
-	if !k.refunded && w.model.Predict(k.call.Request).Outcome == model.Blocked {
+	if w.model.Predict(k.call.Request).Outcome == model.Blocked {
 		w.decide(w.decodeTake(rec), k.call.Request)
 		return
 	}

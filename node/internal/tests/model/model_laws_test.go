@@ -134,7 +134,9 @@ func (w *world) isExplainedByTime(was, now balance) bool {
 	}
 	lock := max(0, time.Duration(was.LockedForMS)*time.Millisecond-passed) - time.Duration(now.LockedForMS)*time.Millisecond
 	sameSize := now.Capacity == was.Capacity && now.ToppedUp == was.ToppedUp && now.RefillRate == was.RefillRate
-	return sameSize && least <= now.Used && now.Used <= most && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
+	const rounding = 1e-9 // of floats
+	isExplained := least-rounding <= now.Used && now.Used <= most+rounding
+	return sameSize && isExplained && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
 }
 
 // expectNoGift checks the second law: a quota's balance never rises without a reason. A window that was not seen before is not checked, because it is

@@ -162,5 +162,8 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
 	}
+	for i := range want.Verdicts {
+		want.Verdicts[i].Report = true // a read does not show that a lockout has ended, as an allowed take would
+	}
 	w.compare(got, &want)
 }

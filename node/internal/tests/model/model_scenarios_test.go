@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
@@ -15,15 +16,24 @@ var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBu
 // scenario is a limit that was added for one scenario, and a new customer of it.
 type scenario struct {
 	*world
-	g    *generator
-	name string // the name of both the limit and the customer
+	g         *generator
+	name, org string // of the limit and the customer
 }
+
+// of returns the scenario of the same customer and another limit.
+func (s scenario) of(limit string) scenario {
+	s.name = limit
+	return s
+}
+
+func (s scenario) customer() model.Customer { return model.Customer{Name: "org", Value: s.org} }
 
 // newScenario adds a limit whose capacity is 5 by default. Its window is picked from windows, where "" means a refill rate, or a sliding window if l has one.
 func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
-	s, cfg := scenario{w, g, fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)}, w.model.Config.Clone()
+	name := fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)
+	s, cfg := scenario{w, g, name, name}, w.model.Config.Clone()
 	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, cmp.Or(l.Capacity, 5)
-	if l.Window = pick(g, windows...); l.Window == "" && l.Sliding == 0 {
+	if l.Window = pick(g, windows...); l.Window == "" && !l.UsesRefillClock() {
 		l.Rate = pick(g, perMinute(2), fivePer15m, threePer7m)
 	}
 	cfg.Limits = append(cfg.Limits, l)
@@ -34,7 +44,7 @@ func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scen
 
 func (s scenario) call(cost int64) call {
 	return call{limits: s.model.Config.Resolve(s.name),
-		Request: model.Request{Target: s.name, Keys: model.Keys{"org": s.name}, Amounts: map[string]int64{model.Cost: cost}}}
+		Request: model.Request{Target: s.name, Keys: model.Keys{"org": s.org}, Amounts: map[string]int64{model.Cost: cost}}}
 }
 
 func (s scenario) take(costs ...int64) {
@@ -45,12 +55,14 @@ func (s scenario) take(costs ...int64) {
 }
 
 // hold reserves tokens, and returns the id, or "" if that is denied.
-func (s scenario) hold(cost int64) string {
+func (s scenario) hold(cost int64) string { return s.holdFor(cost, 20*time.Minute) }
+
+func (s scenario) holdFor(cost int64, ttl time.Duration) string {
 	c := s.call(cost)
 	c.Reserve = true
-	got := s.decodeTake(s.send("POST", c.url("reserve", "ttl=20m"), ""))
+	got := s.decodeTake(s.send("POST", c.url("reserve", "ttl="+ttl.String()), ""))
 	if d := s.decide(got, c.Request); d.Outcome == model.Allowed {
-		s.model.Reserve(got.id, c.Request, d, 20*time.Minute)
+		s.model.Reserve(got.id, c.Request, d, ttl)
 		s.nameReservation(got.id)
 	}
 	s.settleDown()
@@ -58,12 +70,33 @@ func (s scenario) hold(cost int64) string {
 }
 
 // refund settles a reservation without usage, if it can still be settled.
-func (s scenario) refund(id string) {
-	if i := slices.IndexFunc(s.model.Reservations, func(r model.Reservation) bool { return r.ID == id }); i >= 0 {
-		s.decodeOK(s.send("POST", "/v1/settle/"+id+"?used=0", ""), new(any))
-		s.model.Settle(i, nil)
+func (s scenario) refund(id string) { s.settle(id, 0) }
+
+func (s scenario) settle(id string, used int64) {
+	if i := s.indexOf(id); i >= 0 {
+		s.decodeOK(s.send("POST", fmt.Sprint("/v1/settle/", id, "?used=", used), ""), new(any))
+		s.model.Settle(i, map[string]int64{"": used})
 		s.settleDown()
 	}
+}
+
+func (s scenario) renew(id string, used int64, ttl time.Duration) {
+	var renewed api.Renewed
+	s.decodeOK(s.send("POST", fmt.Sprint("/v1/renew/", id, "?used=", used, "&ttl=", ttl), ""), &renewed)
+	s.model.Renew(s.indexOf(id), map[string]int64{"": used}, renewed.ID, ttl)
+	s.nameReservation(renewed.ID)
+	s.settleDown()
+}
+
+// indexOf returns the position of a reservation in the model, or -1.
+func (s scenario) indexOf(id string) int {
+	return slices.IndexFunc(s.model.Reservations, func(r model.Reservation) bool { return r.ID == id })
+}
+
+func (s scenario) charge(cost int64) {
+	s.decodeOK(s.send("POST", s.call(cost).url("charge"), ""), new(any))
+	s.model.Charge(s.call(cost).Request)
+	s.settleDown()
 }
 
 func (s scenario) buy(tokens int64) {
@@ -94,7 +127,7 @@ func (s scenario) setWindow(window string) {
 
 func (s scenario) exhaustOverride() {
 	const lasts = 5 * time.Second
-	s.change(model.Customer{Name: "org", Value: s.name}, model.Change{Overrides: map[string]model.Size{s.name: {Capacity: 40}}, OverridesFor: lasts})
+	s.change(s.customer(), model.Change{Overrides: map[string]model.Size{s.name: {Capacity: 40}}, OverridesFor: lasts})
 	s.take(38, pick[int64](s.g, 3, 5, 9))
 	s.pause(lasts)
 }
@@ -197,4 +230,41 @@ func shortenWindow(w *world, g *generator) {
 	s.take(5)
 	s.setWindow(pick(g, "second", "3s"))
 	s.takeInNextWindows()
+}
+
+// slowDownAfterEviction lowers a customer's rate on the first node that has evicted the bucket, while the others may still have their copies.
+func slowDownAfterEviction(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{Size: model.Size{Rate: perMinute(600)}, TTL: pick(g, 2*time.Second, 5*time.Second)}, "")
+	s.take(5)
+	s.pause(time.Second) // now the model is sure that the bucket is full
+	b, deadline := w.model.Lookup(s.call(0).limits[0], s.call(0).Keys), time.Now().Add(time.Minute)
+	w.logf("wait for an eviction")
+	for w.holds(b) {
+		if time.Now().After(deadline) {
+			w.failf("no node has evicted the bucket of %s", s.name)
+		}
+		w.at = (w.at + 1) % len(w.cluster.members)
+		w.sleep(100 * time.Millisecond)
+	}
+	s.change(s.customer(), model.Change{Overrides: map[string]model.Size{s.name: {Capacity: model.Inherited, Rate: fivePer15m}}})
+	w.settleDown()
+}
+
+// settleWhileSuspended settles a reservation while its owner is suspended, so that both the owner and the node that stands in for it refund it.
+func settleWhileSuspended(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{Size: model.Size{Capacity: 30}, Sliding: pick(g, time.Minute, time.Hour)}, "")
+	owner, id := w.at, s.hold(20)
+	s.pause(pick(g, 0, 3*time.Second))
+	s.take(pick[int64](g, 1, 4, 10))
+	w.awayFromWindowEnd()
+	w.suspend(func() {
+		w.at = (owner + 1) % len(w.cluster.members)
+		used := pick[int64](g, 0, 5, 15)
+		s.settle(id, used)
+		w.at = owner // a request that has timed out still waits in its socket
+		s.decodeOK(s.send("POST", fmt.Sprint("/v1/settle/", id, "?used=", used), ""), new(any))
+	})
+	w.betweenOperations()
+	w.audit()
+	s.take(30-int64(inTokens(w.model.Used(w.model.Lookup(s.call(0).limits[0], s.call(0).Keys)))), 1)
 }

@@ -64,6 +64,7 @@ func newSlidingHistory(seed uint64, nodes int) history {
 		h.steps = append(h.steps, step{pick(g, weighted...), g.IntN(nodes), g.Uint64()})
 	}
 	h.steps = append(h.steps, step{settleOlderTake, g.IntN(nodes), g.Uint64()})
+	h.endWith(settleWhileSuspended, g)
 	return h
 }
 
@@ -168,7 +169,7 @@ func TestRareSlidingSequencesMatchModel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newSlidingHistory(1, tc.nodes)
 			h.config = model.Config{Limits: []model.Limit{{Name: "a", Key: []string{"org"}, Size: model.Size{Capacity: 5}, Sliding: time.Minute, Shadow: tc.shadow}}}
-			h.steps = []step{{run: func(w *world, g *generator) { tc.play(scenario{w, g, "a"}) }}}
+			h.steps = []step{{run: func(w *world, g *generator) { tc.play(scenario{w, g, "a", "a"}) }}}
 			if _, report := h.play(t); report != "" {
 				t.Error(report)
 			}
@@ -183,7 +184,7 @@ func TestEditByRestartKeepsSlidingDebt(t *testing.T) {
 		Plans:  map[string]map[string]model.Size{"free": {"a": {Capacity: 3}}},
 	}
 	h.steps = []step{{run: func(w *world, g *generator) {
-		s, cfg := scenario{w, g, "a"}, h.config.Clone()
+		s, cfg := scenario{w, g, "a", "a"}, h.config.Clone()
 		w.decodeOK(w.send("POST", s.call(25).url("charge"), ""), new(any))
 		w.model.Charge(s.call(25).Request)
 		cfg.Plans["free"]["a"] = model.Size{Capacity: 2} // the customer does not have this plan

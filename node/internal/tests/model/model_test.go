@@ -22,6 +22,7 @@ package model_test
 //	model_usage_test.go        comparison of buckets and usage
 //	model_views_test.go        comparison of predictions, exports and statistics
 //	model_scenarios_test.go    sequences that random steps rarely produce
+//	model_found_test.go        reduced histories in which the product or the model was wrong
 //	model_choices_test.go      what the model learns from the nodes where several results are permitted
 //	model_precision_test.go    bounds on how often the model is unsure, and its citations of the manual
 //	model_laws_test.go         two properties of every history that do not depend on the model
@@ -126,7 +127,15 @@ func newHistory(seed uint64, nodes int) history {
 			h.steps = append(h.steps, step{op, g.IntN(nodes), g.Uint64()})
 		}
 	}
+	h.endWith(slowDownAfterEviction, g)
 	return h
+}
+
+// endWith adds a scenario that needs several nodes, if the history has them.
+func (h *history) endWith(op operation, g *generator) {
+	if h.nodes > 1 {
+		h.steps = append(h.steps, step{run: auditAll}, step{op, g.IntN(h.nodes), g.Uint64()})
+	}
 }
 
 // play returns an empty report if product and model agree. Otherwise the report has the config, the operations and the first difference.
@@ -161,9 +170,7 @@ func (h history) play(t *testing.T) (w *world, report string) {
 			s.run(w, &g)
 		}
 		w.betweenOperations()
-		for w.at = range h.nodes {
-			w.audit()
-		}
+		auditAll(w, nil)
 	})
 	return w, report
 }

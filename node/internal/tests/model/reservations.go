@@ -163,8 +163,8 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		}
 		next.Parts = append(next.Parts, p)
 	}
+	m.Reservations = append(m.Reservations, next) // first, because the rest is an estimate, and must not decide which quota pays
 	m.Settle(i, used)
-	m.Reservations = append(m.Reservations, next)
 }
 
 // isHeldInShadow reports whether a part's estimate still counts in a shadow limit that refills. Such a limit records no debt.
@@ -195,7 +195,8 @@ func (m *Model) Reserved(b *Bucket) (tokens int64) {
 
 func (m *Model) heldBy(res Reservation, b *Bucket) (tokens int64) {
 	for _, p := range res.Parts {
-		isOpen, isCounted := !res.Expired && !p.Erased && !p.cleared, p.taken || p.Limit.InFlight
+		isOpen := !res.Expired && !p.Erased && !p.cleared
+		isCounted := p.taken || p.Limit.InFlight && p.counted.inFlight // a slot does not become a token if it is renewed after an edit
 		if p.Bucket == b.BucketID && isOpen && isCounted && !m.WindowEnded(p) {
 			tokens += p.Estimate
 		}

@@ -251,7 +251,7 @@ func (m *Model) untilSlides(v Verdict, need int64) (least, most time.Duration) {
 		}
 	}
 	if rate := m.SizeOf(&b).Rate; b.mayOwe && rate > 0 {
-		owed, slack := m.buckets[b.BucketID], m.Slack(RefillTicks, rate.timeFor(rate.Tolerance()))
+		owed, slack := v.stored, m.Slack(RefillTicks, rate.timeFor(rate.Tolerance()))
 		least = max(least, rate.timeFor(owed.Used-owed.Margin-room)-slack)
 		most = max(most, rate.timeFor(owed.Used+owed.Margin-room)+slack)
 	}
