@@ -35,6 +35,7 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 		b := n.store.Open(was, name.key, store.Find)
 		if b.Limit.Capacity != was.Capacity || b.Limit.Rate != was.Rate {
 			b.Limit.Adopt(b.Bucket, was)
+			b.Touch() // even if it was refilled already, because the stored copy was not
 			adapted = append(adapted, bucketOf{was, name.key})
 			changed[name.key] = true
 		}

@@ -125,6 +125,9 @@ func (h *Handle) DiscardSurplus() {
 	}
 }
 
+// Touch marks the bucket for peers and snapshots, whether or not it has changed.
+func (h *Handle) Touch() { h.row.touch(dirtyBucket) }
+
 // Key returns the bucket's key.
 func (h *Handle) Key() string { return h.row.key() }
 

@@ -107,6 +107,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	}
 	if here.entry != nil {
 		m.mine = &here.Bucket
+		m.isReplanned = here.customer.Asked != l.PlanChanges()
 	}
 	forgaveMine := s.endOverrides(l, key, m.mine)
 	forgaveTheirs := s.endOverrides(l, key, theirs)
@@ -147,6 +148,7 @@ type merging struct {
 	mine, theirs *crdt.Bucket // mine is nil if the table has no bucket for the key
 	from         source
 	at           crdt.Instant // the clock value up to which both copies are refilled
+	isReplanned  bool         // the customer's rate may have changed since mine was last used
 }
 
 // findUnerased returns the table's row for the key of m, after removing the local bucket if its customer has been erased since its last use. isErased
@@ -169,6 +171,9 @@ func (s *Store) mayLackPlan(m *merging) bool {
 // mergeCopies merges theirs into mine. Its results are those of crdt.Definition.Merge.
 func (s *Store) mergeCopies(m *merging) (replace, learnt, lacks bool) {
 	recent := m.at - crdt.Instant(s.cfg.MaxExtrapolation)
+	if m.isReplanned { // the bucket that goes with a new plan can arrive after the plan
+		recent = m.at
+	}
 	if s.mayLackPlan(m) || supersedes(m.mine, m.theirs, recent) || supersedes(m.theirs, m.mine, recent) {
 		return mergeWithoutRefill(m.limit, m.key, m.mine, m.theirs)
 	}
