@@ -291,7 +291,7 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 		if was.Steps() {
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
-		carryDebt(l, b, was.Capacity, was.Sliding > 0)
+		carryDebt(l, b, was.Capacity, was.Sliding > 0 && (l.Capacity != was.Capacity || l.Sliding != was.Sliding))
 	}
 }
 

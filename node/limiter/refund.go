@@ -141,24 +141,35 @@ func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens 
 	adjustAside(&b, &crdt.Definition{Window: crdt.Lifetime}, takenAt, tokens)
 }
 
+// longestWindow is the longest sliding window that a config can have.
+const longestWindow = 3650 * 24 * time.Hour
+
 // AdjustAsideTokenBucket is like AdjustAsideIf for a token bucket that uses the given refill clock. It is for use within this module.
 func AdjustAsideTokenBucket(n *Limiter, e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
 	b := n.store.OpenAsideTokenBucket(e.Limit, clock, e.Key)
 	defer b.Close()
-	adjustAside(&b, &crdt.Definition{}, takenAt, tokens)
+	d := new(crdt.Definition)
+	if tokens < 0 && b.Bucket != nil && b.HasCells() {
+		d.Sliding = longestWindow // the former window is unknown, so let no cell expire
+		d.TimeOfDay = &n.clock
+	}
+	adjustAside(&b, d, takenAt, tokens)
 }
 
 // adjustAside charges or credits a bucket at the clock reading up to which it was last refilled (Bucket.Mark). No refill happens, so d only has to
-// say whether the bucket is a quota.
+// say whether the bucket is a quota or a sliding window.
 func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return
 	}
 	touched := b.Touched
 	amount := crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
-	if amount > 0 {
+	switch {
+	case amount > 0:
 		b.Charge(d, b.Mark, amount, b.OwnSlot())
-	} else {
+	case d.Sliding > 0:
+		b.CreditTake(d, b.Mark, crdt.PastTake{At: time.UnixMilli(takenAt), Amount: -amount}, b.OwnSlot())
+	default:
 		b.Credit(d, b.Mark, -amount, b.OwnSlot())
 	}
 	if b.IsQuota() {

@@ -166,8 +166,8 @@ type Config struct {
 	// WindowAt returns the first generation of the window in which a limit counted at such a time, or 0 if it was not a quota. It may be nil.
 	WindowAt func(limit string, at int64) uint32
 
-	// TookOver tells whether the window of such a time is a sibling of the one with this start, which means that it started in another second of the
-	// same minute, and whether config changes have merged their usage. It may be nil.
+	// TookOver tells whether the window of such a time is a sibling of the one with this start, which means that it is another window that
+	// started in the same minute, and whether config changes have merged their usage. It may be nil.
 	TookOver func(limit string, at int64, start time.Time) (merged, sibling bool)
 }
 

@@ -34,7 +34,11 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 		if r.capacity != 0 {
 			formerCapacity = crdt.Milli(r.capacity - 1)
 		}
+		debt := max(0, b.Used()-formerCapacity)
 		limit.CarryDebt(own, &b, formerCapacity)
+		if r.was != nil && r.was.Sliding > 0 && to.Sliding > 0 && r.was.Sliding != to.Sliding { // as in Limit.Adopt, the cells have the rest
+			b.Forgive(debt)
+		}
 		b.Mark = min(b.Mark, to.Reading()) // a former window shorter than a minute had a clock that ran ahead
 		b.Touched = min(b.Touched, to.Reading())
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
@@ -13,6 +14,12 @@ import (
 func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 	e = s.ownersErasure(e, b)
 	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
+}
+
+// erasedSince reports whether the customer of a stored bucket was erased after it was saved.
+func (s *Store) erasedSince(l *Limit, in *crdt.Entry, saved time.Time) bool {
+	e := s.ownersErasure(l.Erasure(keyOf(in)), &in.Bucket)
+	return e.At > 0 && !saved.After(e.At.Time())
 }
 
 // prepare is called before a bucket is sent or saved. If the bucket's customer was erased, it records the time in the bucket, so that older copies are

@@ -86,6 +86,8 @@ func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.E
 			start, _ := was.Interval().Around(to.Start().Truncate(time.Minute).Add(time.Minute-time.Second), time.UTC)
 			if start.Second() != to.Start().Second() { // the bucket is of another window of that minute, which has ended during the downtime
 				to, second = nil, uint32(start.Second())
+			} else if was.Previous() == nil && e.appliedAs == 0 && !e.isHearsay { // the window has ended before the edit; see reviewIfEnded
+				to = nil
 			}
 		}
 	}

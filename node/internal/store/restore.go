@@ -77,7 +77,7 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 		owed = r.Owed(in.Limit, keyOf(in), &in.Bucket)
 	}
 	outdated := l != nil && isOutdated(l, keyOf(in)) // the key is in an old form because the limit's key setting was edited
-	if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
+	if l != nil && r.holds(l.Holding(in.Bucket.Gen), in) && !outdated {
 		r.reconcile(l.Holding(in.Bucket.Gen), in, r.made, owed)
 	} else {
 		r.reconcileAside(in, owed)
@@ -89,6 +89,15 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 	aside := unpack(in)
 	aside.since = cmp.Or(aside.since, r.store.now().UnixMilli())
 	r.store.receive(aside, fromStore)
+}
+
+// holds reports whether a bucket counts in the window l, which starts in the same minute as the bucket's own. l may be nil.
+func (r *restoring) holds(l *Limit, in *crdt.Entry) bool {
+	if l == nil || !hasNote(in) {
+		return l != nil
+	}
+	aside := unpack(new(*in))
+	return aside.since == 0 || !r.store.startsAfterEdit(l, &aside)
 }
 
 // reconcileAside is reconcile for a bucket that no active limit holds.

@@ -244,6 +244,10 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 		s.receive(r, fromStore)
 		return
 	}
+	if l.Steps() && s.erasedSince(l, in, made) { // the clock of a short window cannot tell
+		s.resaveSegment(l.Segment(string(in.Key)))
+		return
+	}
 	if isOutdated(l, keyOf(in)) {
 		s.resaveSegment(l.Segment(string(in.Key))) // so that the next snapshot no longer has the unnormalized key
 		recount(l, in)

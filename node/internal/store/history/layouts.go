@@ -97,15 +97,19 @@ func (h *History) inForceAt(limit string, at int64) layout {
 }
 
 // TookOver compares two windows of a limit: the one in which it counted at a time in Unix milliseconds, and the one that begins at start. The result
-// sibling is true if they began in different seconds of the same minute. The result merged is true if they also share their usage, which they do if
-// an edit switched from one to the other while both windows were open.
+// sibling is true if they began in the same minute, and are not one bucket: they began in different seconds, or the usage of the first
+// has lapsed. The result merged is true if they do share their usage, because an edit switched from one to the other while
+// both windows were open.
 func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sibling bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	was, _ := h.layoutAt(limit, at)
 	began, end := h.around(was, at)
-	if began.IsZero() || began.Equal(start) || began.Unix()/60 != start.Unix()/60 {
+	if began.IsZero() || began.Unix()/60 != start.Unix()/60 {
 		return false, false
+	}
+	if began.Equal(start) {
+		return false, h.hasLapsed(limit, began, end)
 	}
 	var hadOwn, hadOther bool
 	for _, e := range h.edits {
@@ -118,6 +122,14 @@ func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sib
 		}
 	}
 	return hadOwn && hadOther, true
+}
+
+// hasLapsed reports whether a window's usage was discarded at its end. It is kept if the window is a day or longer, or if the limit was edited while
+// the window was open. Caller holds mu.
+func (h *History) hasLapsed(limit string, began, end time.Time) bool {
+	const shortestDay = 23 * time.Hour
+	isDuring := func(e edit) bool { return e.Limit == limit && e.At >= began.UnixMilli() && e.At < end.UnixMilli() }
+	return end.Sub(began) < shortestDay && !h.now().Before(end) && !slices.ContainsFunc(h.edits, isDuring)
 }
 
 // windowOf is WindowAt for a layout. Caller holds mu.
