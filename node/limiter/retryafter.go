@@ -197,7 +197,8 @@ func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Mill
 	if b.Bucket == nil {
 		return 0
 	}
-	return b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(n.refillTime(l, after)))
+	undone := max(0, b.LevelAt(&l.Definition, l.Reading())-d.Level) // earlier takes of the same request, which a retry repeats
+	return undone + b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(n.refillTime(l, after)))
 }
 
 // refillTime returns how far a limit's clock advances during the next d. That of a window shorter than a minute advances by whole windows.
