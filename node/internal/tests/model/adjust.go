@@ -68,6 +68,15 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 	m.noteWrite(b, tokens)
 }
 
+// boundDebt allows for the bound on debts after a burst on several nodes has exceeded it. They apply it at some time after they have heard of all takes.
+func (m *Model) boundDebt(b *Bucket) {
+	l := m.Config.Limit(b.Limit)
+	hasDebts := l.UsesRefillClock() && !l.Shadow && !b.Overflow
+	if most := m.maxUsed(b); hasDebts && b.Used-b.Margin > most && m.Tolerates(Burst) {
+		b.setBounds(most, b.Used+b.Margin)
+	}
+}
+
 // maxUsed returns the bound on the usage of a bucket that refills. A shadow limit and an overflow bucket have no debt.
 func (m *Model) maxUsed(b *Bucket) int64 {
 	size := m.SizeOf(b)

@@ -148,6 +148,18 @@ func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	}
 }
 
+// MayHaveMissedRates records that accounts were changed while a node was away. Its peers refill a recent copy from that node at the present rate. The
+// parameter before is a copy of the model from before the change.
+func (m *Model) MayHaveMissedRates(before *Model) {
+	const recent = 600 * time.Millisecond // the default of gossip.max_extrapolation
+	for id, was := range before.buckets {
+		b := m.buckets[id]
+		if gain := m.SizeOf(b).Rate - before.SizeOf(was).Rate; gain > 0 && b.Used > 0 && m.Tolerates(MissedRate) {
+			b.Margin += gain.Over(recent)
+		}
+	}
+}
+
 // customersOf returns the parts of a bucket's key.
 func (m *Model) customersOf(b *Bucket) (customers []Customer) {
 	if b.Overflow {

@@ -155,9 +155,7 @@ func (m *Model) catchUp() {
 		}
 	}
 	for id, lock := range m.locks {
-		lock.AtLeast, lock.RetryFrom = lock.AtLeast.Add(-m.behind), time.Time{}
-		lock.Steps.From = lock.Steps.From.Add(-m.behind)
-		m.locks[id] = lock
+		m.locks[id] = lock.mayEndSooner(m.behind)
 	}
 	m.behind = 0
 }
@@ -169,6 +167,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		if id.Limit != was.Name {
 			continue
 		}
+		m.lapse(b, editedAt)
 		keep := func(used int64, at time.Time) {
 			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt}
 			a.Used, a.Previous = used, 0
@@ -437,9 +436,19 @@ func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 		m.deferred = append(slices.Clip(m.deferred), deferred{Part: p, tokens: tokens})
 		return
 	}
-	id := asideID{p.Bucket, l.locationAt(at)}
-	if a, ok := m.aside[id]; ok && tokens != 0 {
+	m.adjustAside(asideID{p.Bucket, l.locationAt(at)}, p, tokens)
+}
+
+// adjustAside charges or refunds a part in usage that is set aside, if there is any.
+func (m *Model) adjustAside(id asideID, p Part, tokens int64) {
+	a, ok := m.aside[id]
+	switch {
+	case !ok:
+		return
+	case tokens < 0 && a.limit.Sliding > 0:
+		m.refundSliding(&a.Bucket, a.limit.Sliding, -tokens*Token, p.Made)
+	default:
 		a.Used = max(0, a.Used+tokens*Token)
-		m.aside[id] = a
 	}
+	m.aside[id] = a
 }

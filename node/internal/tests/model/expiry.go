@@ -45,6 +45,14 @@ func (m *Model) overrideEndsWithin(b *Bucket, d time.Duration) bool {
 	})
 }
 
+// hasTwoExpiringOverrides reports whether several parts of a verdict's key have a temporary override for one limit of its chain.
+func (m *Model) hasTwoExpiringOverrides(v Verdict) bool {
+	return slices.ContainsFunc(m.Config.Chain(v.Limit), func(l Limit) bool {
+		isPermanent := func(c Customer) bool { return m.Account(c).OverrideEnds[l.Name].IsZero() }
+		return len(slices.DeleteFunc(m.customersOf(&v.Bucket), isPermanent)) > 1
+	})
+}
+
 // endOverrides removes the overrides that are due, as an operator would.
 func (m *Model) endOverrides() {
 	m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(2*lockTolerance))

@@ -17,6 +17,7 @@ const (
 	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
 	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
+	NextOverride       Limitation = "NextOverride"       // Retry-After may ignore the end of an override that applies after another one
 	OldGrant           Limitation = "OldGrant"           // nodes may forget the id of an old top-up, so the tests do not send it again
 	ShadowVerdict      Limitation = "ShadowVerdict"      // responses do not show whether a shadow limit with an Unsure verdict took tokens
 	ShadowDebt         Limitation = "ShadowDebt"         // a shadow limit's debt from a burst may be canceled at any time
@@ -30,6 +31,7 @@ const (
 	OpenPartition      Limitation = "OpenPartition"      // the other sides of a partition may have refilled a bucket, too
 	MissedErasure      Limitation = "MissedErasure"      // erased usage of a short window may return from a node that was away
 	PartitionedAccount Limitation = "PartitionedAccount" // the sides of a partition refill and forgive usage by different sizes
+	MissedRate         Limitation = "MissedRate"         // a node that was away may apply a faster rate to the moments before the change
 	EditByRestart      Limitation = "EditByRestart"      // the old or the new rate may apply during a restart with an edited config
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and the count of earlier ones may or may not survive an edit
@@ -67,10 +69,12 @@ var Citations = map[Limitation]string{
 	EvictedCredit:     "D17",
 	ConcurrentCredits: "D16",
 	MissedErasure:     "D28",
+	MissedRate:        "D13",
 	EditByRestart:     "D10",
 	EditedBucket:      "D9",
 	SharedBucket:      "D23",
 	RekeyedPart:       "D24",
+	NextOverride:      "D67",
 }
 
 // Tolerates reports whether the model accepts the deviation that a limitation describes, which it does unless m.Without lists it. It also counts each use.

@@ -79,6 +79,13 @@ func (l Lock) IsVague(now time.Time) bool {
 	return l.AtMost.Sub(latest(now, l.AtLeast)) > 2*lockTolerance
 }
 
+// mayEndSooner returns the lockout after its clock may have jumped ahead by up to d.
+func (l Lock) mayEndSooner(d time.Duration) Lock {
+	l.AtLeast, l.RetryFrom = l.AtLeast.Add(-d), time.Time{}
+	l.Steps.From = l.Steps.From.Add(-d)
+	return l
+}
+
 // NarrowLock narrows the bounds on the end of a lockout to the shortest and longest remaining lockout that any node reports. The caller has checked
 // that both are within the current bounds.
 func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {

@@ -72,6 +72,7 @@ type Bucket struct {
 	mayOwe bool         // the key may be in debt, so Used may exceed the sum of the takes in log: see sliding.go
 
 	owners    owners
+	fullAt    time.Time // when the bucket had certainly refilled, if it is full
 	chargedAt time.Time
 	resetAt   time.Time // the last reset; nodes record a reset only if its window had a take or a charge
 }
@@ -146,6 +147,7 @@ func (m *Model) advance(now time.Time) {
 		if m.hasShadowDebt(b, b.Used) {
 			m.Forget(b, ShadowDebt)
 		}
+		m.boundDebt(b)
 		if l.Strict && l.Rate > 0 && b.Used > 0 && m.Tolerates(RefillTicks) {
 			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) // the clock of strict limits also advances between ticks
 		}
@@ -173,6 +175,9 @@ func (m *Model) refill(b *Bucket, d time.Duration) {
 	switch amount, margin := rate.Over(d), max(b.Margin, rate.Tolerance()); {
 	case amount == 0:
 	case amount >= b.Used+margin:
+		if b.Used+b.Margin > 0 {
+			b.fullAt = m.Now.Add(rate.timeFor(b.Used + margin))
+		}
 		b.Used, b.Margin = 0, 0
 	case amount >= b.Used:
 		b.Used, b.Margin = 0, min(b.Used+b.Margin, max(b.Used+margin-amount, rate.Tolerance()))
@@ -197,7 +202,8 @@ func (m *Model) StopAll() {
 		b.mayOwe = true // Used misses some refill while the logged takes expire on time, so Used may exceed their sum
 		m.reach(SlidingStopped, len(b.log) > 0)
 		m.reach(ShortWindowStopped, b.Used > 0 && m.Config.Limit(b.Limit).Carries())
-		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {
+		wasRefilling := b.Used+b.Margin > 0 || m.Now.Sub(b.fullAt) < time.Second*5/4 // after a crash, the clock starts from an earlier reading
+		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && wasRefilling {
 			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) + perSecond*5/4
 		}
 	}
@@ -209,8 +215,8 @@ func (m *Model) StopAll() {
 	}
 }
 
-// Crash records that a node was killed. Near max_buckets, its peers may have evicted a bucket that a credit had emptied. The
-// node's snapshot is then the only copy, and may lack the credit.
+// Crash records that a node was killed. Near max_buckets, a bucket that a credit had emptied may have been evicted. A stored copy is then the
+// only one, and may lack the credit.
 func (m *Model) Crash() {
 	for _, b := range m.buckets {
 		if m.Config.Limit(b.Limit).MaxBuckets == 0 {
@@ -223,11 +229,16 @@ func (m *Model) Crash() {
 }
 
 // RefillOnOtherSides records that the sides of a partition have considered each other stopped for the duration d. With on_partition: open, each of the
-// two other nodes may have refilled the buckets for that long as well.
+// two other nodes may have refilled the buckets, and counted down the lockouts, for that long as well.
 func (m *Model) RefillOnOtherSides(d time.Duration) {
 	for _, b := range m.buckets {
 		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" && m.Tolerates(OpenPartition) {
 			b.Margin += m.SizeOf(b).Rate.Over(2 * d)
+		}
+	}
+	for id, lock := range m.locks {
+		if l := m.Config.Limit(id.Limit); d > 0 && l != nil && l.OnPartition == "open" && m.Tolerates(OpenPartition) {
+			m.locks[id] = lock.mayEndSooner(2 * d)
 		}
 	}
 }

@@ -77,9 +77,7 @@ func (w *world) crashAndRestart() {
 	w.logf("crash and restart")
 	w.node().Crash()
 	w.node().disconnect()
-	if len(w.cluster.members) > 1 {
-		w.model.Crash()
-	}
+	w.model.Crash()
 	w.startAgain()
 }
 

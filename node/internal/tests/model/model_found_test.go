@@ -4,101 +4,11 @@ package model_test
 // it fails if both sides go wrong together.
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
-
-// playFound plays a history of one customer, which begins with the first limit. It starts at noon, together with all windows below a day.
-func playFound(t *testing.T, nodes int, limits []model.Limit, play func(s scenario)) {
-	t.Helper()
-	for i := range limits {
-		limits[i].Key = []string{"org"}
-	}
-	config := model.Config{Limits: limits}
-	g := generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: nodes, config: config, callers: []model.Keys{{"org": "acme"}}}
-	h := history{nodes: nodes, generator: g, config: config, start: time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC)}
-	h.steps = []step{{run: func(w *world, g *generator) {
-		play(scenario{w, g, limits[0].Name, "acme"})
-		w.betweenOperations()
-		w.compareViews(w.model.Buckets())
-	}}}
-	if _, report := h.play(t); report != "" {
-		t.Error(report)
-	}
-}
-
-func quota(name string, capacity int64, window, then string) model.Limit {
-	return model.Limit{Name: name, Size: model.Size{Capacity: capacity}, Window: window, Then: then}
-}
-
-func slidingWindow(capacity int64, window time.Duration) model.Limit {
-	return model.Limit{Name: "a", Size: model.Size{Capacity: capacity}, Sliding: window}
-}
-
-func (s scenario) view() api.Bucket {
-	got, _ := s.readBucket(s.model.Lookup(s.call(0).limits[0], s.call(0).Keys))
-	return got
-}
-
-func (s scenario) wantUsed(want float64) {
-	if got := s.view().Used; got != want {
-		s.failf("%s has used %v, want %v", s.name, got, want)
-	}
-}
-
-// wantWait checks the predicted wait for one token, which may be half a second longer than the exact one.
-func (s scenario) wantWait(want time.Duration) {
-	if got := time.Duration(s.view().Next.RetryAfterMS) * time.Millisecond; got < want || got > want+time.Second/2 {
-		s.failf("%s says to retry after %v, want %v", s.name, got, want)
-	}
-}
-
-func (s scenario) wantDenied(cost int64) {
-	if d := s.decide(s.httpTake(s.call(cost)), s.call(cost).Request); d.Outcome != model.RateLimited {
-		s.failf("a take of %d is %v", cost, d.Outcome)
-	}
-}
-
-// reload is like edit, but never restarts a node.
-func (s scenario) reload(change func(*model.Limit)) {
-	cfg := s.edited(change)
-	s.model.Reload(cfg)
-	s.sleep(100 * time.Millisecond)
-	s.betweenOperations()
-}
-
-// editWhileStopped is like edit, but always restarts all nodes.
-func (s scenario) editWhileStopped(down time.Duration, change func(*model.Limit)) {
-	s.stopAll()
-	s.model.ReloadAfter(s.edited(change), down)
-	s.startAllAfter(down)
-}
-
-func (s scenario) edited(change func(*model.Limit)) model.Config {
-	cfg := s.model.Config.Clone()
-	change(cfg.Limit(s.name))
-	s.version++
-	s.logf("configure %s", describeEdit(s.model.Config, cfg))
-	s.check(s.cluster.configure(configFile(cfg, s.version)))
-	return cfg
-}
-
-// atEachPhase plays a history in clusters that have run for different times, because short windows depend on the phase of the refill clock.
-func atEachPhase(t *testing.T, limit model.Limit, play func(s scenario)) {
-	t.Helper()
-	for down := time.Duration(0); down < 10*time.Second; down += 2500 * time.Millisecond {
-		playFound(t, 1, []model.Limit{limit}, func(s scenario) {
-			s.stopAll()
-			s.startAllAfter(40*24*time.Hour + down) // the refill clock counts only 30 days of it
-			s.pause(untilNext(10 * time.Second))
-			play(s)
-		})
-	}
-}
 
 func TestEstimateInAnOverdrawnQuotaHoldsRoomInAnEarlierOne(t *testing.T) {
 	playFound(t, 1, []model.Limit{quota("a", 5, "month", "b"), quota("b", 20, "day", "")}, func(s scenario) {
@@ -166,45 +76,6 @@ func TestEstimateOfAnEndedShortWindowRefundsNothing(t *testing.T) {
 	})
 }
 
-func TestEditToAShortWindowKeepsTheRefillSoFar(t *testing.T) {
-	atEachPhase(t, model.Limit{Name: "a", Size: model.Size{Capacity: 5, Rate: perMinute(60)}}, func(s scenario) {
-		s.take(5)
-		s.pause(6 * time.Second)
-		s.reload(func(l *model.Limit) { l.Rate, l.Window = 0, "10s" })
-		s.wantUsed(0)
-	})
-}
-
-func TestEditByRestartKeepsUsageThatFollowsAnErasureInOneShortWindow(t *testing.T) {
-	atEachPhase(t, quota("a", 5, "10s", ""), func(s scenario) {
-		s.pause(3 * time.Second)
-		s.erase(s.customer())
-		s.take(2)
-		s.editWhileStopped(0, func(l *model.Limit) { l.Capacity = 4 })
-		s.wantUsed(2)
-	})
-}
-
-func TestWaitCountsEachShortWindowBeforeAndAfterAnOverrideEnds(t *testing.T) {
-	playFound(t, 1, []model.Limit{quota("a", 3, "10s", "")}, func(s scenario) {
-		s.pause(7 * time.Second)
-		s.charge(25)
-		s.change(s.customer(), model.Change{Overrides: map[string]model.Size{"a": {Capacity: 3}}, OverridesFor: 15 * time.Second})
-		s.wantWait(untilNext(10*time.Second) + 70*time.Second)
-	})
-}
-
-func TestRenewedSlotHoldsNoTokensOnceItsLimitIsAQuota(t *testing.T) {
-	playFound(t, 1, []model.Limit{{Name: "a", Size: model.Size{Capacity: 1}, InFlight: true}}, func(s scenario) {
-		id := s.hold(1)
-		s.pause(time.Second)
-		s.reload(func(l *model.Limit) { l.InFlight, l.Window = false, "7m" })
-		s.renew(id, 0, 2*time.Second)
-		s.take(1)
-		s.wantWait(time.Until(*s.view().ResetsAt))
-	})
-}
-
 func TestLateSettlementCountsAfterBothSidesOfAPartitionHaveRefunded(t *testing.T) {
 	playFound(t, 3, []model.Limit{slidingWindow(20, 3*time.Second)}, func(s scenario) {
 		id := s.holdFor(15, 5*time.Second)
@@ -231,38 +102,12 @@ func TestBurstPredictsEachNodesWaitFromItsOwnTakes(t *testing.T) {
 	})
 }
 
-func TestDebtOfASlidingWindowMayOutlastPlanChangesInAPartition(t *testing.T) {
-	playFound(t, 3, []model.Limit{slidingWindow(5, 10*time.Second)}, func(s scenario) {
-		s.charge(25)
-		s.cluster.isolate(s.node())
-		before := s.model.Clone()
-		for at, capacity := range []int64{20, 2} {
-			s.at = at
-			s.change(s.customer(), model.Change{Overrides: map[string]model.Size{"a": {Capacity: capacity}}})
-			s.sleep(200 * time.Millisecond)
-		}
-		s.check(s.cluster.heal())
-		s.sleep(s.cluster.config.Lease)
-		s.model.MayHaveResizedApart(s.customer(), before)
-		s.pause(10 * time.Second)
-	})
-}
-
 func TestThrottleReadShowsALockoutThatMayStillLast(t *testing.T) {
 	l := model.Limit{Name: throttleLimit, Size: model.Size{Capacity: 5, Rate: perMinute(2)}, Sized: true, Lockout: 5 * time.Second}
 	playFound(t, 1, []model.Limit{l}, func(s scenario) {
 		s.take(3, 3)
 		s.pause(4 * time.Second)
 		s.throttle(s.call(0), l.Size, 0)
-	})
-}
-
-func TestSlowerRateBringsBackNoUsageThatANodeHasEvicted(t *testing.T) {
-	playFound(t, 3, []model.Limit{quota("a", 1, "day", "")}, func(s scenario) {
-		for range 2 { // each node sweeps a bucket at a random moment
-			slowDownAfterEviction(s.world, s.g)
-			auditAll(s.world, s.g)
-		}
 	})
 }
 
@@ -275,29 +120,6 @@ func TestBanCountsAfterSimultaneousCredits(t *testing.T) {
 		s.settleDown()
 		s.charge(3)
 		s.wantUsed(3)
-	})
-}
-
-func TestEditOfAnUnlimitedSlidingWindowAdaptsOverrides(t *testing.T) {
-	playFound(t, 1, []model.Limit{slidingWindow(model.Unlimited, time.Hour)}, func(s scenario) {
-		s.change(s.customer(), model.Change{Overrides: map[string]model.Size{"a": {Capacity: 5}}})
-		s.take(5)
-		s.pause(2 * time.Second)
-		s.reload(func(l *model.Limit) { l.Sliding = time.Second })
-		s.reload(func(l *model.Limit) { l.Sliding = 7 * 24 * time.Hour })
-		s.charge(8)
-		s.reload(func(l *model.Limit) { l.Sliding = 24 * time.Hour })
-		s.charge(5)
-		s.wantUsed(13)
-	})
-}
-
-func TestEditByRestartKeepsAShortWindowThatHasEndedCleared(t *testing.T) {
-	atEachPhase(t, quota("a", 5, "10s", ""), func(s scenario) {
-		s.take(5)
-		s.pause(10 * time.Second)
-		s.editWhileStopped(8*time.Second, func(l *model.Limit) { l.Window, l.Rate = "", fivePer15m })
-		s.wantUsed(0)
 	})
 }
 
@@ -315,11 +137,40 @@ func TestRetryOfARefundedTakeReportsABlock(t *testing.T) {
 	}
 }
 
-func TestSlowerRateByRestartKeepsARefilledBucketFull(t *testing.T) {
-	playFound(t, 1, []model.Limit{{Name: "a", Size: model.Size{Capacity: 5, Rate: perMinute(60)}}}, func(s scenario) {
-		s.take(5)
-		s.pause(30 * time.Second)
-		s.editWhileStopped(0, func(l *model.Limit) { l.Rate = fivePer15m })
-		s.wantUsed(0)
+func TestCrashMayUndoTheLastSecondOfRefill(t *testing.T) {
+	for _, fullAfter := range []time.Duration{9500 * time.Millisecond, 10300 * time.Millisecond, 10700 * time.Millisecond} {
+		playFound(t, 1, []model.Limit{tokenBucket(200, perMinute(600))}, func(s scenario) {
+			s.take(int64(fullAfter / (time.Second / 10)))
+			s.awaitSnapshot()
+			s.crashAndRestart()
+		})
+	}
+}
+
+func TestResetQuotaWithoutAnEstimatePaysInItsEndedWindow(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 3, "day", "b"), quota("b", 20, "week", "")}, func(s scenario) {
+		s.stopAll()
+		s.startAllAfter(untilNext(24*time.Hour) - 10*time.Second)
+		s.take(3)
+		id := s.hold(4)
+		s.clear()
+		s.pause(10 * time.Second)
+		s.settle(id, 6)
+		s.wantUsed(2)
+	})
+}
+
+func TestDebtOfABurstIsBounded(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	playFound(t, 3, []model.Limit{slidingWindow(2, week)}, func(s scenario) {
+		s.model.Judge(s.call(1).Request)
+		before, began := s.model.Clone(), time.Now()
+		for s.at = range 3 {
+			s.burst(before.Clone(), s.call(1), 2)
+		}
+		s.pause(20 * time.Second)
+		if wait := time.Duration(s.view().Next.RetryAfterMS) * time.Millisecond; wait > time.Until(began.Add(week*3/2+time.Minute)) {
+			s.failf("the wait of %v is longer than a debt of one capacity needs", wait)
+		}
 	})
 }

@@ -22,7 +22,7 @@ package model_test
 //	model_usage_test.go        comparison of buckets and usage
 //	model_views_test.go        comparison of predictions, exports and statistics
 //	model_scenarios_test.go    sequences that random steps rarely produce
-//	model_found_test.go        reduced histories in which the product or the model was wrong
+//	model_found*_test.go       reduced histories in which the product or the model was wrong
 //	model_choices_test.go      what the model learns from the nodes where several results are permitted
 //	model_precision_test.go    bounds on how often the model is unsure, and its citations of the manual
 //	model_laws_test.go         two properties of every history that do not depend on the model

@@ -51,7 +51,9 @@ func writeWhileDown(w *world, g *generator) {
 	w.check(w.node().stop())
 	w.at = (down + 1) % len(w.cluster.members)
 	w.sleep(0)
+	before := w.model.Clone()
 	write(w, g)
+	w.model.MayHaveMissedRates(before)
 	w.at = down
 	w.logf("start")
 	w.startAgain()

@@ -105,7 +105,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 			n = min(n, p.Estimate)
 		}
 		switch {
-		case p.cleared:
+		case p.cleared && before[j] < 0: // a quota of a chain that held no estimate may still pay in its ended window
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // usage up to the estimate counts in the part's own window, and the excess in the current one
 			within := min(n, p.Estimate)
@@ -210,13 +210,14 @@ func (m *Model) WindowEnded(p Part) bool {
 	return l != nil && (p.counted != l.locationAt(m.Now) || l.Carries() && l.ResetsBetween(p.Made, m.Now))
 }
 
-// clearParts records that a reset has removed a key's estimates in the current window.
+// clearParts records that the estimates in a key's current bucket are gone.
 func (m *Model) clearParts(id BucketID) {
+	present := m.Config.Limit(id.Limit).locationAt(m.Now)
 	for _, all := range [][]Reservation{m.Reservations, m.takes} {
 		for i, res := range all {
 			parts := slices.Clone(res.Parts)
 			for j, p := range parts {
-				parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
+				parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && p.counted == present
 			}
 			all[i].Parts = parts
 		}
@@ -235,8 +236,8 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 		m.adjustWithoutBucket(p, tokens, m.Now)
 		return
 	}
-	if tokens < 0 && m.Config.Limit(b.Limit).Sliding > 0 {
-		m.refundSliding(b, -tokens*Token, p.Made)
+	if window := m.Config.Limit(b.Limit).Sliding; tokens < 0 && window > 0 {
+		m.refundSliding(b, window, -tokens*Token, p.Made)
 		return
 	}
 	if tokens < 0 || !m.Config.Limit(b.Limit).exempts(b.Keys) { // the address may have become exempt while its estimate was held
@@ -251,10 +252,7 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		return
 	}
 	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
-		if a, ok := m.aside[id]; ok {
-			a.Used = max(0, a.Used+tokens*Token)
-			m.aside[id] = a
-		}
+		m.adjustAside(id, p, tokens)
 		return
 	}
 	if b := m.bucketOf(p); b != nil {

@@ -33,6 +33,9 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 			continue
 		}
 		least, most := m.waitForTokens(v)
+		if m.hasTwoExpiringOverrides(v) && m.Tolerates(NextOverride) {
+			least, most = 0, Never
+		}
 		lock := lockOf(v)
 		if v.locks() {
 			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))

@@ -123,8 +123,7 @@ func (m *Model) chargeSliding(b *Bucket, amount int64) {
 }
 
 // refundSliding returns an amount to the take that was made at the given time, if that take is still in the window.
-func (m *Model) refundSliding(b *Bucket, amount int64, made time.Time) {
-	window := m.Config.Limit(b.Limit).Sliding
+func (m *Model) refundSliding(b *Bucket, window time.Duration, amount int64, made time.Time) {
 	var own loggedTake // the sum of the takes at that time
 	for _, t := range b.log {
 		if t.at.Equal(made) {

@@ -95,10 +95,23 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 		if l.KeepsPrevious() {
 			m.outlast(b, b.Previous, l.lastOfPrevious(m.Now), now)
 		}
+		m.lapse(b, now)
 		b.Previous = 0
 		if l.windowAt(l.lastOfPrevious(now)) == l.windowAt(m.Now) {
 			b.Previous = b.Used
 		}
+		b.Used = 0
+	}
+}
+
+// lapse discards the usage and the estimates of a window below a day that ends by the given time, unless a top-up or an earlier edit keeps them. A
+// longer window with the same start does not get them back.
+func (m *Model) lapse(b *Bucket, by time.Time) {
+	l := m.Config.Limit(b.Limit)
+	_, isAside := m.aside[asideID{b.BucketID, l.locationAt(m.Now)}]
+	isKept := l.KeepsPrevious() || isAside || m.ToppedUp(b) > 0
+	if !l.Carries() && l.ResetsBetween(m.Now, by) && !isKept {
+		m.clearParts(b.anyRate())
 		b.Used = 0
 	}
 }
