@@ -10,6 +10,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -198,18 +200,17 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	rec.refunds.TakenAt = rec.TakenAt() // a frozen record does not keep it
+	isCredit := rec.Request >= reservations.Credit
 	isInBucket := l.Quota().Window == crdt.NoWindow && rec.Counter() == counterOf(l) && l.Stored(key) == key
-	if more < 0 && isInBucket && net-more <= rec.Cost {
+	if more < 0 && isInBucket && !isCredit && net-more <= rec.Cost {
 		r.Takes.Refund(l, key, -more, &rec.refunds) // it looks for a reset itself, so the usual settlement opens its bucket only once
 		return
 	}
 	ended := !r.isInWindow(l.For(key), rec.made(), rec.source())
 	if ended || !r.isCounted(l, key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		if ended && l.Previous() != nil && r.isCounted(l.Previous(), key, rec.source()) {
-			if rec.made() < l.Previous().Start().Unix() || !r.adjustExactly(l.Previous(), rec, more-excess) {
-				r.Takes.AdjustPrevious(rec.Limit, l.Stored(key), more-excess, time.Unix(rec.made(), 0))
-			}
+		if ended {
+			r.adjustEnded(l, rec, more-excess)
 		} else {
 			r.adjustAside(rec, more-excess)
 		}
@@ -223,6 +224,9 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		}
 		return
 	}
+	if isCredit { // it has no take of its own, and applies to the newest ones
+		rec.refunds.TakenAt = 0
+	}
 	if l.Sliding > 0 && more < 0 { // usage above the estimate was counted at the settlement, so it is among the newest takes
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		r.Takes.AdjustAt(l, l.Stored(key), excess)
@@ -233,13 +237,40 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	twice := min(more, rec.uncorrected(net-more))
-	if rec.Request >= reservations.Credit { // its amount was given back at once, from the newest takes, so this undoes a duplicate
-		twice, rec.refunds.TakenAt = more, 0
+	if isCredit { // its amount was given back at once, so this undoes a duplicate
+		twice = more
 	}
 	if twice > 0 {
 		r.Takes.TakeBack(l, l.Stored(key), twice, rec.refunds)
 	}
 	r.Takes.AdjustAt(l, l.Stored(key), more-twice)
+}
+
+// adjustEnded is adjust for an estimate from an earlier window than that of l.
+func (r *Reservations) adjustEnded(l *limiter.Limit, rec *reservation, more int64) {
+	key := rec.bucketKey()
+	switch previous := l.Previous(); {
+	case previous != nil && r.isCounted(previous, key, rec.source()):
+		if rec.made() < previous.Start().Unix() || !r.adjustExactly(previous, rec, more) {
+			r.Takes.AdjustPrevious(rec.Limit, l.Stored(key), more, time.Unix(rec.made(), 0))
+		}
+	case l.Steps() && more < 0 && r.isCounted(l, key, rec.source()):
+		r.refundOvershoot(l, key, -more)
+	default:
+		r.adjustAside(rec, more)
+	}
+}
+
+// refundOvershoot credits the usage that earlier windows have carried over to a short window. Once the key has been used in this window, the bucket
+// cannot tell that usage from its takes, and keeps both. Touched stays as it is, so that further refunds find the bucket unused too.
+func (r *Reservations) refundOvershoot(l *limiter.Limit, key string, tokens int64) {
+	b := private.Of(r.Takes).Store().Open(l.For(key), key, store.Find)
+	defer b.Close()
+	if now := b.Limit.Reading(); b.Bucket != nil && b.Touched < now {
+		touched := b.Touched
+		b.Credit(&b.Limit.Definition, now, crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token, b.OwnSlot())
+		b.Touched = touched
+	}
 }
 
 // uncorrected returns the duplicate refunds that have yet to be taken back from an account that stands at net.

@@ -251,6 +251,9 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 	if !p.taken {
 		return
 	}
+	if tokens < 0 && l != nil && l.Carries() {
+		m.refundOvershoot(p, -tokens)
+	}
 	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
 		m.adjustAside(id, p, tokens)
 		return
@@ -262,6 +265,17 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		b.Previous = max(0, b.Previous+tokens*Token)
 	} else {
 		m.adjustWithoutBucket(p, tokens, l.lastOfPrevious(m.Now))
+	}
+}
+
+// refundOvershoot lets an estimate of a short window that has ended reduce the usage that was carried over, unless tokens were taken since.
+func (m *Model) refundOvershoot(p Part, tokens int64) {
+	l, b := m.Config.Limit(p.Bucket.Limit), m.bucketOf(p)
+	if b == nil || p.counted != l.locationAt(m.Now) || b.Used+b.Margin == 0 {
+		return
+	}
+	if l.ResetsBetween(b.chargedAt, m.Now) && m.Tolerates(RefundDelay) {
+		b.setBounds(max(0, b.Used-b.Margin-tokens*Token), b.Used+b.Margin)
 	}
 }
 

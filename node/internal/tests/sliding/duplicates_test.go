@@ -69,3 +69,20 @@ func TestACreditWithAKeyCountsOnceAlthoughTwoNodesMakeIt(t *testing.T) {
 		})
 	}
 }
+
+// Both nodes that have made the credit also undo the duplicate, so one of them has to credit it once more.
+func TestACreditWithAKeyCountsOnceAlthoughTwoNodesCorrectIt(t *testing.T) {
+	for range 4 { // it depends on the order of packets
+		playOn(t, 3, false, func(s *story) {
+			s.take(9)
+			time.Sleep(margin)
+			s.suspend(3*time.Second, func() {
+				for _, i := range []int{1, 0} {
+					s.nodes[i].Want("POST /v1/credit/api/k?idempotency_key=c&tokens=3", "^200 ")
+					time.Sleep(20 * time.Millisecond)
+				}
+			})
+			s.wantRoom(4)
+		})
+	}
+}
