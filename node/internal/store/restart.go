@@ -67,6 +67,12 @@ func (e *edit) follows(batch crdt.Edition) bool {
 	return !savedAfter && !savedUnderOthers
 }
 
+// comesAfter reports whether this start makes the edit after a window of the former quota has ended, and keeps no usage of it; see reviewIfEnded.
+func (e *edit) comesAfter(was *Limit, gen uint32) bool {
+	isNew := e.appliedAs == 0 && !e.isHearsay
+	return isNew && isQuota(was) && was.Previous() == nil && was.Holding(gen) == nil
+}
+
 // sortStored finds where a bucket belongs that was not set aside when it was saved. It returns the active limit that holds the bucket, or nil and a record
 // for Store.applyFate. The last two parameters say when the bucket's batch was saved, and under which version of the limits.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
@@ -84,9 +90,10 @@ func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.E
 	if to != nil && e != nil && of != h.Set.Edition {
 		if was := e.old.Find(in.Limit); was != nil && was.HeldAt(in.Bucket.Gen, made) {
 			start, _ := was.Interval().Around(to.Start().Truncate(time.Minute).Add(time.Minute-time.Second), time.UTC)
-			if start.Second() != to.Start().Second() { // the bucket is of another window of that minute, which has ended during the downtime
+			switch {
+			case start.Second() != to.Start().Second(): // the bucket is of another window of that minute, which has ended during the downtime
 				to, second = nil, uint32(start.Second())
-			} else if was.Previous() == nil && e.appliedAs == 0 && !e.isHearsay { // the window has ended before the edit; see reviewIfEnded
+			case e.comesAfter(was, in.Bucket.Gen):
 				to = nil
 			}
 		}

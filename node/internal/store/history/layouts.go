@@ -97,9 +97,8 @@ func (h *History) inForceAt(limit string, at int64) layout {
 }
 
 // TookOver compares two windows of a limit: the one in which it counted at a time in Unix milliseconds, and the one that begins at start. The result
-// sibling is true if they began in the same minute, and are not one bucket: they began in different seconds, or the usage of the first
-// has lapsed. The result merged is true if they do share their usage, because an edit switched from one to the other while
-// both windows were open.
+// sibling is true if they began in the same minute, and are not one bucket: they began in different seconds, or the usage of the first has lapsed.
+// The result merged is true if they do share their usage, because an edit switched from one to the other while both windows were open.
 func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sibling bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
