@@ -54,8 +54,8 @@ var mutations = []mutation{
 	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
 	{"forgive on a downgrade", "limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
 	{"admit accounts at max_buckets", "internal/store/evict.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
-	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
-	{"erase usage", "internal/store/erase.go", "return e.At > 0 &&", "return false &&"},
+	{"settle in the previous window", "reserve/apply.go", "more, time.Unix", "0, time.Unix"},
+	{"erase usage", "internal/store/erase.go", "return e.At > 0 && (b.Touched", "return false && (b.Touched"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
 
 	{"end a short window", stepFile, "c.shown.Store(due.Step)", "_ = due"},
@@ -94,7 +94,7 @@ var mutations = []mutation{
 	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
 
-	{"mark a change", "internal/store/handle.go", "h.row.touch(dirtyBucket)", ""},
+	{"mark a change", "internal/store/handle.go", "\th.row.touch(dirtyBucket)", ""},
 	{"end an override in Open", "internal/store/handle.go", "l.EndOverrides(b.key(), &b.Bucket, l.Reading())", "false"},
 	{"evict no reset", "internal/store/evict.go", "return !b.RetainedAt(s.now())", "return true"},
 	{"adapt buckets to an edit", editsFile, "if adapt && resizes(", "if false && resizes("},
