@@ -6,10 +6,11 @@ import "testing"
 func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 	d, id := terms(10*Token, rate(t, "1")), SlotID{1, 1}
 	for name, before := range map[string]func(b *Bucket){
-		"a new slot":                func(*Bucket) {},
-		"a slot with takes":         func(b *Bucket) { b.Take(d, second, 2*Token, id) },
-		"a slot that gave all back": func(b *Bucket) { b.Take(d, second, 2*Token, id); b.Credit(d, second, 2*Token, id) },
-		"another node's slot":       func(b *Bucket) { b.Raise(SlotID{2, 1}, 0, int64(Token)) },
+		"a new slot":                  func(*Bucket) {},
+		"a slot with takes":           func(b *Bucket) { b.Take(d, second, 2*Token, id) },
+		"a slot that gave all back":   func(b *Bucket) { b.Take(d, second, 2*Token, id); b.Credit(d, second, 2*Token, id) },
+		"an empty slot, then another": func(b *Bucket) { b.Charge(d, second, 0, id); b.Raise(SlotID{2, 1}, 0, int64(Token)) },
+		"another node's slot":         func(b *Bucket) { b.Raise(SlotID{2, 1}, 0, int64(Token)) },
 	} {
 		b := NewBucket(0)
 		before(&b)
