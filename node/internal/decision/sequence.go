@@ -8,18 +8,27 @@ import (
 )
 
 // TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of strict limits share one wait for the leader.
+// So a ban that one take starts applies to the next, unless a strict take precedes them.
 func (s *Service) TakeEach(parts []Result) {
+	finish := func(p *Result) {
+		p.conclude(p.Allowed)
+		LogDenials(s, p)
+		s.count(p)
+	}
+	finished := 0
 	s.Limiter.DrawEach(func(yield func([]limiter.Ask, *bool) bool) {
 		for i := range parts {
 			if !yield(parts[i].Asks(), &parts[i].Allowed) {
 				return
 			}
+			if finished == i && !parts[i].HasStrict() { // it has not been queued for the leader
+				finish(&parts[i])
+				finished++
+			}
 		}
 	})
-	for i := range parts {
-		parts[i].conclude(parts[i].Allowed)
-		LogDenials(s, &parts[i])
-		s.count(&parts[i])
+	for i := finished; i < len(parts); i++ {
+		finish(&parts[i])
 	}
 	s.commitAllUnlimited(parts)
 }
