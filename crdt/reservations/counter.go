@@ -33,14 +33,25 @@ func (r *Reservation) SetCounter(counter uint32) {
 
 // RefundedTwice returns the number of tokens that may be duplicate refunds: the sum of all writers' refunds, minus the largest writer's.
 func (r *Reservation) RefundedTwice() int64 {
-	var all, largest int64
+	all, largest := r.refunds()
+	return all - largest
+}
+
+// WasRefunded reports whether some writer has given back the whole estimate, as at its expiry. It is for use within this module.
+func WasRefunded(r *Reservation) bool {
+	_, largest := r.refunds()
+	return largest >= r.Cost
+}
+
+// refunds returns the tokens that all writers have given back, and the most that one of them has.
+func (r *Reservation) refunds() (all, largest int64) {
 	for _, s := range r.Account() {
 		if !isMark(s) {
 			all += s.P
 			largest = max(largest, s.P)
 		}
 	}
-	return all - largest
+	return all, largest
 }
 
 // isMark reports whether a slot records something other than tokens that a writer has moved.

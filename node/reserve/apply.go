@@ -157,9 +157,10 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 }
 
 // awaitsBucket reports whether a record has arrived before the token bucket that holds its estimate, and then has it reviewed again. A refund
-// would stop at zero and be lost. The wait is bounded, because the bucket may have expired.
+// would stop at zero and be lost. The wait is bounded, because the bucket may have expired. That is the only reason for which the node that made the
+// reservation can lack it, so that node does not wait.
 func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
-	if rec.AppliedBy(r.Writer) || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
+	if rec.AppliedBy(r.Writer) || rec.Node == r.Node || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
 		return false
 	}
 	_, b := r.Takes.CopyBucket(l, rec.bucketKey())
@@ -200,6 +201,9 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	rec.refunds.TakenAt = rec.TakenAt() // a frozen record does not keep it
+	if l.Sliding > 0 && more < 0 && net > 0 && reservations.WasRefunded(&rec.Reservation) {
+		rec.refunds.TakenAt = 0 // this undoes the duplicate of a late settlement, which is among the newest takes
+	}
 	isCredit := rec.Request >= reservations.Credit
 	isInBucket := l.Quota().Window == crdt.NoWindow && rec.Counter() == counterOf(l) && l.Stored(key) == key
 	if more < 0 && isInBucket && !isCredit && net-more <= rec.Cost {

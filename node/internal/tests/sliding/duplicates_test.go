@@ -86,3 +86,18 @@ func TestACreditWithAKeyCountsOnceAlthoughTwoNodesCorrectIt(t *testing.T) {
 		})
 	}
 }
+
+func TestALateSettlementCountsOnceAlthoughItsOwnerIsSuspended(t *testing.T) {
+	for _, used := range []int{1, 3, 4} { // below, at and above the estimate
+		playOn(t, 3, false, func(s *story) {
+			s.turn = len(s.nodes) - 1 // the first node is next
+			settle := fmt.Sprint("POST /v1/settle/", s.reserve(3, "1s"), "?used=", used)
+			time.Sleep(3 * time.Second)
+			s.suspend(6*time.Second, func() {
+				s.nodes[1].OK(settle)
+				s.nodes[0].OK(settle)
+			})
+			s.wantRoom(10 - used)
+		})
+	}
+}
