@@ -83,6 +83,7 @@ func (m *Model) endOverrides() {
 	for b, was := range used {
 		if debt := b.Used - m.SizeOf(b).Capacity*Token; debt > 0 && m.Config.Limit(b.Limit).UsesRefillClock() && m.Tolerates(OverrideDebt) {
 			b.Used, b.Margin = b.Used-debt/2, b.Margin+(debt+1)/2
+			b.mayCancel = true
 		}
 		m.reach(OverrideEndsAbove, was > m.SizeOf(b).Capacity*Token)
 	}

@@ -65,6 +65,7 @@ type Bucket struct {
 	charged   int64 // the total ever taken or charged, which is an upper bound for an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
+	mayCancel bool  // its debt dates from before the end of an override: see OverrideDebt
 	mayReturn int64 // usage erased or cleared during the current sub-minute window: see MayMissErasure
 
 	log    []loggedTake // the takes of a sliding window, oldest first; never modified, so that copies can share it

@@ -174,3 +174,36 @@ func TestDebtOfABurstIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestEstimateThatExpiredInADowntimeCancelsNoLaterTake(t *testing.T) {
+	l := tokenBucket(10, perMinute(12))
+	l.MaxBuckets = 1
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		s.hold(4)
+		s.pause(time.Minute)
+		other := s
+		other.org = "globex"
+		other.take(1) // evicts the bucket, which has refilled
+		s.editWhileStopped(time.Hour, func(l *model.Limit) { l.MaxBuckets = 0 })
+		s.take(8)
+		s.pause(6 * time.Second)
+		if used := s.view().Used; used < 6 {
+			s.failf("used is %v, 6 s after a take of 8", used)
+		}
+	})
+}
+
+func TestBanCountsEachDenialOfABatchBeforeTheNextTake(t *testing.T) {
+	ban := quota("b", 1, "day", "")
+	ban.Key = []string{"org"}
+	ban.CountWhen = &model.CountWhen{DeniedBy: []string{"a"}}
+	playFound(t, 1, []model.Limit{quota("a", 5, "day", "")}, func(s scenario) {
+		s.edit(func(cfg *model.Config, _ *model.Limit) {
+			cfg.Limits = append(cfg.Limits, ban)
+			cfg.Groups = map[string][]string{"api": {"a", "b"}}
+		})
+		api := s.of("api")
+		s.independentBatch([]call{api.call(3), api.call(3), api.call(1)})
+		s.wantUsed(3)
+	})
+}

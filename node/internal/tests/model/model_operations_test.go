@@ -237,6 +237,18 @@ func settle(w *world, g *generator) {
 	w.model.Settle(i, used)
 }
 
+// withPresentAmounts adds the amounts that edits have added to the group of a reservation. A node that lacks the reservation cannot know that it needs fewer.
+func (w *world) withPresentAmounts(id string, params []string) []string {
+	_, group, _ := strings.Cut(id, ".")
+	for _, l := range w.model.Config.Resolve(group) {
+		isGiven := func(param string) bool { return strings.HasPrefix(param, l.Counts+"=") }
+		if l.Counts != "" && !slices.ContainsFunc(params, isGiven) {
+			params = append(params, l.Counts+"=0")
+		}
+	}
+	return params
+}
+
 // statusOfLost returns the status for the settlement or renewal of a reservation that no node has. The id of a group's reservation names the
 // group, and is invalid once that cannot be reserved any more.
 func (w *world) statusOfLost(id string, usual int) int {
@@ -255,7 +267,7 @@ func renew(w *world, g *generator) {
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
 	if old.Lost() {
-		w.expectStatus(w.send("POST", "/v1/renew/"+old.ID+query(params), ""), w.statusOfLost(old.ID, http.StatusServiceUnavailable))
+		w.expectStatus(w.send("POST", "/v1/renew/"+old.ID+query(w.withPresentAmounts(old.ID, params)), ""), w.statusOfLost(old.ID, http.StatusServiceUnavailable))
 		return
 	}
 	var renewed api.Renewed

@@ -27,6 +27,10 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	if used > 0 && m.mayStall(b) {
 		return false
 	}
+	if b.mayCancel && used > m.SizeOf(b).Capacity*Token { // any copy from the second after the expiry may still cancel the debt
+		return false
+	}
+	b.mayCancel = false
 	if m.Config.Limit(b.Limit).Sliding > 0 {
 		m.resumeSliding(b, used)
 		return true
