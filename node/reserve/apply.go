@@ -201,7 +201,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	rec.refunds.TakenAt = rec.TakenAt() // a frozen record does not keep it
-	if l.Sliding > 0 && more < 0 && net > 0 && reservations.WasRefunded(&rec.Reservation) {
+	if l.Sliding > 0 && more < 0 && net > 0 && rec.hasExpired(r.Wall().Unix()) {
 		rec.refunds.TakenAt = 0 // this undoes the duplicate of a late settlement, which is among the newest takes
 	}
 	isCredit := rec.Request >= reservations.Credit
@@ -275,6 +275,11 @@ func (r *Reservations) refundOvershoot(l *limiter.Limit, key string, tokens int6
 		b.Credit(&b.Limit.Definition, now, crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token, b.OwnSlot())
 		b.Touched = touched
 	}
+}
+
+// hasExpired reports whether the deadline has passed, and the whole estimate has been refunded.
+func (rec *reservation) hasExpired(now int64) bool {
+	return now > rec.ID.Deadline() && reservations.WasRefunded(&rec.Reservation)
 }
 
 // uncorrected returns the duplicate refunds that have yet to be taken back from an account that stands at net.
