@@ -157,10 +157,12 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 }
 
 // awaitsBucket reports whether a record has arrived before the token bucket that holds its estimate, and then has it reviewed again. A refund
-// would stop at zero and be lost. The wait is bounded, because the bucket may have expired. That is the only reason for which the node that made the
-// reservation can lack it, so that node does not wait.
+// would stop at zero and be lost. The wait is bounded, because the bucket may have expired. That is the likely reason if the node that made the
+// reservation lacks it at the expiry, so that node does not wait then.
 func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
-	if rec.AppliedBy(r.Writer) || rec.Node == r.Node || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
+	_, isSettled := rec.Used()
+	isOwnExpiry := rec.Node == r.Node && !isSettled
+	if rec.AppliedBy(r.Writer) || isOwnExpiry || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
 		return false
 	}
 	_, b := r.Takes.CopyBucket(l, rec.bucketKey())
