@@ -244,7 +244,11 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 			}
 			dir := t.TempDir()
 			cert, key := certs.New(t, "edge").Issue(1, time.Hour) // what tls names
-			for file, text := range map[string]string{"edge.pem": cert, "edge.key": key, "gossip.key": process.GossipKey, "edge.yaml": text} {
+			files := map[string]string{
+				"edge.pem": cert, "edge.key": key, "gossip.key": process.GossipKey, "edge.yaml": text,
+				"redis-ca.pem": cert, "redis-client.pem": cert, "redis-client.key": key, "redis.password": "password",
+			}
+			for file, text := range files {
 				if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
 					t.Fatal(err)
 				}

@@ -24,6 +24,9 @@ type Persist struct {
 
 	RedisURL     Secret // "": no Redis
 	RedisCluster bool
+
+	// Paths of files; "": none. See RedisConfig.
+	RedisPasswordFile, RedisCA, RedisCert, RedisKey string
 }
 
 // Backends, the first choice for snapshots. With BackendNone Redis alone is used, if there is one.
@@ -112,6 +115,9 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 }
 
 func (r *reader) redis(section *redisSchema, c *Persist) {
+	if !r.redisFiles(section, c) {
+		return
+	}
 	switch {
 	case !section.URL.set || section.URL.good && section.URL.value == "":
 		r.fail(section.position, "persist.redis.url: missing; add the address of the server, such as `url: \"redis://redis.example:6379\"`")
@@ -123,17 +129,25 @@ func (r *reader) redis(section *redisSchema, c *Persist) {
 		return
 	}
 	address, err := expand(section.URL.value)
+	if err != nil {
+		r.fail(section.URL.pos, "persist.redis.url: %v", reason(err))
+		return
+	}
+	next := *c
+	next.RedisURL, next.RedisCluster = Secret(address), section.Cluster.or(false)
+	cfg := redis.Config{URL: address, Cluster: next.RedisCluster}
+	if !r.noSecrets {
+		cfg, _ = next.RedisConfig() // redisFiles has read the files
+	}
+	store, err := redis.New(cfg)
 	if err == nil {
-		var store *redis.Store
-		if store, err = redis.New(redis.Config{URL: address, Cluster: section.Cluster.or(false)}); err == nil {
-			err = store.Close()
-		}
+		err = store.Close()
 	}
 	if err != nil {
 		r.fail(section.URL.pos, "persist.redis.url: %v", reason(err))
 		return
 	}
-	c.RedisURL, c.RedisCluster = Secret(address), section.Cluster.or(false)
+	*c = next
 }
 
 // reason is what a store says is wrong, without the words around it.

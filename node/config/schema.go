@@ -13,7 +13,7 @@ import (
 
 type fileSchema struct {
 	Version at[uint64] `yaml:"version" range:"1..281474976710655" apply:"cluster" doc:"Revision of the limits. The cluster applies the highest version, so increase it with every change. Required with 'gossip.join'."`
-	Cluster at[string] `yaml:"cluster" default:"openclaw" apply:"restart" doc:"Name of the cluster: 1 to 64 letters, digits, '.', '_' or '-'. Nodes with different cluster names never join each other."`
+	Cluster at[string] `yaml:"cluster" default:"openclaw" apply:"restart" doc:"Name of the cluster: 1 to 64 letters, digits, '.', '_' or '-'. Nodes with different cluster names never join each other. Renaming a cluster sets all its stored data aside."`
 	Node    at[string] `yaml:"node" unset:"the host name" apply:"restart" doc:"Name of this node, in the same format as 'cluster'. It must be unique in the cluster and stable across restarts. '--node' overrides it."`
 	Region  at[string] `yaml:"region" default:"default" apply:"restart" doc:"Region of this node, in the same format as 'cluster'. Nodes in the same region gossip more often. '--region' overrides it."`
 
@@ -144,6 +144,16 @@ type redisSchema struct {
 	position
 	URL     at[string] `yaml:"url" required:"true" doc:"'redis://[[USER]:PASSWORD@]HOST[:PORT][/DB]', 'rediss://' for TLS, or 'unix:///PATH'. Add '?master_name=NAME' for Sentinel. '${NAME}' inserts an environment variable, which is URL-escaped unless it is the whole value."`
 	Cluster at[bool]   `yaml:"cluster" default:"false" doc:"Connect to a Redis Cluster."`
+
+	PasswordFile at[string]      `yaml:"password_file" doc:"File with the password or token, relative to the config file. It is read for each new connection. Leave the password out of 'url'."`
+	TLS          *redisTLSSchema `yaml:"tls" doc:"Certificates for a 'rediss://' URL."`
+}
+
+type redisTLSSchema struct {
+	position
+	CA   at[string] `yaml:"ca" doc:"PEM file with the CA certificates that sign the server's certificate. Without it, the system's are used."`
+	Cert at[string] `yaml:"cert" doc:"PEM file with the client's certificate chain, for a server that requires one. It is read for each new connection."`
+	Key  at[string] `yaml:"key" doc:"PEM file with the private key of 'cert'."`
 }
 
 type apiSchema struct {

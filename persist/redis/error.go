@@ -44,7 +44,7 @@ var replies = []struct {
 	{"ERR The user executing the script can't run this command", persist.Denied, rights},
 	{"LOADING", persist.Failed, "the server is still loading its data; no action is needed"},
 	{"READONLY", persist.Failed, "the server is a replica; point the Redis URL at the master or at Sentinel"},
-	{"OOM", persist.Failed, "the server is out of memory; raise maxmemory, or choose an eviction policy that does not evict these keys"},
+	{"OOM", persist.Failed, "the server is out of memory; raise maxmemory, and keep the eviction policy noeviction or a volatile one"},
 	{"CLUSTERDOWN", persist.Failed, "part of the Redis Cluster is down"},
 	{"MASTERDOWN", persist.Failed, "the server has lost its master"},
 	{"TRYAGAIN", persist.Failed, "the Redis Cluster is migrating keys; no action is needed"},
@@ -68,6 +68,12 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	switch {
 	case errors.Is(err, errNotSent):
 		return persist.Failed, "nothing was sent"
+	case errors.Is(err, errCredentials):
+		return persist.Failed, "the file is read again for the next connection"
+	case o.CredentialsProviderContext != nil && (goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "invalid password")):
+		return persist.Denied, "check the user in the Redis URL, and the password in persist.redis.password_file"
+	case errors.As(err, &dial) && dial.Op == "remote error":
+		return persist.Denied, "the server has rejected the TLS connection; if it requires a client certificate, set or renew persist.redis.tls.cert and key"
 	case isTLS(err):
 		return persist.Misconfigured, tlsAdvice(err)
 	case o.MasterName != "" && errors.Is(err, goredis.Nil):
@@ -106,7 +112,7 @@ func tried(o *goredis.UniversalOptions) string {
 	if o.TLSConfig == nil {
 		return "; if the server requires TLS, use rediss://"
 	}
-	return "; if the server does not use TLS on this port, use redis://"
+	return "; if the server does not use TLS on this port, use redis://; if it requires a client certificate, set persist.redis.tls"
 }
 
 // isReply reports whether an error came from the server.
@@ -144,7 +150,7 @@ func tlsAdvice(err error) string {
 	case errors.As(err, &host):
 		return "the certificate is for a different host name; use that name in the Redis URL"
 	}
-	return "the certificate is not trusted; install the CA certificate (or set SSL_CERT_FILE to its path), or add ?skip_verify=true"
+	return "the certificate is not trusted; set persist.redis.tls.ca to the CA certificate (or SSL_CERT_FILE, for all connections), or add ?skip_verify=true"
 }
 
 func isEnd(err error) bool {

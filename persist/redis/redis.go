@@ -33,6 +33,8 @@ type Config struct {
 	// TLS 1s) and read_timeout (1s, and a second more for each MiB that is sent or expected).
 	URL     string
 	Cluster bool // URL names a node of a Redis Cluster; one is enough
+
+	Credentials *Credentials // optional
 }
 
 // Store is a persist.Store for one Redis database. If the server does not respond, every call runs into its timeout. The caller decides when to retry.
@@ -44,6 +46,11 @@ type Store struct {
 	timeout   time.Duration
 }
 
+var _ interface {
+	persist.Store
+	persist.KeyChecker
+} = (*Store)(nil)
+
 const (
 	dialTimeout = 500 * time.Millisecond
 	callTimeout = time.Second
@@ -53,6 +60,9 @@ const (
 // New validates cfg and returns a Store, without connecting. Its errors never contain the URL, which may include a password.
 func New(cfg Config) (*Store, error) {
 	opts, err := parseURL(cfg)
+	if err == nil {
+		err = cfg.Credentials.apply(opts)
+	}
 	if err != nil {
 		return nil, &persist.Error{Store: "redis", Op: "open", Kind: persist.Misconfigured, Err: err}
 	}

@@ -67,7 +67,7 @@ func (s *sentinels) ask(ctx context.Context, addr string) (master string, peers 
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	o := s.options(addr)
-	o.OnConnect = login(s.opts.SentinelUsername, s.opts.SentinelPassword, 0)
+	o.OnConnect = s.login(s.opts.SentinelUsername, s.opts.SentinelPassword, 0)
 	sentinel := goredis.NewSentinelClient(o)
 	defer sentinel.Close()
 	hostPort, err := sentinel.GetMasterAddrByName(ctx, s.opts.MasterName).Result()
@@ -122,7 +122,7 @@ func (s *sentinels) use(addr string) (*goredis.Client, error) {
 		_ = s.master.Close() // calls that are under way fail, and are repeated on the new master
 	}
 	o := s.options(addr)
-	o.OnConnect = login(s.opts.Username, s.opts.Password, s.opts.DB)
+	o.OnConnect = s.login(s.opts.Username, s.opts.Password, s.opts.DB)
 	s.master = goredis.NewClient(o)
 	return s.master, nil
 }
@@ -133,15 +133,22 @@ func (s *sentinels) options(addr string) *goredis.Options {
 	o.Addr = addr
 	o.Username = ""
 	o.Password = ""
+	o.CredentialsProviderContext = nil
 	o.DB = 0
 	return o
 }
 
 // login returns a function that authenticates a new connection and selects a database. It ignores rejected credentials if the server works without them,
 // because a URL does not say whether they are meant for the sentinels, the master or both.
-func login(user, password string, db int) func(context.Context, *goredis.Conn) error {
+func (s *sentinels) login(user, fixed string, db int) func(context.Context, *goredis.Conn) error {
 	return func(ctx context.Context, conn *goredis.Conn) error {
 		var err error
+		password := fixed
+		if provide := s.opts.CredentialsProviderContext; provide != nil {
+			if _, password, err = provide(ctx); err != nil {
+				return err
+			}
+		}
 		switch {
 		case password != "" && user != "":
 			err = conn.AuthACL(ctx, user, password).Err()

@@ -25,7 +25,11 @@ func (s *Service) openStores() (stores config.Stores, err error) {
 		return *s.cfg.Settings.Stores, nil
 	}
 	if c.RedisURL != "" {
-		r, err := redis.New(redis.Config{URL: string(c.RedisURL), Cluster: c.RedisCluster})
+		cfg, err := c.RedisConfig()
+		if err != nil {
+			return stores, err
+		}
+		r, err := redis.New(cfg)
 		if err != nil {
 			return stores, err
 		}
