@@ -19,11 +19,11 @@ var faults = []struct {
 	fault kv.Fault
 	kind  persist.Kind
 	calls int           // HTTP requests of one Get
-	until time.Duration // expected Error.Until, relative to the response; 0 for none, negative for midnight UTC
+	until time.Duration // expected Error.Until, relative to the response; 0 for none
 	says  string        // expected substring of the error
 }{
-	{"daily quota", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048}, persist.Throttled, 1, -1, "free plan"},
-	{"daily quota, with a retry-after", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048, RetryAfter: "5"}, persist.Throttled, 1, -1, "free plan"},
+	{"daily quota", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048}, persist.Throttled, 1, 0, "free plan"},
+	{"daily quota, with a retry-after", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048, RetryAfter: "5"}, persist.Throttled, 1, 0, "free plan"},
 	{"throttled 971", kv.Fault{Kind: kv.Failure, Status: 429, Code: 971, RetryAfter: "45"}, persist.Throttled, 1, 45 * time.Second, "too many requests"},
 	{"throttled 971, for how long unsaid", kv.Fault{Kind: kv.Failure, Status: 429, Code: 971}, persist.Throttled, 1, time.Minute, "too many requests"},
 	{"throttled 10429", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10429, RetryAfter: "300"}, persist.Throttled, 1, 5 * time.Minute, "too many requests"},
@@ -94,14 +94,10 @@ func TestEveryFaultHasItsMeaning(t *testing.T) {
 	}
 }
 
-// checkUntil checks that e.Until equals began.Add(until). If the parameter until is 0 it expects the zero time, and if it is negative, the next midnight
-// UTC.
+// checkUntil checks that e.Until equals began.Add(until). If the parameter until is 0 it expects the zero time.
 func checkUntil(t *testing.T, e *persist.Error, began time.Time, until time.Duration) {
 	t.Helper()
 	want := began.Add(until)
-	if until < 0 {
-		want = began.Truncate(24 * time.Hour).Add(24 * time.Hour)
-	}
 	if until == 0 && !e.Until.IsZero() || until != 0 && !e.Until.Equal(want) {
 		t.Errorf("until %v, want %v", e.Until, want)
 	}

@@ -67,7 +67,7 @@ func (s *Store) read(r request, res *http.Response, body []byte) (cursor string,
 // failure classifies an error response by its HTTP status and Cloudflare's error codes. The result named short is true if the failure is probably
 // transient.
 //
-//	10048                      Throttled until midnight UTC
+//	10048                      Throttled without a pause, because a paid plan lifts the quota at once
 //	429 + 10022                Throttled for a second
 //	429, 971, 10429            Throttled for Retry-After
 //	413, 10029, 10030, 10047   Rejected
@@ -91,7 +91,6 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	case has(codeDailyQuota):
 		kind = persist.Throttled
 		advice = "the daily quota of the free plan is exhausted; paid plans have no daily quota"
-		until = now.UTC().Truncate(24 * time.Hour).Add(24 * time.Hour)
 	case status == http.StatusTooManyRequests && has(codeKeyRate):
 		kind = persist.Throttled
 		advice = "KV allows one write per second to each key"
