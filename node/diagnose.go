@@ -82,6 +82,10 @@ func (n *Node) facts() *findings.State {
 	if !stats.LastSnapshot.IsZero() {
 		s.SnapshotAge = max(time.Nanosecond, time.Since(stats.LastSnapshot))
 	}
+	if !stats.LastOnDisk.IsZero() {
+		s.DiskAge = max(time.Nanosecond, time.Since(stats.LastOnDisk))
+	}
+	s.UnknownWriters = n.storage.UnknownWriters(stats)
 
 	s.Join = n.gossip.Seeds()
 	s.FileRejected = n.judge.Fault() != ""

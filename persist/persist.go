@@ -53,6 +53,18 @@ type Store interface {
 	Close() error
 }
 
+// KeyChecker is a Store that can cheaply check whether given keys exist, without listing all keys. Each snapshot verifies such a store.
+type KeyChecker interface {
+	// Look returns the entries of those keys that are there.
+	Look(ctx context.Context, keys []string) ([]Entry, error)
+}
+
+// SpaceChecker is a Store that knows its free space. Snapshots do not fill that with deltas.
+type SpaceChecker interface {
+	// FreeSpace returns the number of bytes that can still be stored, or math.MaxInt64 if that is unknown.
+	FreeSpace() int64
+}
+
 // Kind says what to do after an error.
 type Kind uint8
 
@@ -110,6 +122,7 @@ type Stats struct {
 	FallbackActive bool      // Primary fails, or something waits in Fallback for it
 	Pending        int       // segments in Fallback whose content Primary has not acknowledged
 	LastSnapshot   time.Time // what changed before is stored: when the newest round that left nothing unstored began; zero: none
+	LastOnDisk     time.Time // like LastSnapshot, for the copy on the node's disk beside shared stores
 	LastReconcile  time.Time // end of the newest that succeeded; zero: none
 	Reconciles     map[string]uint64
 	Stores         []StoreStats      // primary, fallback, disk; those that there are
@@ -117,6 +130,7 @@ type Stats struct {
 	Restored       Restored          // grows until the stores have shown their newest
 	Finishing      Finishing         // of a clean stop
 	Unread         []string          // names of the stores that were never read completely
+	Writers        []string          // names of the nodes that had values in a store when it was last listed, sorted
 }
 
 // StoreStats is what a store acknowledged.
@@ -141,6 +155,7 @@ type Restored struct {
 	Values   int       // joined
 	Bytes    int64     // of those
 	SetAside int       // values that could not be used
+	FromDisk bool      // the node's own disk had some
 }
 
 // Finishing is how far Finish is with one store after the other.

@@ -49,7 +49,7 @@ groups:
           severity: critical
         annotations:
           summary: "The last snapshot of {{ $labels.node }} is {{ humanizeDuration $value }} old"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not completed a snapshot for {{ humanizeDuration $value }}, more than six snapshot intervals. If all nodes crash, changes made since then may be lost."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not completed a snapshot for {{ humanizeDuration $value }}, more than six snapshot intervals. If all nodes crash, changes made since then may be lost, unless their disks have them."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawsnapshottooold
 

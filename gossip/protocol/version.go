@@ -7,7 +7,7 @@ package protocol
 //   - The same applies to new sections, and to additions at the end of a header. From version 1 on, nodes skip those that they do not know.
 //
 // Increase Version with every change that an older node would reject.
-const Version = 12
+const Version = 13
 
 // The first Version with each feature of this package. gossip.CallsSince precedes them, and node/internal/peerapi has those of other features.
 const (

@@ -16,21 +16,18 @@ const Segments = limit.Segments
 // Buckets exposes all buckets of a Limiter as a replicated collection (see node/replica), for gossip and the persistent stores.
 type Buckets struct {
 	collection
-	deltaSource
 	limiter *Limiter
 }
 
-type (
-	collection  = store.Collection
-	deltaSource = delta.Source
-)
+type collection = store.Collection
 
 // Buckets returns the limiter's buckets as a replicated collection.
 func (n *Limiter) Buckets() *Buckets {
-	b := &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
-	b.deltaSource = delta.Offer(store.Deltas(&b.collection))
-	return b
+	return &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
 }
+
+// Deltas returns the part of the collection that saves only what has changed. It is for use within this module.
+func (b *Buckets) Deltas() delta.Collection { return store.Deltas(&b.collection) }
 
 // SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent stores. Gossip does not use it, and sends these
 // buckets together with all others. It is for use within this module.

@@ -7,8 +7,8 @@ import (
 	"github.com/openclaw/edge/node/internal/delta"
 )
 
-// deltaSource is embedded in Pages; see delta.Source.
-type deltaSource = delta.Source
+// Deltas returns the part of the collection that saves only what has changed. It is for use within this module.
+func (c *Pages) Deltas() delta.Collection { return &deltas{r: c.r} }
 
 // deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a delta needs to hide no older copy.
 type deltas struct {
@@ -24,15 +24,15 @@ func (d *deltas) Next() (size int, whole uint64) {
 	return d.sizes.Of(d.r.marks.Next()), whole
 }
 
-func (d *deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error {
+func (d *deltas) Save(ctx context.Context, requests []delta.Request, maxBytes int, emit func(request int, batch []byte) error) error {
 	d.r.pages.Lock()
 	places := d.r.marks.Items()
 	d.r.pages.Unlock()
-	for k, set := range sets {
+	for k, request := range requests {
 		var packer ratings.Packer
 		pages, bytes := 0, 0
 		add := func(page *votePage) bool {
-			if set>>page.of.segment&1 == 0 {
+			if request.Segments>>page.of.segment&1 == 0 {
 				return true
 			}
 			pages++
@@ -61,5 +61,5 @@ func (d *deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit fun
 }
 
 func (d *deltas) NewReader() delta.Reader {
-	return func(_ delta.Value, load func() error) error { return load() }
+	return func(_ delta.Value, load func() error) ([]byte, error) { return nil, load() }
 }

@@ -58,8 +58,8 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 // packet would take quadratic time.
 func longestRun(room int) int { return 16 + max(0, room)/8 }
 
-// versioned is a Collection with items that only some versions can read.
-type versioned interface {
+// Versioned is a Collection with items that only some versions can read. It is for use within this module.
+type Versioned interface {
 	// PackFor is Pack for a peer of a gossip.Version. Items that the peer cannot read take no room.
 	PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int)
 }
@@ -67,7 +67,7 @@ type versioned interface {
 // packRun packs the leading items of r.run into r.batch.
 func (r *Replica) packRun(kind, max, version int) ([]byte, int) {
 	c := r.Kinds[kind].Collection
-	if v, ok := c.(versioned); ok {
+	if v, ok := c.(Versioned); ok {
 		return v.PackFor(r.batch[:0], r.run, max, version)
 	}
 	return c.Pack(r.batch[:0], r.run, max)

@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -51,10 +52,19 @@ func (c *Cut) noteIn(of bucketName, id Part) {
 
 // Copied packs the changed records of a bucket that is being copied. The caller holds the lock.
 func (c *Cut) Copied(limit, key string, bucket *crdt.Bucket) {
-	for id := range c.changed[bucketName{limit, key}] {
-		rec := c.r.peek(id)
-		if rec != nil && (rec.Apart || c.r.belongsTo(rec, bucket)) {
-			c.add(&rec.Reservation)
+	for rec := range c.changedIn(bucketName{limit, key}, bucket) {
+		c.add(&rec.Reservation)
+	}
+}
+
+// changedIn yields the changed records of a bucket. As with peek, they are read-only and short-lived.
+func (c *Cut) changedIn(name bucketName, bucket *crdt.Bucket) iter.Seq[*reservation] {
+	return func(yield func(*reservation) bool) {
+		for id := range c.changed[name] {
+			rec := c.r.peek(id)
+			if rec != nil && (rec.Apart || c.r.belongsTo(rec, bucket)) && !yield(rec) {
+				return
+			}
 		}
 	}
 }

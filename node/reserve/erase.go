@@ -24,6 +24,7 @@ func (r *Reservations) PurgeErased() {
 		more = from+lookedAtOnce < len(r.places)
 		r.mu.Unlock()
 	}
+	r.rewriteSegments() // they may also have records that were forgotten before the erasure
 }
 
 // isErased reports whether a reservation was made before its customer's erasure. If so, it marks the reservation's segment to be stored again. An ID

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // Most records are finished, and are only kept until their retention ends. To save memory, those are frozen: they keep their index in
@@ -16,12 +17,13 @@ import (
 
 // place is an element of Reservations.places, whose index is the record's item number in gossip. It holds a full record, a frozen one, or nothing.
 type place struct {
-	rec     *reservation
-	call    uint32 // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
-	segment uint8  // see segmentOf
-	keyed   bool   // see reservations.Reservation.Tagged
-	dirty   bool   // the record has a change that gossip has yet to send
-	charged bool   // the unsent change has charged the bucket, so the bucket must be sent first
+	rec        *reservation
+	call       uint32        // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
+	segment    store.Segment // see Reservations.segmentFor
+	hasSegment bool
+	keyed      bool // see reservations.Reservation.Tagged
+	dirty      bool // the record has a change that gossip has yet to send
+	charged    bool // the unsent change has charged the bucket, so the bucket must be sent first
 }
 
 func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }

@@ -27,6 +27,8 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 		return true
 	case !stored: // the peer has already decided that the record counts
 		return !r.mayHaveForgotten(in, now)
+	case in.Request == reservations.Reserve && in.Target(now) == in.Net() && !r.isHalfFull():
+		return true // another snapshot may have it from before its refund, which would be repeated
 	case !r.caughtUp(): // it is not known yet whether other nodes were running
 		r.setAside(in, now)
 		return false
@@ -35,7 +37,7 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 	case in.Target(now) == in.Net(): // nothing is left to apply, but nodes that start later may have to learn that
 		return wasTakenOver(in)
 	}
-	return r.Refill.RanUntil().Unix() <= in.ID.Deadline()
+	return r.Refill.RanUntil().Unix() <= in.KeptUntil() // a node that ran past the deadline still has the record, or has not saved its refund
 }
 
 // mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because the record's normal retention or its

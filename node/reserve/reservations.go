@@ -18,7 +18,7 @@ import (
 )
 
 // Reservations are estimates that were taken from buckets, to be replaced by what was really used (reserve.go). Peers
-// get them in the same frames as the buckets (collection.go). Stores keep them in a few segments of their own (saved.go).
+// get them in the same frames as the buckets (collection.go). Stores keep them with the buckets (stored.go).
 //
 //	Reserve ─▶ take the estimate ─┐                   ┌─ credit or charge the bucket
 //	Settle ──▶ note what was used ┼▶ reservation ─▶ queue ─▶ review (apply.go)
@@ -29,10 +29,11 @@ import (
 // the refill clock looks at the seconds that have passed. A take does nothing for them.
 type Reservations struct {
 	Config
-	held   atomic.Int64 // how many
-	shares shares
-	bounds bounds
-	draft  *draft // nil unless this is the table of a working copy
+	held     atomic.Int64             // how many
+	restored atomic.Pointer[restored] // nil until the stores have been read
+	shares   shares
+	bounds   bounds
+	draft    *draft // nil unless this is the table of a working copy
 
 	locked *limiter.Limiter // replaces Takes for spending chains while mu is held
 
@@ -59,6 +60,7 @@ type Reservations struct {
 	later     []*reservation
 	aside     map[Part]*reservations.Reservation // from stores, see takesLate
 	horizon   horizon
+	unsaved   unsaved
 	watched   map[bucketName]watch // see surplus.go
 	awaiting  map[Part]struct{}    // see reviewLater
 
@@ -213,7 +215,7 @@ func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Requ
 		rec.place = uint32(len(r.places))
 		r.places = append(r.places, place{})
 	}
-	r.places[rec.place] = place{rec: rec, segment: uint8(segmentOf(id)), keyed: request != reservations.Reserve}
+	r.places[rec.place] = place{rec: rec, keyed: request != reservations.Reserve}
 	r.attach(rec)
 	if request != reservations.Reserve {
 		r.keyed[budgetOf(request)]++
@@ -324,6 +326,7 @@ func (r *Reservations) note(rec *reservation, local int64) {
 	rec.changed = local
 	r.updateSums(rec)
 	r.resave(&rec.Reservation)
+	r.resaveWithBucket(rec)
 	r.enqueue(rec)
 }
 

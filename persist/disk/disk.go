@@ -30,6 +30,12 @@ type Store struct {
 	writing   sync.Mutex // held by Put and Delete, which compare versions before they change a file
 }
 
+var _ interface {
+	persist.Store
+	persist.KeyChecker
+	persist.SpaceChecker
+} = (*Store)(nil)
+
 const (
 	suffix   = ".value" // appended to file names, so that no key maps to ".." or to the name of an unfinished file
 	parallel = 8        // files written concurrently; the system batches their syncs, and more would not be faster

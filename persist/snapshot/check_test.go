@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// looking is a memory store that implements keyChecker, as Redis and the disk do.
+// looking is a memory store that implements persist.KeyChecker, as Redis and the disk do.
 type looking struct{ *memory }
 
 func (l looking) Look(ctx context.Context, keys []string) (found []persist.Entry, err error) {

@@ -12,14 +12,39 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// keyChecker is implemented by stores that can cheaply check whether given keys exist, without listing all keys.
-type keyChecker interface {
-	// Look returns the entries of those keys that are there.
-	Look(ctx context.Context, keys []string) ([]persist.Entry, error)
+// verifyTimeout is the longest wait for the listing of verifyPrimary.
+const verifyTimeout = 3 * time.Second
+
+// verifyPrimary is called before a snapshot that somebody relies on, and covers a primary store that checkStores leaves out, such as KV. It has each base
+// written again that it cannot find there, even one that may only be too recent for the listing: without its base, a delta restores only a part.
+func (m *Manager) verifyPrimary(ctx context.Context) {
+	t, begin := m.targets[primary], time.Now()
+	_, isChecked := t.store.(persist.KeyChecker)
+	if isChecked || !m.isHealthy(primary) || len(m.onlyCopies(primary, begin.Add(time.Nanosecond))) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	listed, err := m.list(ctx, primary)
+	if err == nil {
+		m.findLost(primary, listed, begin)
+	}
+	there := m.ownVersions(listed)
+	for i := range m.segments {
+		s := &m.segments[i]
+		isUnlisted := slices.ContainsFunc(s.copies[primary].parts, func(part int) bool { return there[[2]int{i, part}] == 0 })
+		if !isUnlisted || s.copies[primary].empty {
+			continue
+		}
+		s.rewrite[primary] = true
+		if err == nil { // the snapshot has not succeeded until some store has the segment again
+			s.copies[fallback].change = 0
+		}
+	}
 }
 
 // checkStores verifies that the stores still have what they acknowledged in earlier saves. Redis may have restarted empty, or files may have been deleted.
-// Stores that are not keyCheckers are left to the next reconcile. It returns true if something must be written again. It returns an error if the check was
+// Stores that are not a persist.KeyChecker are left to verifyPrimary and the next reconcile. It returns true if something must be written again. It returns an error if the check was
 // not possible, in which case the snapshot must not count as saved.
 func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time, asked bool) (lost bool, unsure error) {
 	for _, r := range which {
@@ -27,7 +52,7 @@ func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time
 		if t == nil {
 			continue
 		}
-		l, ok := t.store.(keyChecker)
+		l, ok := t.store.(persist.KeyChecker)
 		keys := m.onlyCopies(r, begin)
 		if !ok || len(keys) == 0 {
 			continue
@@ -85,15 +110,7 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 // findLost reports whether a store's listing lacks values that this process has stored, and marks them to be rewritten in the next save. The parameter
 // begin is when the listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
 func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (lost bool) {
-	there := map[[2]int]uint64{} // versions by segment and part
-	for _, e := range listed {
-		if i, k, err := m.parse(e.Key); err == nil && m.isOwn(k) {
-			if e.Version == 0 { // the key exists, but the store does not report its version
-				e.Version = math.MaxUint64
-			}
-			there[[2]int{i, k.Part}] = e.Version
-		}
-	}
+	there := m.ownVersions(listed)
 	count, first := 0, ""
 	for i := range m.segments {
 		s := &m.segments[i]
@@ -113,6 +130,20 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 			"segments", count, "first", first)
 	}
 	return count > 0
+}
+
+// ownVersions returns the versions of the listed values of this process, by segment and part.
+func (m *Manager) ownVersions(listed []persist.Entry) map[[2]int]uint64 {
+	there := map[[2]int]uint64{}
+	for _, e := range listed {
+		if i, k, err := m.parse(e.Key); err == nil && m.isOwn(k) {
+			if e.Version == 0 { // the key exists, but the store does not report its version
+				e.Version = math.MaxUint64
+			}
+			there[[2]int{i, k.Part}] = e.Version
+		}
+	}
+	return there
 }
 
 // forgetLost discards the record of the copy in store r if the store no longer has all of it, and reports whether it did. The callback version returns the

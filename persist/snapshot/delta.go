@@ -1,13 +1,12 @@
 package snapshot
 
 import (
-	"context"
 	"math/bits"
 	"slices"
 	"time"
 
+	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/batch"
-	"github.com/openclaw/edge/persist/segment"
 )
 
 const (
@@ -16,6 +15,9 @@ const (
 	firstOfSeveral = 1 << 14
 	firstDelta     = 1 << 15
 
+	// firstRedundant is the lowest part number of a segment for which DeltaState.IsRedundant was true when it was written.
+	firstRedundant = 1 << 13
+
 	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to the store. So a store holds about as many deltas for
 	// any number of nodes. It ends sooner if it would outgrow its bases, or minChainBytes for each segment if that is more.
 	deltasPerSegment = 6
@@ -23,35 +25,9 @@ const (
 
 	// smallBase is the size below which a segment is written whole if no other has changed. A delta would cost a write too.
 	smallBase = 16 << 10
-)
 
-// deltaState is a State that can pack only what has changed. Its methods use no types of this package, so that deltas are not part of its API.
-//
-// A family is a range of at most 64 segments that share their deltas, and is named by its first segment. A set of its segments has bit i for the segment
-// first+i.
-type deltaState interface {
-	State
-	// Families returns the number of segments of each family, by its first segment.
-	Families() map[int]int
-	// NextDelta starts a delta with the changes since the previous call, and estimates its size in bytes. The segments in the set whole have a change
-	// that no delta can express. The next call of Changes reports them as changed.
-	NextDelta(family int) (size int, whole uint64)
-	// PackWithDeltas is like Pack, and also emits the payloads of deltas[k] under the number ^k. A delta has the items of its segments that have changed
-	// since the last but one call of NextDelta. It can be packed more than once.
-	PackWithDeltas(ctx context.Context, segments []int, deltas []deltaRequest, emit func(segment int, payload []byte) error) error
-	// JoinChain returns a replacement for Join, for the bases and deltas of one writer. It is called with the newest value first, and lets a delta hide
-	// the older copies of its items. It takes from a delta only the items of the given segments.
-	JoinChain(family int) chainJoiner
-	// IsLinked reports whether a segment is consistent only with those that are packed in the same call.
-	IsLinked(segment int) bool
-}
-
-type (
-	deltaRequest = struct {
-		Family   int
-		Segments uint64
-	}
-	chainJoiner = func(s *segment.Segment, isDelta bool, segments uint64) error
+	// blockSize is what a value may need on a disk in addition to its bytes.
+	blockSize = 4 << 10
 )
 
 // deltaRoles are the stores that get deltas. The fallback gets only bases, so that it never depends on the primary store.
@@ -108,9 +84,12 @@ func (c chain) index(part int) int {
 
 // findFamilies sets up the families of a State that has deltas.
 func (m *Manager) findFamilies() {
-	m.deltas, _ = m.cfg.State.(deltaState)
+	m.deltas, _ = m.cfg.State.(DeltaState)
 	if m.deltas == nil {
 		return
+	}
+	for i := range m.segments {
+		m.segments[i].isRedundant = m.deltas.IsRedundant(i)
 	}
 	for first, count := range m.deltas.Families() {
 		f := &family{first: first, segments: m.segments[first : first+count]}
@@ -160,13 +139,36 @@ func (m *Manager) beginDeltas() {
 		s := &m.segments[i]
 		s.deltaFrom, s.deltaTo = s.deltaTo, s.change
 	}
-	for _, f := range m.families {
-		for _, r := range deltaRoles {
-			if m.isHealthy(r) && m.isChainFull(f, r) {
+	for _, r := range deltaRoles {
+		if !m.isHealthy(r) {
+			continue
+		}
+		m.targets[r].isShortOfSpace = m.isShortOfSpace(r)
+		for _, f := range m.families {
+			if m.isChainFull(f, r) {
 				f.endChain(r)
 			}
 		}
 	}
+}
+
+// isShortOfSpace reports whether the next deltas would leave a store too little space for another copy of all segments, which the next start writes. A
+// disk that deltas have filled could not take the bases that make them obsolete.
+func (m *Manager) isShortOfSpace(r role) bool {
+	store, ok := m.targets[r].store.(persist.SpaceChecker)
+	if !ok {
+		return false
+	}
+	needed := 0
+	for i := range m.segments {
+		if size := m.segments[i].size; size > 0 {
+			needed += size + blockSize
+		}
+	}
+	for _, f := range m.families {
+		needed += f.estimate + blockSize
+	}
+	return store.FreeSpace() < int64(needed)
 }
 
 // isHealthy reports whether there is such a store, and its last Put succeeded.
@@ -178,7 +180,7 @@ func (m *Manager) isChainFull(f *family, r role) bool {
 	saved, bases := m.share(f, r)
 	count, size := f.chains[r].live()
 	next := f.estimate * saved / len(f.segments)
-	return count >= saved*deltasPerSegment || size+2*next > max(bases, saved*minChainBytes)
+	return m.targets[r].isShortOfSpace || count >= saved*deltasPerSegment || size+2*next > max(bases, saved*minChainBytes)
 }
 
 // share returns how many segments of a family this node saves to a store, and the size of their bases.
@@ -211,7 +213,7 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	}
 	var replaced []*job
 	for _, j := range jobs {
-		// A base for the disk goes to the primary store too. A delta would copy its items a second time, and the linked segments would follow that copy.
+		// A base for the disk goes to the primary store too. A delta would copy its items a second time, and the redundant segments would follow that copy.
 		isBaseForDisk := r == primary && j.wanted[disk] && m.isHealthy(disk)
 		s := &m.segments[j.segment]
 		isDue := s.family == f && j.wanted[r] && m.isResponsible(r, j.segment)

@@ -12,7 +12,8 @@ import (
 )
 
 // This file reads the chains of other writers. A delta counts only for the segments whose base its writer still has in the store. So each owner takes
-// over a base together with the deltas, and a delta is obsolete once all bases are gone.
+// over a base together with the deltas, and a delta is obsolete once all bases are gone. The exception is a segment of which no writer has a base: the
+// store has lost it, or does not show it yet, and a restore takes what the deltas have.
 
 // chainID names the values that one writer has stored for a family.
 type chainID struct {
@@ -26,6 +27,7 @@ type listedValue struct {
 	persist.Entry
 	part    int
 	segment int
+	writer  uint64
 	wanted  uint64 // the segments to take from a delta; set by unreadDeltas
 }
 
@@ -33,6 +35,7 @@ type listedValue struct {
 type foreignChain struct {
 	chainID
 	bases, deltas []listedValue
+	allBases      []listedValue // of the family, by any writer
 }
 
 // isDelta reports whether a key of segment i is that of a delta.
@@ -44,38 +47,49 @@ func (m *Manager) isDelta(i int, k segment.Key) bool {
 // foreignChains returns the chains of other writers that have deltas in a listing.
 func (m *Manager) foreignChains(listed []persist.Entry) []*foreignChain {
 	chains := map[chainID]*foreignChain{}
+	allBases := map[*family][]listedValue{}
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
-		if err != nil || m.isOwn(k) || m.segments[i].family == nil {
+		if err != nil || m.segments[i].family == nil {
+			continue
+		}
+		v := listedValue{Entry: e, part: k.Part, segment: i, writer: k.Writer}
+		if f := m.segments[i].family; !m.isDelta(i, k) {
+			allBases[f] = append(allBases[f], v)
+		}
+		if m.isOwn(k) {
 			continue
 		}
 		id := chainID{k.Node, k.Writer, m.segments[i].family}
 		c := cmp.Or(chains[id], &foreignChain{chainID: id})
 		chains[id] = c
-		v := listedValue{Entry: e, part: k.Part, segment: i}
 		if m.isDelta(i, k) {
 			c.deltas = append(c.deltas, v)
 		} else {
 			c.bases = append(c.bases, v)
 		}
 	}
+	for _, c := range chains {
+		c.allBases = allBases[c.family]
+	}
 	return slices.DeleteFunc(slices.Collect(maps.Values(chains)), func(c *foreignChain) bool { return len(c.deltas) == 0 })
 }
 
-// unreadDeltas returns the deltas that have something to add to the chosen bases, and have not been joined for them yet.
-func (m *Manager) unreadDeltas(r role, c *foreignChain, chosen func(base listedValue) bool) (unread []listedValue) {
+// unreadDeltas returns the deltas that have something to add to the chosen bases or to the segments in the set more, and have not been joined for
+// them yet.
+func (m *Manager) unreadDeltas(r role, c *foreignChain, chosen func(base listedValue) bool, more uint64) (unread []listedValue) {
 	bases := slices.DeleteFunc(slices.Clone(c.bases), func(base listedValue) bool { return !chosen(base) })
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
 	for _, d := range c.deltas {
-		var superseded uint64
 		for _, base := range bases {
 			d.wanted |= m.segments[base.segment].bit
-			if base.part < firstOfSeveral && d.Version != 0 && base.Version > d.Version {
-				superseded |= m.segments[base.segment].bit
-			}
 		}
+		superseded := m.superseded(bases, d.Version)
 		d.wanted &^= superseded
+		if d.wanted != 0 || superseded == 0 { // otherwise its chain has ended, and an empty segment is no reason to read it
+			d.wanted |= more
+		}
 		f := m.targets[r].getOrCreate(d.Key) // also for one that is not read, because LocalValues counts it
 		if f.has(d.Entry) {
 			d.wanted &^= f.segments
@@ -85,6 +99,16 @@ func (m *Manager) unreadDeltas(r role, c *foreignChain, chosen func(base listedV
 		}
 	}
 	return unread
+}
+
+// superseded returns the segments for which one of the bases hides a delta with the given version.
+func (m *Manager) superseded(bases []listedValue, version uint64) (segments uint64) {
+	for _, base := range bases {
+		if base.part < firstOfSeveral && version != 0 && base.Version > version {
+			segments |= m.segments[base.segment].bit
+		}
+	}
+	return segments
 }
 
 // reading is the keys that one Get reads, in their order.
@@ -97,6 +121,7 @@ type reading struct {
 type link struct {
 	chain  chainID
 	wanted uint64 // the segments to take from a delta; 0 for a base
+	listed uint64 // the version in the listing
 }
 
 // planReading returns the listed values that are chosen and not joined yet, and the deltas that belong to the chosen bases.
@@ -107,7 +132,14 @@ func (m *Manager) planReading(r role, listed []persist.Entry, chosen func(persis
 	plan := reading{chains: map[string]link{}}
 	var runs [][]persist.Entry
 	for _, c := range m.foreignChains(listed) {
-		values := m.unreadDeltas(r, c, func(base listedValue) bool { return chosen(base.Entry) })
+		var baseless uint64
+		if !m.targets[r].readFully && chosen(c.deltas[0].Entry) {
+			baseless = 1<<len(c.family.segments) - 1
+			for _, base := range c.allBases {
+				baseless &^= m.segments[base.segment].bit
+			}
+		}
+		values := m.unreadDeltas(r, c, func(base listedValue) bool { return chosen(base.Entry) }, baseless)
 		for _, base := range c.bases {
 			if chosen(base.Entry) && !m.isJoined(r, base.Entry) {
 				values = append(values, base)
@@ -116,7 +148,7 @@ func (m *Manager) planReading(r role, listed []persist.Entry, chosen func(persis
 		var run []persist.Entry
 		for _, v := range values {
 			run = append(run, v.Entry)
-			plan.chains[v.Key] = link{c.chainID, v.wanted}
+			plan.chains[v.Key] = link{c.chainID, v.wanted, v.Version}
 		}
 		slices.SortFunc(run, func(a, b persist.Entry) int { return cmp.Compare(b.Version, a.Version) })
 		runs = append(runs, run)
@@ -140,7 +172,7 @@ func (m *Manager) planReading(r role, listed []persist.Entry, chosen func(persis
 }
 
 // joinLink joins a value of a chain. The caller holds stateMu.
-func (m *Manager) joinLink(r role, l link, s *segment.Segment) error {
+func (m *Manager) joinLink(r role, l link, s *segment.Segment) (note []byte, err error) {
 	joiners := m.targets[r].joiners
 	if joiners[l.chain] == nil {
 		joiners[l.chain] = m.deltas.JoinChain(l.chain.family.first)
@@ -155,7 +187,7 @@ func (m *Manager) settleChains(r role, listed, obsolete []persist.Entry, begin t
 	for _, c := range m.foreignChains(listed) {
 		isObsolete := func(base listedValue) bool { return slices.Contains(obsolete, base.Entry) }
 		var unread uint64
-		for _, d := range m.unreadDeltas(r, c, isObsolete) {
+		for _, d := range m.unreadDeltas(r, c, isObsolete, 0) {
 			unread |= d.wanted
 		}
 		for _, base := range c.bases {
@@ -166,7 +198,7 @@ func (m *Manager) settleChains(r role, listed, obsolete []persist.Entry, begin t
 		if saved, _ := m.share(c.family, r); saved == 0 {
 			continue
 		}
-		if !slices.ContainsFunc(c.bases, func(base listedValue) bool { return !isObsolete(base) && !m.isDamaged(r, base.Key) }) {
+		if !slices.ContainsFunc(c.bases, func(base listedValue) bool { return !isObsolete(base) && !m.recordOf(r, base.Key).damaged }) {
 			obsolete = append(obsolete, m.orphans(r, c, begin)...)
 		} else if slices.ContainsFunc(c.bases, isObsolete) { // the last owner to delete its bases also deletes the deltas
 			m.reconcileBy(begin.Add(m.targets[r].store.Lag() + m.cfg.Every))
@@ -193,12 +225,4 @@ func (m *Manager) orphans(r role, c *foreignChain, begin time.Time) (keys []pers
 		}
 	}
 	return keys
-}
-
-// isDamaged reports whether the value of a foreign key was read, and was corrupt.
-func (m *Manager) isDamaged(r role, key string) bool {
-	m.stateMu.Lock()
-	defer m.stateMu.Unlock()
-	f := m.targets[r].foreign[key]
-	return f != nil && f.damaged
 }

@@ -89,7 +89,7 @@ func (s *stage) leftChain(node string, writer uint64) {
 	for number := range 2 {
 		y.raise(0, node, 1+number)
 		y.raise(1, node, 1+number)
-		_ = h.Snapshot(context.Background())
+		_ = h.save(context.Background(), true)
 	}
 	acknowledged(h, y, s.acked)
 }

@@ -29,9 +29,10 @@ func withChain(t *testing.T, test func(t *testing.T, c *chained)) {
 		cfg.Erasures = func() uint64 { return c.erasures }
 		c.y = withDeltas(&cfg)
 		c.h = mustNew(t, cfg)
-		for range 3 {
-			c.save()
-		}
+		c.save()
+		time.Sleep(c.kv.lag) // a snapshot writes the bases again until KV lists them
+		c.save()
+		c.save()
 		if deltasIn(c.kv) != 2 || deltasIn(c.disk) != 2 {
 			t.Fatalf("kv got %v, disk %v", c.kv.puts(), c.disk.puts())
 		}
@@ -273,6 +274,31 @@ func TestAnEarlierRunIsDeletedOnceTheDiskWorks(t *testing.T) {
 		}
 		if len(c.disk.values()) != toySegments || deltasIn(c.disk) != 0 {
 			t.Errorf("the disk has %d values, of which %d are deltas", len(c.disk.values()), deltasIn(c.disk))
+		}
+		c.expectComplete(c.disk)
+	})
+}
+
+// cramped is a store with little free space.
+type cramped struct {
+	*memory
+	free int64
+}
+
+func (c *cramped) FreeSpace() int64 { return c.free }
+
+func TestDeltasLeaveRoomForAnotherCopyOfTheBases(t *testing.T) {
+	withChain(t, func(t *testing.T, c *chained) {
+		small := &cramped{c.disk, 100 * blockSize}
+		c.h.targets[disk].store = small
+		c.save()
+		if deltasIn(c.disk) != 3 {
+			t.Fatalf("with enough space, the disk got %v", lastPut(c.disk))
+		}
+		small.free = toySegments * blockSize
+		c.save()
+		if deltasIn(c.disk) != 0 {
+			t.Errorf("the disk still has %d deltas, and got %v", deltasIn(c.disk), lastPut(c.disk))
 		}
 		c.expectComplete(c.disk)
 	})

@@ -16,7 +16,7 @@
 // versions an old value could then replace a newer one. Instead, the owner of the segment joins the value into its State, writes the result under its
 // own key, and deletes the old key.
 //
-// The states of this module can also pack only what has changed. A whole segment is then a base, and a save writes one delta for all changed segments of
+// A [DeltaState] can also pack only what has changed. A whole segment is then a base, and a save writes one delta for all changed segments of
 // a family, such as the buckets. A delta is an ordinary value with a part number from 32768 on, so older releases read it. The deltas since the bases are a
 // chain, which ends when it gets long or large. A store that has missed a delta gets bases. A restore reads each writer's values newest first, and takes an
 // item only from the newest value that has it, which gives the state that whole segments would have held.

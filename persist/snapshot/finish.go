@@ -29,6 +29,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 	begin := time.Now()
 	saved := m.checkpoint()
 	m.noteErasures()
+	m.verifyPrimary(ctx)
 	m.discardDeltas() // the next start reads less, and so needs fewer calls
 	m.readChanges()
 	for i := range m.segments {

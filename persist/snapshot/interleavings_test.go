@@ -137,7 +137,7 @@ func (s *stage) add(name string, writer uint64, script func(*actor)) *actor {
 
 // save takes a snapshot on a, and records what the stores acknowledged.
 func (s *stage) save(a *actor) {
-	a.h.Snapshot(context.Background())
+	_ = a.h.save(context.Background(), true) // Snapshot would replace the deltas of bases that KV does not list yet
 	if !a.dead.Load() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -99,7 +99,7 @@ func (m *Manager) groups(jobs []*job) [][]*job {
 
 // groupLimit returns how many bytes of these jobs to pack together.
 func (m *Manager) groupLimit(jobs []*job) int {
-	if m.deltas == nil || slices.ContainsFunc(jobs, func(j *job) bool { return m.deltas.IsLinked(j.segment) }) {
+	if m.deltas == nil || slices.ContainsFunc(jobs, func(j *job) bool { return m.segments[j.segment].isRedundant }) {
 		return linkedGroupBytes
 	}
 	return groupBytes
@@ -121,12 +121,12 @@ func (m *Manager) sizeOf(j *job) int {
 func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	of := make(map[int]*job, len(jobs))
 	var segments []int
-	var deltas []deltaRequest
+	var deltas []DeltaRequest
 	for _, j := range jobs {
 		j.parts = nil
 		if j.deltaOf != 0 {
 			of[^len(deltas)] = j
-			deltas = append(deltas, deltaRequest{j.segment, j.deltaOf})
+			deltas = append(deltas, DeltaRequest{Family: j.segment, Segments: j.deltaOf, Note: m.noteFor(j).encode()})
 			continue
 		}
 		of[j.segment] = j

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/persist"
@@ -14,6 +15,7 @@ import (
 // a later reconcile deletes the old keys. It reports whether the next save has something to write.
 func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 	m.readChanges()
+	before := m.Stats()
 	result := persist.ReconcileOK
 	for _, r := range []role{fallback, primary, disk} {
 		if m.targets[r] == nil {
@@ -21,8 +23,8 @@ func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 		}
 		more, err := m.reconcileStore(ctx, r)
 		changed = changed || more
-		if err != nil && ctx.Err() == nil {
-			m.log.Warn("persist: reconciliation failed", "store", m.targets[r].store.Name(), "error", err)
+		if ctx.Err() == nil {
+			m.logReconcile(m.targets[r], err)
 		}
 		if err != nil {
 			result = persist.ReconcileFailed
@@ -35,7 +37,31 @@ func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 			s.LastReconcile = time.Now()
 		}
 	})
+	m.endForgetting()
+	after := m.Stats()
+	merged, deleted := after.Restored.Values-before.Restored.Values, countDeleted(after)-countDeleted(before)
+	if merged > 0 || deleted > 0 {
+		m.log.Info("persist: reconciliation finished", "result", result, "merged_values", merged, "deleted_values", deleted)
+	}
 	return changed
+}
+
+func countDeleted(s persist.Stats) (values uint64) {
+	for _, store := range s.Stores {
+		values += store.Deleted
+	}
+	return values
+}
+
+// logReconcile logs a failure to reconcile a store, and the first success after that.
+func (m *Manager) logReconcile(t *target, err error) {
+	switch {
+	case err != nil:
+		m.log.Warn("persist: reconciliation failed", "store", t.store.Name(), "error", err)
+	case t.reconcileFailed:
+		m.log.Info("persist: store recovered; its reconciliation succeeded", "store", t.store.Name())
+	}
+	t.reconcileFailed = err != nil
 }
 
 func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err error) {
@@ -50,8 +76,7 @@ func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err
 	m.forgetDeleted(r, listed)
 	lost := m.findLost(r, listed, begin)
 	left := m.leftBehind(r, listed, begin)
-	plan := m.planReading(r, listed, func(e persist.Entry) bool { return left[e.Key] })
-	if err = m.fetch(ctx, r, plan, func() {}); err != nil {
+	if err = m.fetch(ctx, r, listed, func(e persist.Entry) bool { return left[e.Key] }, func() {}); err != nil {
 		return lost, err
 	}
 	changed = m.takeOver(r, listed) || lost
@@ -94,6 +119,7 @@ func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool 
 	gone := k.Node == m.cfg.Node || !m.cfg.Current(k.Node, k.Writer)
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
+	gone = gone || m.forgotten[k.Writer]
 	f := m.targets[r].getOrCreate(key)
 	switch {
 	case !gone:
@@ -159,11 +185,17 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 			m.reconcileBy(ready.Add(jitter(5 * time.Second)))
 		}
 	}
-	err := m.deleteKeys(ctx, r, m.settleChains(r, listed, obsolete, begin))
-	if err == nil {
-		m.forgetDeltas(r, begin)
+	obsolete = m.settleChains(r, listed, obsolete, begin)
+	if err := m.deleteKeys(ctx, r, obsolete); err != nil {
+		return err
 	}
-	return err
+	m.forgetDeltas(r, begin)
+	isDeleted := map[string]bool{}
+	for _, e := range obsolete {
+		isDeleted[e.Key] = true
+	}
+	m.noteWriters(r, slices.DeleteFunc(slices.Clone(listed), func(e persist.Entry) bool { return isDeleted[e.Key] }))
+	return nil
 }
 
 func (m *Manager) deleteKeys(ctx context.Context, r role, keys []persist.Entry) error {

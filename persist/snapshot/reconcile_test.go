@@ -142,6 +142,7 @@ func TestAGainedSegmentIsWrittenAgain(t *testing.T) {
 			puts int
 		}{{true, 1}, {false, 1}, {false, 1}, {true, 2}, {true, 2}} {
 			mine = step.mine
+			time.Sleep(kv.lag)
 			if err := h.Snapshot(t.Context()); err != nil || len(kv.puts()) != step.puts {
 				t.Fatalf("%v; %d puts, want %d", err, len(kv.puts()), step.puts)
 			}

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -103,14 +104,16 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
 	if err == nil {
-		plan := m.planReading(r, listed, func(e persist.Entry) bool {
+		between()
+		err = m.fetch(ctx, r, listed, func(e persist.Entry) bool {
 			_, k, err := m.parse(e.Key)
 			return err != nil || !m.isOwn(k) && !m.cfg.Heard(k.Node, k.Writer)
-		})
-		between()
-		err = m.fetch(ctx, r, plan, between)
+		}, between)
 	}
 	if err == nil {
+		m.reportGaps(r, listed, begin)
+		m.noteWriters(r, listed)
+		m.noteLag(r, begin)
 		m.updateStats(func(*persist.Stats) { t.wasRead = true })
 	}
 	lag := t.store.Lag()
@@ -160,24 +163,67 @@ func commonPrefix(texts []string) (prefix string) {
 	return prefix
 }
 
-// fetch reads keys and merges their values into the State. After each value, it runs the callback named between.
-func (m *Manager) fetch(ctx context.Context, r role, plan reading, between func()) error {
-	if len(plan.keys) == 0 {
-		return nil
+// fetch reads the chosen keys of a listing and merges their values into the State. After each value, it runs the callback named between.
+//
+// A store with a lag may return an older base than it has listed, or none. The deltas that the listed version would hide are then needed after all.
+// So fetch reads those in a second call, and holds the old base back until then, because a chain is joined newest first.
+func (m *Manager) fetch(ctx context.Context, r role, listed []persist.Entry, chosen func(persist.Entry) bool, between func()) error {
+	first := m.planReading(r, listed, chosen)
+	held, err := m.get(ctx, r, first, between)
+	if err != nil {
+		return err
 	}
-	err := m.call(ctx, r, "get", func(ctx context.Context, s persist.Store) error {
+	seen := slices.Clone(listed)
+	for i, e := range seen {
+		if l, isInChain := first.chains[e.Key]; isInChain && l.wanted == 0 && !m.isJoined(r, e) {
+			seen[i].Version = max(1, sequenceOf(held[e.Key])) // 1 hides no delta, and is not mistaken for an unknown version
+		}
+	}
+	if !slices.Equal(seen, listed) {
+		second := m.planReading(r, seen, chosen)
+		second.keys = slices.DeleteFunc(second.keys, func(e persist.Entry) bool { return second.chains[e.Key].wanted == 0 })
+		if _, err := m.get(ctx, r, second, between); err != nil {
+			return err
+		}
+	}
+	for key, v := range held {
+		if l := first.chains[key]; l.wanted == 0 { // an old value under the key of a delta is a retired delta
+			m.join(r, v, l)
+		}
+	}
+	m.stateMu.Lock()
+	defer m.stateMu.Unlock()
+	clear(m.targets[r].joiners)
+	return nil
+}
+
+// get reads the keys of a plan and joins their values. It returns the values of chains that are older than listed instead.
+func (m *Manager) get(ctx context.Context, r role, plan reading, between func()) (old map[string]persist.Value, err error) {
+	if len(plan.keys) == 0 {
+		return nil, nil
+	}
+	old = map[string]persist.Value{}
+	return old, m.call(ctx, r, "get", func(ctx context.Context, s persist.Store) error {
 		return s.Get(ctx, plan.keys, func(v persist.Value) error {
-			m.join(r, v, plan.chains[v.Key])
+			l := plan.chains[v.Key]
+			if sequence := sequenceOf(v); sequence != 0 && sequence < l.listed {
+				old[v.Key] = persist.Value{Key: v.Key, Version: v.Version, Data: bytes.Clone(v.Data)}
+			} else {
+				m.join(r, v, l)
+			}
 			between()
 			return ctx.Err()
 		})
 	})
-	if err == nil {
-		m.stateMu.Lock()
-		defer m.stateMu.Unlock()
-		clear(m.targets[r].joiners)
+}
+
+// sequenceOf returns the sequence number in a value, or 0 if it cannot be decoded.
+func sequenceOf(v persist.Value) uint64 {
+	s, err := segment.Decode(v.Data)
+	if err != nil {
+		return 0
 	}
-	return err
+	return s.Sequence
 }
 
 // join merges a stored value into the State. If the value is unusable, it is logged and passed to Config.SetAside instead. l is zero unless the value
@@ -188,10 +234,14 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 	t := m.targets[r]
 	f := t.getOrCreate(v.Key)
 	i, s, reason, err := m.open(v)
+	var note []byte
 	if err == nil {
 		reason = "refused"
+		if m.segments[i].isRedundant && s.Part >= firstRedundant {
+			s.Payload = nil // it is of another moment than the families
+		}
 		if l.chain.family != nil {
-			err = m.joinLink(r, l, s)
+			note, err = m.joinLink(r, l, s)
 		} else {
 			err = m.cfg.State.Join(s)
 		}
@@ -212,8 +262,12 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 		f.segments = 0
 	}
 	f.version, f.joinedAt = s.Sequence, m.sequence
+	f.written, f.note = s.Time, decodeNote(note)
 	f.segments |= l.wanted
-	m.countJoined(s, len(v.Data), !m.segments[i].found)
+	if s.Time.After(m.startedByWall()) { // its writer is alive after all
+		delete(m.forgotten, s.Writer)
+	}
+	m.countJoined(r, s, len(v.Data), !m.segments[i].found)
 	m.segments[i].found = true
 }
 
@@ -237,11 +291,12 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 }
 
 // countJoined counts a value that was merged into the State, and logs the progress. The parameter first is true for the first value of a segment.
-func (m *Manager) countJoined(s *segment.Segment, bytes int, first bool) {
+func (m *Manager) countJoined(r role, s *segment.Segment, bytes int, first bool) {
 	var found persist.Restored
 	m.updateStats(func(st *persist.Stats) {
 		f := &st.Restored
 		f.Values++
+		f.FromDisk = f.FromDisk || m.isLocal(r)
 		if first {
 			f.Segments++
 		}

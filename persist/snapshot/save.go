@@ -68,6 +68,7 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 		return fmt.Errorf("persist: snapshot: %w", err)
 	}
 	defer m.release()
+	m.verifyPrimary(ctx)
 	return m.save(ctx, true)
 }
 
@@ -102,7 +103,11 @@ func (m *Manager) save(ctx context.Context, asked bool) error {
 // checkpoint calls Config.Checkpoint. The caller must call the returned function after it has written and checked the stores, and pass the error of
 // the check. That function confirms the checkpoint if all changes are stored.
 func (m *Manager) checkpoint() func(unsure error) {
-	saved, hasDisk := m.beginCheckpoint(), m.targets[disk] != nil
+	saved := func() {}
+	if m.cfg.Checkpoint != nil {
+		saved = m.cfg.Checkpoint()
+	}
+	hasDisk := m.targets[disk] != nil
 	return func(unsure error) {
 		for i := range m.segments {
 			s := &m.segments[i]
@@ -112,27 +117,11 @@ func (m *Manager) checkpoint() func(unsure error) {
 				return
 			}
 		}
-		if saved() == nil {
+		saved()
+		if m.deltas != nil && !m.deltas.CheckpointFailed() {
 			m.releaseDeltas()
 		}
 	}
-}
-
-// checkpointer is a State with a checkpoint that can fail. It takes the place of Config.Checkpoint. After a failure, a restart may still expect as many
-// values as LocalValues reported at an earlier checkpoint.
-type checkpointer interface {
-	Checkpoint() (saved func() error)
-}
-
-func (m *Manager) beginCheckpoint() (saved func() error) {
-	if c, ok := m.cfg.State.(checkpointer); ok {
-		return c.Checkpoint()
-	}
-	confirm := func() {}
-	if m.cfg.Checkpoint != nil {
-		confirm = m.cfg.Checkpoint()
-	}
-	return func() error { confirm(); return nil }
 }
 
 // writeChanges is like writeAll, but writes deltas where it can. If a store does not take its delta, the segments are written whole in the same save.
@@ -171,7 +160,7 @@ func (m *Manager) readChanges() {
 		if i < len(m.changes) {
 			s.change = m.changes[i]
 		}
-		owned := !m.cfg.Shared || m.cfg.State.Owns(i)
+		owned := !m.cfg.Shared || m.cfg.State.Owns(i) || len(m.forgotten) > 0
 		if owned && !s.owned && s.wasStored() {
 			s.rewrite[primary] = true // another node has owned the segment in the meantime
 		}
@@ -185,8 +174,10 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	pending := 0
 	unstored := 0
 	first := ""
+	isOnDisk := m.targets[disk] != nil
 	for i := range m.segments {
 		s := &m.segments[i]
+		isOnDisk = isOnDisk && s.copies[disk].change >= s.change
 		if s.isPending() {
 			pending++
 		}
@@ -209,6 +200,9 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 		s.Pending, s.FallbackActive = pending, active
 		if unstored == 0 && unsure == nil {
 			s.LastSnapshot = begin
+		}
+		if isOnDisk {
+			s.LastOnDisk = begin
 		}
 	})
 	if unstored == 0 {

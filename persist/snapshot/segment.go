@@ -25,6 +25,7 @@ type segmentState struct {
 	refused          [roles]uint64     // the change number of content that a store rejected, plus 1
 	blocked          map[int]time.Time // part numbers that must not be used before the given time
 
+	isRedundant        bool          // see DeltaState.IsRedundant
 	family             *family       // nil if the segment has no deltas
 	bit                uint64        // stands for the segment in the sets of its family
 	deltaFrom, deltaTo uint64        // the present delta has the changes between these two numbers
@@ -104,7 +105,10 @@ func (s *segmentState) partNumbers(n int, now time.Time) []int {
 	}
 	parts := make([]int, 0, n)
 	first := 0
-	if n > 1 && s.family != nil {
+	switch {
+	case s.isRedundant:
+		first = firstRedundant
+	case n > 1 && s.family != nil:
 		first = firstOfSeveral
 	}
 	for p := first; len(parts) < n; p++ {

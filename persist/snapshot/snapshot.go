@@ -4,7 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/persist"
@@ -71,7 +73,9 @@ type Config struct {
 	Observe func(store, op, result string, took time.Duration)
 	// SetAside is called with each unusable stored value, so that it can be kept for inspection.
 	SetAside func(key string, data []byte, why error)
-	Logger   *slog.Logger
+	// Missing, if not nil, is called once for each value that a store lacks, although a delta in it shows that the value was written.
+	Missing func(store, what string)
+	Logger  *slog.Logger
 }
 
 // Manager saves a State in up to three stores, and restores it. It is safe for concurrent use.
@@ -80,7 +84,7 @@ type Manager struct {
 	log   *slog.Logger
 	index map[[2]string]int // from prefix and name of a segment to its number
 
-	deltas   deltaState // Config.State, or nil if that has no deltas
+	deltas   DeltaState // Config.State, or nil if that has no deltas
 	families []*family
 
 	// token is a lock whose acquisition can be canceled by a context. Its holder may call the stores, and owns the fields down to nextReread.
@@ -101,6 +105,10 @@ type Manager struct {
 	stateMu  sync.Mutex // guards State, and what joins record in target and segmentState, as stores are read concurrently
 	loggedAt time.Time  // when the progress of a restore was last logged
 
+	forgotten map[uint64]bool // the writers whose values Forget has released for deletion; guarded by stateMu
+
+	isLagging atomic.Bool
+
 	statsMu sync.Mutex // guards stats and target.stats
 	stats   persist.Stats
 
@@ -110,7 +118,7 @@ type Manager struct {
 // New validates the names in cfg and returns a Manager. It does not call any store.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, log: cfg.Logger, index: map[[2]string]int{},
+		cfg: cfg, log: cfg.Logger, index: map[[2]string]int{}, forgotten: map[uint64]bool{},
 		token: make(chan struct{}, 1), segments: make([]segmentState, len(cfg.Segments)),
 		stats: persist.Stats{Reconciles: map[string]uint64{persist.ReconcileOK: 0, persist.ReconcileFailed: 0}, SetAside: map[string]uint64{}},
 	}
@@ -165,7 +173,10 @@ func (m *Manager) Stats() persist.Stats {
 		if !t.wasRead {
 			s.Unread = append(s.Unread, t.stats.Name)
 		}
+		s.Writers = append(s.Writers, t.writers...)
 	}
+	slices.Sort(s.Writers)
+	s.Writers = slices.Compact(s.Writers)
 	return s
 }
 

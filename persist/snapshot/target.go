@@ -35,10 +35,14 @@ type target struct {
 	store     persist.Store
 	stats     persist.StoreStats      // guarded by Manager.statsMu
 	foreign   map[string]*foreignKey  // keys of other writers; guarded by Manager.stateMu
-	joiners   map[chainID]chainJoiner // of the chains that are being read, until a Get succeeds; guarded by Manager.stateMu
+	joiners   map[chainID]ChainJoiner // of the chains that are being read, until a Get succeeds; guarded by Manager.stateMu
 	wasRead   bool                    // the store was read completely at least once; written under Manager.statsMu
 	nextRead  time.Time               // when to reread the store, unless readFully is set
 	readFully bool                    // the store has returned all values that it held when this node started
+	writers   []string                // see persist.Stats.Writers; guarded by Manager.statsMu
+
+	isShortOfSpace  bool // for deltas, in the present save
+	reconcileFailed bool // the latest one, in this store
 
 	failed      struct{ put, other bool } // the results of the last calls; guarded by Manager.statsMu
 	lastErr     error                     // error of the last Put, or nil
@@ -54,6 +58,9 @@ type foreignKey struct {
 	joinedAt uint64    // Manager.sequence at the time of the join; copies with a higher sequence contain the value
 	gone     time.Time // when it was first known that the writer is gone; zero: it may still write
 	segments uint64    // of a delta, those for which this version was joined
+	written  time.Time // of the version that was joined, by its writer's clock
+	note     deltaNote // of that version, if it is a delta
+	reported bool      // a missing value was reported for this delta
 	unusable bool
 	damaged  bool // it is unusable because it is corrupt
 }
@@ -81,7 +88,7 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	b.InitialInterval = min(every, longest)
 	b.Multiplier = 2
 	b.MaxInterval = longest
-	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, joiners: map[chainID]chainJoiner{}, backoff: b}
+	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, joiners: map[chainID]ChainJoiner{}, backoff: b}
 }
 
 // ready reports whether the store may be written to now. If the parameter asked is true, a caller is waiting for a snapshot, and the backoff is ignored.
@@ -180,6 +187,8 @@ func (m *Manager) noteResult(r role, err error) {
 		switch persist.KindOf(err) {
 		case persist.Denied, persist.Misconfigured:
 			wait = max(wait, alarmBackoff)
+		case persist.Throttled: // the store has set a pause, unless its quota is exhausted, which an operator can raise at any time
+			wait = min(wait, alarmBackoff)
 		}
 		t.nextPut = now.Add(wait)
 	}

@@ -20,7 +20,7 @@ type deltaToy struct {
 	uncertain error // the result of a checkpoint
 }
 
-var _ deltaState = (*deltaToy)(nil)
+var _ DeltaState = (*deltaToy)(nil)
 
 // withDeltas gives the toy of cfg deltas.
 func withDeltas(cfg *Config) *deltaToy {
@@ -29,9 +29,9 @@ func withDeltas(cfg *Config) *deltaToy {
 	return y
 }
 
-func (y *deltaToy) Families() map[int]int    { return map[int]int{0: y.count} }
-func (y *deltaToy) IsLinked(int) bool        { return false }
-func (y *deltaToy) Checkpoint() func() error { return func() error { return y.uncertain } }
+func (y *deltaToy) Families() map[int]int  { return map[int]int{0: y.count} }
+func (y *deltaToy) IsRedundant(int) bool   { return false }
+func (y *deltaToy) CheckpointFailed() bool { return y.uncertain != nil }
 
 func (y *deltaToy) NextDelta(int) (size int, whole uint64) {
 	y.mu.Lock()
@@ -41,7 +41,7 @@ func (y *deltaToy) NextDelta(int) (size int, whole uint64) {
 	return y.estimate, whole
 }
 
-func (y *deltaToy) PackWithDeltas(ctx context.Context, segments []int, deltas []deltaRequest, emit func(int, []byte) error) error {
+func (y *deltaToy) PackWithDeltas(ctx context.Context, segments []int, deltas []DeltaRequest, emit func(int, []byte) error) error {
 	if err := y.Pack(ctx, segments, emit); err != nil {
 		return err
 	}
@@ -68,12 +68,12 @@ func (y *deltaToy) PackWithDeltas(ctx context.Context, segments []int, deltas []
 	return nil
 }
 
-func (y *deltaToy) JoinChain(int) chainJoiner {
-	return func(s *segment.Segment, isDelta bool, segments uint64) error {
+func (y *deltaToy) JoinChain(int) ChainJoiner {
+	return func(s *segment.Segment, isDelta bool, segments uint64) ([]byte, error) {
 		if !isDelta {
-			return y.Join(s)
+			return nil, y.Join(s)
 		}
-		return y.joinDelta(s, segments)
+		return nil, y.joinDelta(s, segments)
 	}
 }
 

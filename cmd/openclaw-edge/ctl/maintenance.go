@@ -133,7 +133,9 @@ func (*forgetCmd) Help() string {
 and exits. At its next start, it joins as a new member.
 
 While strict limits have no leader, the node may hold strict usage and payments (top-ups) that the others lack, and removing it loses them. The
-command warns if that can be the case. With a leader, only what the node has reported as not applied, or as stored on one node, is lost.`
+command warns if that can be the case. With a leader, only what the node has reported as not applied, or as stored on one node, is lost.
+
+For a node in the finding unknown_writers, which is not a member, the command deletes its values from the stores once their data is saved again.`
 }
 
 func (*forgetCmd) Examples() string {

@@ -15,16 +15,16 @@ type Collection interface {
 	// Next starts a delta with the changes since the previous call, and estimates its size in bytes. The segments in the set whole have a change that no
 	// delta can express. The collection's next call of Changed includes them.
 	Next() (size int, whole uint64)
-	// Save packs the present delta once for each set of segments, and passes emit the index of the set. It includes the changes since Next, and copies
+	// Save packs the present delta once for each request, and passes emit the index of the request. It includes the changes since Next, and copies
 	// each item only once.
-	Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error
+	Save(ctx context.Context, requests []Request, maxBytes int, emit func(request int, batch []byte) error) error
 	// NewReader returns a Reader for the values of one writer.
 	NewReader() Reader
 }
 
 // Reader calls load, which passes one stored value to the collection's Load method. Meanwhile, the collection ignores the items that the Reader has seen
-// in a newer delta.
-type Reader func(v Value, load func() error) error
+// in a newer delta. It returns the value's Request.Note, or nil.
+type Reader func(v Value, load func() error) (note []byte, err error)
 
 // Value describes a stored base or delta.
 type Value struct {
@@ -33,20 +33,10 @@ type Value struct {
 	Segments uint64 // those to take from a delta
 }
 
-// Source gives access to a Collection. An exported type embeds it under an unexported name, which adds nothing to the type's API.
-type Source struct{ deltas Collection }
-
-// Offer returns the Source of a Collection.
-func Offer(c Collection) Source { return Source{c} }
-
-func (s Source) collection() Collection { return s.deltas }
-
-// Of returns the Collection of a value that embeds a Source, or nil.
-func Of(v any) Collection {
-	if s, ok := v.(interface{ collection() Collection }); ok {
-		return s.collection()
-	}
-	return nil
+// Request describes a delta to pack.
+type Request struct {
+	Segments uint64
+	Note     []byte // for the Reader; a collection whose format has no room for it leaves it out
 }
 
 // Marks records which items of a table have changed. The zero value is ready. The table's lock guards it.

@@ -39,4 +39,6 @@ const (
 	ConfirmedSplitsSince = 10 // splits the usage of a spending chain by confirmed usage
 
 	RecentCellsSince = 12 // asks for the whole bucket of a sliding window if it cannot use a single slot
+
+	// Version 13 stores reservations with their buckets. It has no constant, because the nodes with the highest version own all segments anyway.
 )

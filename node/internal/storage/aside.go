@@ -38,6 +38,11 @@ func (s *Service) keepAside(key string, data []byte, why error) {
 	}
 }
 
+// noteMissing counts a value that a store has lost.
+func (s *Service) noteMissing(store, what string) {
+	s.cfg.Dropped.Record(dropped.SegmentMissing, "store", store, "value", what)
+}
+
 // asideName turns a key into a safe file name. Keys are untrusted, because others can write to the store.
 func asideName(key string) string {
 	clean := strings.Map(func(r rune) rune {

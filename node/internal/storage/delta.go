@@ -4,18 +4,15 @@ import (
 	"context"
 
 	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist/segment"
+	"github.com/openclaw/edge/persist/snapshot"
 )
 
-// The methods in this file make package snapshot write deltas. It detects them through its unexported interface deltaState, which documents them. A
-// family is the segments of one collection, and is named by the first.
+// The methods in this file make package snapshot write deltas. A family is the segments of one collection, and is named by the first.
 
-// deltaRequest must be identical to the type of that name in package snapshot.
-type deltaRequest = struct {
-	Family   int
-	Segments uint64
-}
+var _ snapshot.DeltaState = (*state)(nil)
 
 // family is a collection that has deltas.
 type family struct {
@@ -27,12 +24,10 @@ type family struct {
 func familiesOf(kinds []replica.Kind) map[int]family {
 	families, first := map[int]family{}, 0
 	for _, kind := range kinds {
-		var c any = kind.Collection
 		if buckets := BucketsOf(kind); buckets != nil {
-			c = buckets
-		}
-		if deltas := delta.Of(c); deltas != nil {
-			families[first] = family{deltas, kind.Segments}
+			families[first] = family{buckets.Deltas(), kind.Segments}
+		} else if pages, ok := kind.Collection.(*rating.Pages); ok {
+			families[first] = family{pages.Deltas(), kind.Segments}
 		}
 		first += kind.Segments
 	}
@@ -49,24 +44,24 @@ func (s *state) Families() map[int]int {
 
 func (s *state) NextDelta(family int) (size int, whole uint64) { return s.families[family].Next() }
 
-func (s *state) IsLinked(segment int) bool { return IsRecorded(s.kindOf[segment]) }
+func (s *state) IsRedundant(segment int) bool { return IsRecorded(s.kindOf[segment]) }
 
 // PackWithDeltas packs the deltas last, so that they have the newest copy of each bucket.
-func (s *state) PackWithDeltas(ctx context.Context, which []int, deltas []deltaRequest, emit func(segment int, batch []byte) error) error {
+func (s *state) PackWithDeltas(ctx context.Context, which []int, deltas []snapshot.DeltaRequest, emit func(segment int, batch []byte) error) error {
 	return s.packCut(ctx, which, emit, func() error {
 		for first, f := range s.families {
-			var sets []uint64
+			var requests []delta.Request
 			var numbers []int
 			for k, d := range deltas {
 				if d.Family == first {
-					sets = append(sets, d.Segments)
+					requests = append(requests, delta.Request{Segments: d.Segments, Note: d.Note})
 					numbers = append(numbers, ^k)
 				}
 			}
-			if len(sets) == 0 {
+			if len(requests) == 0 {
 				continue
 			}
-			err := f.Save(ctx, sets, segment.MaxPayload, func(set int, batch []byte) error { return emit(numbers[set], batch) })
+			err := f.Save(ctx, requests, segment.MaxPayload, func(k int, batch []byte) error { return emit(numbers[k], batch) })
 			if err != nil {
 				return err
 			}
@@ -75,9 +70,9 @@ func (s *state) PackWithDeltas(ctx context.Context, which []int, deltas []deltaR
 	})
 }
 
-func (s *state) JoinChain(family int) func(v *segment.Segment, isDelta bool, segments uint64) error {
+func (s *state) JoinChain(family int) snapshot.ChainJoiner {
 	read := s.families[family].NewReader()
-	return func(v *segment.Segment, isDelta bool, segments uint64) error {
+	return func(v *segment.Segment, isDelta bool, segments uint64) ([]byte, error) {
 		return read(delta.Value{Sequence: v.Sequence, IsDelta: isDelta, Segments: segments}, func() error { return s.Join(v) })
 	}
 }

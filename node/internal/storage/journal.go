@@ -32,15 +32,15 @@ func (s *Service) boundJournal(ctx context.Context) {
 	}
 }
 
-// Checkpoint records the current ends of the Raft log and the journal. Package snapshot calls the returned function once this process has stored a
-// snapshot. It discards the entries of both up to those ends. After an error, the log may still expect the values of an earlier snapshot.
-func (s *state) Checkpoint() (saved func() error) {
+// checkpoint records the current ends of the Raft log and the journal. Package snapshot calls the returned function once this process has stored a
+// snapshot. It discards the entries of both up to those ends.
+func (s *state) checkpoint() (saved func()) {
 	cfg := &s.service.cfg
 	if cfg.Journal == nil {
-		return func() error { return nil }
+		return func() {}
 	}
 	truncateLog, truncateJournal := cfg.LogStore.Checkpoint(), cfg.Journal.Checkpoint()
-	return func() error {
+	return func() {
 		values, ok := s.service.snapshots.LocalValues(cfg.Writer)
 		if !ok {
 			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
@@ -48,9 +48,12 @@ func (s *state) Checkpoint() (saved func() error) {
 		// The Raft log is truncated first, because its old entries may depend on a copy of the strict limits' state that is stored in the journal.
 		err := truncateLog(raftlog.Snapshot{Writer: cfg.Writer, Values: values})
 		truncateJournal()
-		return err
+		s.checkpointFailed = err != nil
 	}
 }
+
+// CheckpointFailed reports whether the log may still expect the values of an earlier snapshot.
+func (s *state) CheckpointFailed() bool { return s.checkpointFailed }
 
 // checkSnapshot sets s.intact if the node has found, at startup, the whole snapshot that the journal depends on. The journal's older entries were
 // discarded when that snapshot was saved.
@@ -65,6 +68,12 @@ func (s *Service) loadLog() {
 	isVoid := s.cfg.Strict.IsLogVoid() // asked first, because the log can be discarded as soon as it is loaded
 	clocks, err := s.cfg.LogStore.Load(func(needed raftlog.Snapshot) bool {
 		found, usable := s.snapshots.LocalValues(needed.Writer)
+		isCounted := usable && !isVoid && needed.Values < math.MaxInt32 && len(s.Unread(true)) == 0
+		if missing := needed.Values - found; isCounted && missing > 0 {
+			s.cfg.Logger.Error("snapshot files are missing from the data directory; their data is lost unless a peer or another store has it",
+				"part", "persist", "missing", missing, "expected", needed.Values)
+			s.noteMissing("disk", "snapshot files")
+		}
 		restored := usable && found >= needed.Values && len(s.Unread(true)) == 0
 		return s.cfg.Committer.Intact() && (restored || needed.Values == 0)
 	})

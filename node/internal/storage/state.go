@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist/segment"
@@ -18,14 +19,21 @@ type state struct {
 	service  *Service
 	kindOf   []uint8        // by segment
 	families map[int]family // by their first segment
+	records  private.Records
+
+	checkpointFailed bool // see checkpoint
 }
 
 func newState(s *Service) *state {
 	var kindOf []uint8
+	records := private.RecordsOf(s.cfg.Reservations)
 	for _, kind := range s.cfg.Data.Kinds {
+		if buckets := BucketsOf(kind); buckets != nil {
+			buckets.Records = records
+		}
 		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
 	}
-	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s, kindOf: kindOf, families: familiesOf(s.cfg.Data.Kinds)}
+	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s, kindOf: kindOf, families: familiesOf(s.cfg.Data.Kinds), records: records}
 }
 
 // Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
@@ -39,8 +47,8 @@ func (s *state) Owns(segment int) bool {
 	return !handedOver && s.Segments.Owns(segment)
 }
 
-// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. Records that
-// change during packing are added to the last batch of their kind, regardless of their segment, because a separate batch would cost another write.
+// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. In the segments
+// for older releases, records that change during packing are added to the last batch of their kind, because a separate batch would cost another write.
 func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
 	return s.packCut(ctx, which, emit, func() error { return nil })
 }

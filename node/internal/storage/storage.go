@@ -6,7 +6,7 @@
 //	state.go     the node's data as a snapshot.State
 //	delta.go     its deltas
 //	kinds.go     the kinds of data that snapshots and backups treat specially
-//	writers.go   which other processes may still write to a store
+//	writers.go   which other processes may still write to a store, and unknown ones
 //	journal.go   truncating the journal and the Raft log after a snapshot, and checking them after a restore
 //	handover.go  how a non-voter avoids its final snapshot
 //	final.go     waiting for the final snapshot
@@ -127,7 +127,7 @@ func (s *Service) Open() error {
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
-		Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
+		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {
 		closeStores(stores)
@@ -184,6 +184,8 @@ func (s *Service) restore(ctx context.Context) {
 	defer cancel()
 	_, _ = s.snapshots.Restore(limited) // it logs what it could not read, and the Manager's Run retries that
 	s.checkSnapshot()
+	isOnDisk := s.snapshots.Stats().Restored.FromDisk
+	s.state.records.EndRestore(func() bool { return !isOnDisk && s.snapshots.IsLagging() })
 	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
 		s.loadLog()
 	}

@@ -1,9 +1,17 @@
 package storage
 
 import (
+	"context"
+	"slices"
+	"time"
+
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/snapshot"
 )
+
+const forgetTimeout = 8 * time.Second
 
 // mayWrite reports whether a writer may still write to a store, which is assumed unless the writer is known to have ended. During a partition, this
 // node's view may be stale. So a writer has ended only if its node is reachable and has a newer writer, or if its node has left and all members are
@@ -43,4 +51,23 @@ func (s *Service) Hears(node string, writer uint64) bool {
 		}
 	}
 	return false
+}
+
+// UnknownWriters returns the nodes that have values in the stores, but are not and were not members of the cluster, as far as this node knows.
+func (s *Service) UnknownWriters(stats persist.Stats) []string {
+	v := s.cfg.Gossip.View()
+	return slices.DeleteFunc(stats.Writers, func(node string) bool {
+		isNamed := func(m gossip.Member) bool { return m.Node == node }
+		return node == s.cfg.Settings.Node || slices.ContainsFunc(v.Members, isNamed) || slices.ContainsFunc(v.Known, isNamed)
+	})
+}
+
+// Forget has the stored values of a node that is not a member deleted, once their data is saved again. See snapshot.Manager.Forget.
+func (s *Service) Forget(node string) error {
+	if !slices.Contains(s.UnknownWriters(s.Stats()), node) {
+		return snapshot.ErrNoValues
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), forgetTimeout)
+	defer cancel()
+	return s.snapshots.Forget(ctx, node)
 }

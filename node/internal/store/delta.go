@@ -23,6 +23,8 @@ const (
 	tombstoneName  = "!evicted" // no config file can name a limit so
 	tombstoneBytes = 8
 
+	noteName = "!note" // like tombstoneName, for delta.Request.Note
+
 	// maxTombstones is how many a shard keeps for one delta. After more evictions, as in a flood of keys, their segments are written whole.
 	maxTombstones = 2048
 )
@@ -90,19 +92,28 @@ func (d deltas) Next() (size int, whole uint64) {
 		c.tombstones, c.evicted = c.evicted, nil
 		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
 	})
+	if d.Records != nil {
+		size += typicalRecord * d.Records.Next(int(d.family))
+	}
 	whole = d.store.whole[d.family].Swap(0)
 	d.store.unsaved[d.family].Or(whole)
 	return size, whole
 }
 
-func (d deltas) Save(ctx context.Context, sets []uint64, maxBytes int, emit func(set int, batch []byte) error) error {
+func (d deltas) Save(ctx context.Context, requests []delta.Request, maxBytes int, emit func(request int, batch []byte) error) error {
+	sets := make([]uint64, len(requests))
+	for k := range requests {
+		sets[k] = requests[k].Segments
+	}
 	p := d.newPacking(sets, maxBytes, emit)
+	p.isDelta = true
 	var tombstones []bucketID
 	d.eachShard(func(_ *shard, c *changes) { tombstones = append(tombstones, c.tombstones...) })
 	for k, set := range sets { // tombstones come first, so that they do not hide a bucket that was created again
+		p.add(k, new(carrierOf(noteName, requests[k].Note)), 0)
 		own := slices.DeleteFunc(slices.Clone(tombstones), func(id bucketID) bool { return set>>id.segment()&1 == 0 })
 		for some := range slices.Chunk(own, crdt.MaxKey/tombstoneBytes) {
-			p.add(k, new(tombstoneOf(some...)))
+			p.add(k, new(tombstoneOf(some...)), 0)
 		}
 	}
 	return p.run(ctx, d.walkMarked, func(b row) {
@@ -117,7 +128,7 @@ func tombstoneOf(ids ...bucketID) record {
 	for _, id := range ids {
 		key = binary.BigEndian.AppendUint64(key, uint64(id))
 	}
-	return record{seriesKey: seriesKey{window: window{name: tombstoneName}}, key: string(key), Bucket: new(crdt.Bucket)}
+	return carrierOf(tombstoneName, key)
 }
 
 // walkMarked is like Store.walkStrides, for the buckets of the present delta and those that have changed since.
@@ -147,40 +158,56 @@ func (s *shard) visit(positions []uint32, f func(row)) {
 
 func (d deltas) NewReader() delta.Reader {
 	r := &chainReader{newest: map[bucketID]uint64{}}
-	return func(v delta.Value, load func() error) error {
+	return func(v delta.Value, load func() error) ([]byte, error) {
 		r.Value = v
+		r.noteOfValue = nil
 		d.chain = r
 		defer func() { d.chain = nil }()
-		return load()
+		err := load()
+		return r.noteOfValue, err
 	}
 }
 
-// chainReader selects the buckets to load from the bases and deltas of one writer.
+// chainReader selects the buckets and records to load from the bases and deltas of one writer. It is nil for a batch that belongs to no chain.
 type chainReader struct {
 	delta.Value                     // the one that is being loaded
-	newest      map[bucketID]uint64 // the sequence number of the newest delta with each bucket or its tombstone
+	noteOfValue []byte              // its delta.Request.Note
+	newest      map[bucketID]uint64 // the sequence number of the newest delta with each bucket or its tombstone, and with each hash of a record's ID
 }
 
-// admits reports whether an entry is a bucket that has to be loaded. r is nil for a batch that belongs to no chain.
+// admits reports whether an entry is a bucket that has to be loaded.
 func (r *chainReader) admits(in *crdt.Entry) bool {
-	if in.Limit == tombstoneName {
-		for key := in.Key; r != nil && len(key) >= tombstoneBytes; key = key[tombstoneBytes:] {
+	switch {
+	case r == nil:
+		return in.Limit != tombstoneName && in.Limit != noteName
+	case in.Limit == noteName:
+		r.noteOfValue = slices.Clone(in.Key)
+		return false
+	case in.Limit == tombstoneName:
+		for key := in.Key; len(key) >= tombstoneBytes; key = key[tombstoneBytes:] {
 			r.note(bucketID(binary.BigEndian.Uint64(key)))
 		}
 		return false
 	}
+	id := idOf(in.Limit, keyOf(in), &in.Bucket)
+	isAside := hasNote(in) // such a bucket is removed by writing its segment whole
+	return r.wants(id.segment()) && (isAside || r.isNewest(id))
+}
+
+// wants reports whether the items of a segment are taken from the present value.
+func (r *chainReader) wants(segment int) bool {
+	return r == nil || !r.IsDelta || r.Segments>>segment&1 == 1
+}
+
+// isNewest reports whether no newer delta has an item of the present value. If so, the item hides its older copies.
+func (r *chainReader) isNewest(id bucketID) bool {
 	if r == nil {
 		return true
 	}
-	id := idOf(in.Limit, keyOf(in), &in.Bucket)
-	switch {
-	case r.IsDelta && r.Segments>>id.segment()&1 == 0:
+	if r.newest[id] > r.Sequence {
 		return false
-	case hasNote(in): // it is set aside, and such a bucket is removed by writing its segment whole
-		return true
-	case r.newest[id] > r.Sequence:
-		return false
-	case r.IsDelta:
+	}
+	if r.IsDelta {
 		r.note(id)
 	}
 	return true

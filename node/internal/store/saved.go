@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -26,6 +27,7 @@ type saver struct {
 	sizes  delta.Sizes
 	loader crdt.Unpacker
 	chain  *chainReader // set while Load reads a value of a chain
+	pieces []byte       // see loadPiece
 }
 
 type rowCopy struct {
@@ -33,6 +35,7 @@ type rowCopy struct {
 	segment uint8
 	bucket  crdt.Bucket
 	room    [4]crdt.Slot // holds the slots, so that most copies need no allocation
+	records []*reservations.Reservation
 }
 
 // Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
@@ -54,6 +57,8 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 type packing struct {
 	*Collection
 	batches  []openBatch
+	isDelta  bool
+	attached RecordCopies // nil without Collection.Records
 	maxBytes int
 	emit     func(set int, batch []byte) error
 	buf      []byte
@@ -89,13 +94,14 @@ func (p *packing) flush(k int) {
 	b.Reset(b.limits.Edition)
 }
 
-func (p *packing) add(k int, r *record) {
+// add adds a bucket to the k-th batch, and leaves room for so many bytes behind it.
+func (p *packing) add(k int, r *record, room int) {
 	b := &p.batches[k]
 	if b.limits != nil && len(b.limits.Bytes()) < min(maxSavedSet, p.maxBytes/4) {
 		b.Set(b.limits)
 	}
 	b.limits = nil
-	for !r.pack(&b.Packer, p.maxBytes) { // an empty batch accepts a bucket of any size
+	for !r.pack(&b.Packer, p.maxBytes-room) { // an empty batch accepts a bucket of any size
 		p.flush(k)
 	}
 }
@@ -114,6 +120,9 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 			copyRow(b)
 		}
 	}
+	if p.Records != nil {
+		p.attached = p.Records.Copy(int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
+	}
 	began := time.Now()
 	p.copyStrides(walk, visit, func() bool {
 		p.addCopies()
@@ -124,40 +133,65 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 		p.err = cmp.Or(p.err, ctx.Err())
 		return p.err == nil
 	})
+	if p.attached != nil {
+		for g, records := range p.attached.End() {
+			p.addWithRecords(int(g%limit.Segments), nil, records)
+		}
+	}
 	for k := range p.batches {
 		p.flush(k)
 	}
-	p.sizes.Note(p.records, p.bytes)
+	p.sizes.Note(p.records, max(0, p.bytes))
 	return p.err
 }
 
 func (p *packing) addCopies() {
 	for i := range p.copies {
 		one := &p.copies[i]
-		for k := range p.batches {
-			if p.batches[k].segments>>one.segment&1 == 1 {
-				p.add(k, &one.record)
-				p.records++
-			}
-		}
+		p.addWithRecords(int(one.segment), &one.record, one.records)
 	}
 	p.copies = p.copies[:0]
 }
 
-// copyStrides runs a walk, and holds the lock of c.Cut while that visits each group of buckets.
-func (c *Collection) copyStrides(walk walker, visit func(b row), goOn func() bool) {
-	if c.Cut == nil {
+// addWithRecords adds a bucket, which may be nil, and its records to the batches of their segment. They share one value, unless the records alone
+// would fill half of it.
+func (p *packing) addWithRecords(segment int, bucket *record, records []*reservations.Reservation) {
+	var batches [][]byte
+	room := 0
+	if len(records) > 0 {
+		batches, room = packRecords(records)
+	}
+	for k := range p.batches {
+		if p.batches[k].segments>>segment&1 == 0 {
+			continue
+		}
+		if bucket != nil {
+			p.add(k, bucket, min(room, p.maxBytes/2))
+			p.records++
+		}
+		p.addRecords(k, segment, batches)
+		p.bytes -= room // Collection.sizes is about buckets
+	}
+}
+
+// copyStrides runs a walk, and holds the lock of p.Cut while that visits each group of buckets.
+func (p *packing) copyStrides(walk walker, visit func(b row), goOn func() bool) {
+	if p.Cut == nil {
 		walk(visit, goOn)
 		return
 	}
-	c.Cut.Lock()
-	defer c.Cut.Unlock()
+	p.Cut.Lock()
+	defer p.Cut.Unlock()
 	walk(visit, func() bool {
-		for i := range c.copies {
-			c.Cut.Copied(c.copies[i].name, c.copies[i].key, &c.copies[i].bucket)
+		for i := range p.copies {
+			one := &p.copies[i]
+			p.Cut.Copied(one.name, one.key, &one.bucket)
+			if p.attached != nil {
+				one.records = p.attached.Of(one.name, one.key, &one.bucket)
+			}
 		}
-		c.Cut.Unlock()
-		defer c.Cut.Lock()
+		p.Cut.Unlock()
+		defer p.Cut.Lock()
 		return goOn()
 	})
 }
@@ -203,13 +237,26 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	if c.family == withCells {
 		c.store.hasCells.Store(true)
 	}
-	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
+	c.pieces = nil
+	var invalid error
+	var noted uint64 // the segments that c.Records knows to be in this batch
+	err := eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
-		if c.chain.admits(in) {
-			c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-			c.load(in, made, clock)
+		if in.Limit == recordsName {
+			invalid = cmp.Or(invalid, c.loadPiece(in.Key, made, clock))
+			return
 		}
+		if !c.chain.admits(in) {
+			return
+		}
+		if number := segmentOf(in.Limit, keyOf(in)); c.Records != nil && noted>>number&1 == 0 {
+			noted |= 1 << number
+			c.Records.NoteValue(c.origin(number, made, clock))
+		}
+		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
+		c.load(in, made, clock)
 	})
+	return cmp.Or(err, invalid)
 }
 
 func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) error {

@@ -27,6 +27,7 @@ var (
 	ReservationNoMemory = cause("reservation", "no_memory") // received from a peer or a store while the table is full
 	ReservationInvalid  = cause("reservation", "invalid")   // its end is implausibly far in the future
 	SegmentInvalid      = cause("segment", "invalid")       // a stored value that is damaged, or of a newer version or another cluster
+	SegmentMissing      = cause("segment", "missing")       // a store lacks a value that it had acknowledged to an earlier run or another node
 	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with HTTP status 202, but its reservation never arrived
 	TombstoneNoMemory   = cause("tombstone", "no_memory")   // the record of a deletion was dropped before the usual 35 days
 	VoteInvalid         = cause("vote", "invalid")          // dated more than a day ahead

@@ -19,6 +19,14 @@ func (d *diagnosis) checkStores(isStarted bool) {
 	}
 	switch {
 	case overdue == 0 || !isStarted:
+	case d.DiskAge > 0 && d.DiskAge <= overdue && (d.SnapshotAge == 0 || d.SnapshotAge > overdue):
+		old.problem = "the shared stores lack a recent snapshot; this node's disk has one, so usage is at risk only if all nodes lose their disks"
+		old.action = "keep the data directories until a store works again; run openclaw-edge snapshot for the reason"
+		old.after = settling
+		if d.SnapshotAge == 0 {
+			old.after = overdue
+		}
+		d.add(old)
 	case d.SnapshotAge == 0:
 		old.problem, old.after = "there is no snapshot yet, so all usage is lost if all nodes crash now", overdue
 		d.add(old)
@@ -30,6 +38,14 @@ func (d *diagnosis) checkStores(isStarted bool) {
 		if !store.Healthy {
 			d.add(d.failingStore(store))
 		}
+	}
+	if isStarted && len(d.UnknownWriters) > 0 {
+		d.add(finding{
+			id: "unknown_writers", severity: warning, nodes: d.UnknownWriters,
+			problem: "the stores have values of " + list(d.UnknownWriters) + ", which this cluster does not know as members, and each start merges their usage and " +
+				"customers; they come from earlier nodes that had no lasting disk, or from another cluster that shares a store",
+			action: "give another cluster its own Redis database or KV namespace; for each node that is gone, run: openclaw-edge forget NAME",
+		})
 	}
 }
 

@@ -40,6 +40,9 @@ type State struct {
 	UsesFallback  bool
 	SnapshotEvery time.Duration // 0 if nothing is stored
 	SnapshotAge   time.Duration // 0 if there is no snapshot yet
+	DiskAge       time.Duration // of the copy on the node's disk beside shared stores; 0 if there is none
+
+	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
 	FileRejected   bool
 	Drift          []string // the limits that differ from the config file

@@ -61,6 +61,13 @@ func TestSnapshotCost(t *testing.T) {
 		defer c.stop()
 		c.measure(11*time.Minute, 2*time.Hour, func() { c.takeRandom(*costTakes, *costKeys) }) // the first keys expire after ten minutes
 	})
+	run("reservations", func(t *testing.T, net *memnet.Network) {
+		c := startMetered(t, net, costQuota)
+		defer c.stop()
+		c.fill(*costKeys)
+		var open []string
+		c.measure(7*time.Minute, time.Hour, func() { open = c.reserveRandom(open, *costTakes, *costKeys) }) // records are kept for six minutes
+	})
 	run("every-key", func(t *testing.T, net *memnet.Network) {
 		c := startMetered(t, net, costQuota)
 		defer c.stop()
@@ -199,6 +206,23 @@ func (c *metered) takeRandom(count, keys int) {
 	for range count {
 		c.take(c.rng.IntN(keys))
 	}
+}
+
+// reserveRandom makes count reservations, and settles those of four calls ago. It returns the open ones.
+func (c *metered) reserveRandom(open []string, count, keys int) []string {
+	for range count {
+		r, err := c.ms[c.rng.IntN(len(c.ms))].Reserve("api", costKey(c.rng.IntN(keys)), 100, time.Minute)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		open = append(open, r.ID)
+	}
+	for ; len(open) > 4*count; open = open[1:] {
+		if _, err := c.ms[c.rng.IntN(len(c.ms))].Settle(open[0], 10); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	return open
 }
 
 // fill takes from each key once, at 5,000 keys a second.

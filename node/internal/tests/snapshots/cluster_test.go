@@ -55,17 +55,7 @@ type cluster struct {
 // newCluster chooses the size, the stores and the intervals of a cluster. It starts no node.
 func newCluster(t *testing.T, net *memnet.Network, rng *rand.Rand) *cluster {
 	c := &cluster{t: t, rng: rng, net: net, settings: firstSettings(rng), version: 1}
-	lag := pick(rng, 4*time.Second, 15*time.Second)
-	switch rng.IntN(8) {
-	case 0: // disks only
-	case 1:
-		c.primary = newMemory("redis", 0, rng.Uint64())
-	case 2, 3:
-		c.primary = newMemory("kv", lag, rng.Uint64())
-	default:
-		c.primary = newMemory("kv", lag, rng.Uint64())
-		c.fallback = newMemory("redis", 0, rng.Uint64())
-	}
+	c.chooseStores()
 	every := pick(rng, time.Second, 2*time.Second, 5*time.Second)
 	for i := range pick(rng, 1, 1, 2, 3, 3) {
 		m := harness.NewMachine(t, net, i, nodetest.Disk(t))
@@ -78,6 +68,20 @@ func newCluster(t *testing.T, net *memnet.Network, rng *rand.Rand) *cluster {
 		c.hosts = append(c.hosts, &host{Operator: harness.NewOperator(m), disk: newMemory("disk", 0, rng.Uint64())})
 	}
 	return c
+}
+
+func (c *cluster) chooseStores() {
+	lag := pick(c.rng, 4*time.Second, 15*time.Second)
+	switch c.rng.IntN(8) {
+	case 0: // disks only
+	case 1:
+		c.primary = newMemory("redis", 0, c.rng.Uint64())
+	case 2, 3:
+		c.primary = newMemory("kv", lag, c.rng.Uint64())
+	default:
+		c.primary = newMemory("kv", lag, c.rng.Uint64())
+		c.fallback = newMemory("redis", 0, c.rng.Uint64())
+	}
 }
 
 // configure returns cfg with the current limits, and with the timing of all histories.
