@@ -144,6 +144,7 @@ func TestKeysThatEverybodyCanReadAreWarnedOf(t *testing.T) {
 	}{
 		{keys, 0o600, ""}, {keys, 0o640, ""}, {"", 0o666, ""},
 		{"persist: {redis: {url: \"redis://:${REDIS_PASSWORD}@127.0.0.1\"}}\n", 0o644, ""},
+		{"persist: {redis: {url: \"redis://user@127.0.0.1:6379\"}}\n", 0o644, ""},
 		{keys, 0o644, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can read the file; run chmod o= "},
 		{keys, 0o646, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can change the file; run chmod o= "},
 		{password, 0o644, ":2:24: warning: persist.redis.url: contains a secret, and every user on this host can read the file; run chmod o= "},

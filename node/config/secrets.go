@@ -83,11 +83,13 @@ func (r *reader) exposed(f *fileSchema) {
 		warn(f.Webhook.URL, "webhook.url")
 	}
 	if f.Persist != nil && f.Persist.Redis != nil {
-		if url := f.Persist.Redis.URL; url.good && strings.Contains(url.value, "@") && !strings.Contains(url.value, "${") {
+		if url := f.Persist.Redis.URL; url.good && passwordInURL.MatchString(url.value) && !strings.Contains(url.value, "${") {
 			warn(url, "persist.redis.url")
 		}
 	}
 }
+
+var passwordInURL = regexp.MustCompile(`://[^@]*:.*@`)
 
 // api reads the api section, which configures authentication. The tokens themselves are read only when a node starts (see access.New), so that a file
 // can be validated without them.
