@@ -110,3 +110,17 @@ func (s *session) names(path, list, field string) ([]string, error) {
 func (s *session) limitNames() ([]string, error)  { return s.names("/v1/limits", "limits", "name") }
 func (s *session) planNames() ([]string, error)   { return s.names("/v1/limits", "plans", "name") }
 func (s *session) memberNames() ([]string, error) { return s.names("/v1/cluster", "members", "node") }
+
+// unknownWriters returns the nodes that the finding unknown_writers names. It returns nil if the node does not answer.
+func (s *session) unknownWriters() []string {
+	var cluster api.Cluster
+	if _, body, err := s.call("GET", "/v1/cluster"); err != nil || json.Unmarshal(body, &cluster) != nil {
+		return nil
+	}
+	for _, f := range cluster.Findings {
+		if f.ID == "unknown_writers" {
+			return f.Nodes
+		}
+	}
+	return nil
+}

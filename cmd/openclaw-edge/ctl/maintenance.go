@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"net/url"
+	"slices"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -143,15 +144,23 @@ func (*forgetCmd) Examples() string {
 }
 
 func (c *forgetCmd) Run(s *session) error {
+	names := func() ([]string, error) {
+		members, err := s.memberNames()
+		return append(members, s.unknownWriters()...), err
+	}
 	for _, node := range c.Nodes {
 		var body struct {
 			Forgotten string `json:"forgotten"`
 			Warning   string `json:"warning"`
 		}
 		if _, err := s.ask("POST", fmt.Sprintf("/-/forget/%s?force=%v", url.PathEscape(node), c.Force), &body); err != nil {
-			return s.meant(err, node, s.memberNames)
+			return s.meant(err, node, names)
 		}
-		s.say("removed from the cluster: %s", name(body.Forgotten))
+		if body.Warning != "" && slices.Contains(s.unknownWriters(), node) {
+			s.say("to be deleted from the stores: %s", name(body.Forgotten))
+		} else {
+			s.say("removed from the cluster: %s", name(body.Forgotten))
+		}
 		if body.Warning != "" {
 			s.warn("%s", body.Warning)
 		}
