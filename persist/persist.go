@@ -155,7 +155,6 @@ type Restored struct {
 	Values   int       // joined
 	Bytes    int64     // of those
 	SetAside int       // values that could not be used
-	FromDisk bool      // the node's own disk had some
 }
 
 // Finishing is how far Finish is with one store after the other.

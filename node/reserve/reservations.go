@@ -29,11 +29,10 @@ import (
 // the refill clock looks at the seconds that have passed. A take does nothing for them.
 type Reservations struct {
 	Config
-	held     atomic.Int64             // how many
-	restored atomic.Pointer[restored] // nil until the stores have been read
-	shares   shares
-	bounds   bounds
-	draft    *draft // nil unless this is the table of a working copy
+	held   atomic.Int64 // how many
+	shares shares
+	bounds bounds
+	draft  *draft // nil unless this is the table of a working copy
 
 	locked *limiter.Limiter // replaces Takes for spending chains while mu is held
 

@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -14,15 +15,18 @@ import (
 // Snapshots store each record with its bucket: see store.Records.
 
 func init() {
-	private.RecordsOf = func(r any) private.Records {
-		return &storedRecords{r: r.(*Reservations), past: map[Part]*storedCopy{}}
-	}
+	private.RecordsOf = func(r any, lag time.Duration) private.Records { return newStoredRecords(r.(*Reservations), lag) }
 }
 
 // unsaved is what the next snapshot needs to know of the table. Reservations.mu guards it.
 type unsaved struct {
 	marks [2]delta.Marks          // the places of the changed records, by the family of their segment
 	used  [store.AllSegments]bool // the segments that have had a record
+
+	// A store that lags can show a delta before an earlier one, and so a refunded bucket beside a record from before the refund. So a delta repeats
+	// those records of its buckets that have replaced a stored copy within the lag.
+	replaced map[uint32]int64 // by place, the Refill.Local of the change; nil if no store lags
+	copiedAt int64            // Unix seconds; a record that was made later has no stored copy yet
 }
 
 // segmentFor returns the segment of a record. One that names no bucket yet is in the first.
@@ -43,6 +47,9 @@ func (r *Reservations) resaveWithBucket(rec *reservation) {
 	g := r.segmentFor(rec)
 	r.unsaved.marks[g.Family()].Add(rec.place)
 	r.unsaved.used[g] = true
+	if r.unsaved.replaced != nil && rec.made() <= r.unsaved.copiedAt {
+		r.unsaved.replaced[rec.place] = r.local()
+	}
 	private.Of(r.Takes).Store().ResaveRecord(g)
 }
 
@@ -60,55 +67,63 @@ func (r *Reservations) rewriteSegments() {
 // storedRecords implements private.Records.
 type storedRecords struct {
 	r      *Reservations
+	lag    time.Duration
 	newest [store.AllSegments]time.Duration // the store.Origin.Ran of each segment's newest value
 	past   map[Part]*storedCopy             // the records whose retention has ended; nil once the restore has
+}
+
+func newStoredRecords(r *Reservations, lag time.Duration) *storedRecords {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if lag > 0 {
+		r.unsaved.replaced, r.unsaved.copiedAt = map[uint32]int64{}, r.Wall().Unix()
+	}
+	return &storedRecords{r: r, lag: lag, past: map[Part]*storedCopy{}}
 }
 
 // storedCopy is a record on its way to or from a store.
 type storedCopy struct {
 	*reservations.Reservation
-	store.Origin // of the newest value that has it
+	store.Origin      // of the newest value that has it
+	isRepeated   bool // it is saved only if its bucket is
 }
 
 func (s *storedRecords) Next(family int) int {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
+	oldest := s.r.local() - int64(s.lag)
+	maps.DeleteFunc(s.r.unsaved.replaced, func(_ uint32, changed int64) bool { return changed < oldest })
 	return s.r.unsaved.marks[family].Next()
 }
 
 func (s *storedRecords) Copy(family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
-	r := s.r
-	c := &recordCopies{cut: BeginCut(r, 0), of: map[bucketName][]storedCopy{}}
-	for some := range slices.Chunk(s.places(family, isDelta), lookedAtOnce) {
-		r.mu.Lock()
-		for _, at := range some {
-			if int(at) >= len(r.places) {
-				continue
-			}
-			if p := r.places[at]; p.isUsed() && p.segment.Family() == family && in(p.segment) {
-				rec := r.at(at)
-				name := bucketName{rec.Limit, rec.bucketKey()}
-				c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: p.segment}})
-			}
-		}
-		r.mu.Unlock()
-	}
+	c := &recordCopies{cut: BeginCut(s.r, 0), of: map[bucketName][]storedCopy{}}
+	isWanted := func(g store.Segment) bool { return g.Family() == family && in(g) }
+	places, repeated := s.places(family, isDelta)
+	c.add(places, isWanted, false)
+	c.add(repeated, isWanted, true)
 	return c
 }
 
-// places returns the places of the records that a delta needs, or all places.
-func (s *storedRecords) places(family int, isDelta bool) []uint32 {
+// places returns the places of the records that a delta needs and of those that it may repeat, or all places.
+func (s *storedRecords) places(family int, isDelta bool) (places, repeated []uint32) {
 	s.r.mu.Lock()
+	count := len(s.r.places)
 	if isDelta {
-		defer s.r.mu.Unlock()
-		return s.r.unsaved.marks[family].Items()
+		places, repeated = s.r.unsaved.marks[family].Items(), slices.Collect(maps.Keys(s.r.unsaved.replaced))
 	}
-	all := make([]uint32, len(s.r.places))
 	s.r.mu.Unlock()
-	for at := range all {
-		all[at] = uint32(at)
+	if isDelta {
+		return places, slices.DeleteFunc(repeated, func(at uint32) bool {
+			_, isNeeded := slices.BinarySearch(places, at)
+			return isNeeded
+		})
 	}
-	return all
+	places = make([]uint32, count)
+	for at := range places {
+		places[at] = uint32(at)
+	}
+	return places, nil
 }
 
 func cloneOf(rec *reservation) *reservations.Reservation {
@@ -121,6 +136,25 @@ func cloneOf(rec *reservation) *reservations.Reservation {
 type recordCopies struct {
 	cut *Cut // only tracks the changes since the copies were made
 	of  map[bucketName][]storedCopy
+}
+
+// add copies the records at some places, if they are in a wanted segment.
+func (c *recordCopies) add(places []uint32, isWanted func(store.Segment) bool, isRepeated bool) {
+	r := c.cut.r
+	for some := range slices.Chunk(places, lookedAtOnce) {
+		r.mu.Lock()
+		for _, at := range some {
+			if int(at) >= len(r.places) {
+				continue
+			}
+			if p := r.places[at]; p.isUsed() && isWanted(p.segment) {
+				rec := r.at(at)
+				name := bucketName{rec.Limit, rec.bucketKey()}
+				c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: p.segment}, isRepeated})
+			}
+		}
+		r.mu.Unlock()
+	}
 }
 
 func (c *recordCopies) Of(limit, key string, b *crdt.Bucket) (records []*reservations.Reservation) {
@@ -137,10 +171,16 @@ func (c *recordCopies) Of(limit, key string, b *crdt.Bucket) (records []*reserva
 
 func (c *recordCopies) End() map[store.Segment][]*reservations.Reservation {
 	c.cut.End()
+	r := c.cut.r
+	r.mu.Lock()
+	r.unsaved.copiedAt = r.Wall().Unix()
+	r.mu.Unlock()
 	rest := map[store.Segment][]*reservations.Reservation{}
 	for _, copies := range c.of {
 		for _, one := range copies {
-			rest[one.Segment] = append(rest[one.Segment], one.Reservation)
+			if !one.isRepeated {
+				rest[one.Segment] = append(rest[one.Segment], one.Reservation)
+			}
 		}
 	}
 	return rest
@@ -152,7 +192,7 @@ func (s *storedRecords) NoteValue(from store.Origin) {
 
 // Load holds back a record whose retention has ended until all stores have been read, because a newer value may show that it is obsolete.
 func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin) {
-	c := &storedCopy{rec, from}
+	c := &storedCopy{Reservation: rec, Origin: from}
 	switch other := s.past[rec.ID]; {
 	case other != nil:
 		other.Join(rec)
@@ -166,8 +206,7 @@ func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin) {
 	}
 }
 
-func (s *storedRecords) EndRestore(mayLack func() bool) {
-	s.r.restored.Store(&restored{at: s.r.Wall().Unix(), mayLack: mayLack})
+func (s *storedRecords) EndRestore() {
 	for _, c := range s.past {
 		s.join(c)
 	}
@@ -192,22 +231,4 @@ func (s *storedRecords) isObsolete(c *storedCopy) bool {
 	}
 	left := max(time.Unix(c.KeptUntil(), 0).Sub(c.Made), reservations.Kept)
 	return s.newest[c.Segment]-c.Ran > left
-}
-
-// restored describes the restore at this node's start.
-type restored struct {
-	at      int64 // Unix seconds
-	mayLack func() bool
-}
-
-// awaitsStores reports whether the estimate of a restored reservation must not expire yet, and then has it reviewed again. KV may show a delta before an
-// earlier one, and so a bucket with a refund before the record of that refund.
-func (r *Reservations) awaitsStores(rec *reservation) bool {
-	start := r.committed().restored.Load()
-	_, settled := rec.Used()
-	if start == nil || settled || rec.made() > start.at || !start.mayLack() {
-		return false
-	}
-	r.reviewLater(rec)
-	return true
 }

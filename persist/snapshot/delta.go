@@ -179,8 +179,13 @@ func (m *Manager) isHealthy(r role) bool { return m.targets[r] != nil && m.targe
 func (m *Manager) isChainFull(f *family, r role) bool {
 	saved, bases := m.share(f, r)
 	count, size := f.chains[r].live()
-	next := f.estimate * saved / len(f.segments)
-	return m.targets[r].isShortOfSpace || count >= saved*deltasPerSegment || size+2*next > max(bases, saved*minChainBytes)
+	return m.targets[r].isShortOfSpace || count >= saved*deltasPerSegment || size+2*m.nextDeltaSize(f, r) > max(bases, saved*minChainBytes)
+}
+
+// nextDeltaSize estimates the bytes of the changes in the present delta of a family for a store.
+func (m *Manager) nextDeltaSize(f *family, r role) int {
+	saved, _ := m.share(f, r)
+	return f.estimate * saved / len(f.segments)
 }
 
 // share returns how many segments of a family this node saves to a store, and the size of their bases.
@@ -274,8 +279,12 @@ func (m *Manager) recordDelta(j *job) {
 		return
 	}
 	for _, p := range j.parts {
+		size := len(p.value.Data)
+		if m.targets[primary].store.Lag() > 0 { // what a delta repeats for such a store must not cost more writes
+			size = min(size, m.nextDeltaSize(f, r))
+		}
 		f.chains[r] = slices.DeleteFunc(f.chains[r], func(d *delta) bool { return d.part == p.number })
-		f.chains[r] = append(f.chains[r], &delta{part: p.number, sequence: p.value.Version, size: len(p.value.Data), segments: j.deltaOf, at: now})
+		f.chains[r] = append(f.chains[r], &delta{part: p.number, sequence: p.value.Version, size: size, segments: j.deltaOf, at: now})
 	}
 	f.each(j.deltaOf, func(s *segmentState) {
 		s.copies[r].change = s.change

@@ -11,39 +11,46 @@ import (
 )
 
 // deltaNote is stored in a delta, so that a reader can tell whether the values that precede it are there. The zero value says nothing. It is encoded as
-// three big-endian numbers, and a reader ignores what follows them:
+// four big-endian numbers, and a reader ignores what follows them:
 //
-//	┌──────────────┬──────────────┬───────────────────────┐
-//	│ segments (8) │ previous (8) │ previous segments (8) │
-//	└──────────────┴──────────────┴───────────────────────┘
+//	┌──────────────┬──────────────┬───────────────────────┬────────────┐
+//	│ segments (8) │ previous (8) │ previous segments (8) │ stored (8) │
+//	└──────────────┴──────────────┴───────────────────────┴────────────┘
 type deltaNote struct {
 	segments         uint64 // those with changes in this delta, each of which had a base
 	previous         uint64 // the sequence number of the latest delta that a restore needed when this one was written; 0: none
 	previousSegments uint64 // those whose base lacked its changes
+	stored           uint64 // the segments with items in a base of this writer, which is deleted only after a newer one has been stored
 }
 
 func (n deltaNote) encode() (b []byte) {
-	for _, v := range []uint64{n.segments, n.previous, n.previousSegments} {
+	for _, v := range []uint64{n.segments, n.previous, n.previousSegments, n.stored} {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
 	return b
 }
 
 func decodeNote(b []byte) deltaNote {
-	if len(b) < 3*8 {
+	if len(b) < 4*8 {
 		return deltaNote{}
 	}
-	return deltaNote{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint64(b[16:])}
+	return deltaNote{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint64(b[16:]), binary.BigEndian.Uint64(b[24:])}
 }
 
 // noteFor returns the note for the job of a delta.
 func (m *Manager) noteFor(j *job) deltaNote {
-	for _, d := range slices.Backward(m.segments[j.segment].family.chains[j.deltaRole]) {
-		if !d.isRetired() {
-			return deltaNote{j.deltaOf, d.sequence, d.segments}
+	f, note := m.segments[j.segment].family, deltaNote{segments: j.deltaOf}
+	for i := range f.segments {
+		if c := &f.segments[i].copies[j.deltaRole]; c.last != 0 && !c.empty {
+			note.stored |= f.segments[i].bit
 		}
 	}
-	return deltaNote{segments: j.deltaOf}
+	for _, d := range f.chains[j.deltaRole] {
+		if !d.isRetired() {
+			note.previous, note.previousSegments = d.sequence, d.segments
+		}
+	}
+	return note
 }
 
 // reportGaps reports the values that a listing lacks, although a delta that was read from the store needs them. begin is when the listing started. A
@@ -100,7 +107,11 @@ func (m *Manager) gapsBefore(c *foreignChain, note deltaNote, needed uint64) (ga
 			newer |= m.segments[base.segment].bit
 		}
 	}
-	for set := note.segments & needed &^ based; set != 0; set &= set - 1 {
+	lost := note.stored
+	for _, base := range c.allBases {
+		lost &^= m.segments[base.segment].bit
+	}
+	for set := lost | note.segments&needed&^based; set != 0; set &= set - 1 {
 		gaps = append(gaps, "base "+name(bits.TrailingZeros64(set)))
 	}
 	isListed := slices.ContainsFunc(c.deltas, func(d listedValue) bool { return d.Version == note.previous || d.Version == 0 })
@@ -115,22 +126,14 @@ func (m *Manager) reportMissing(r role, node string, missing []string) {
 		return
 	}
 	store := m.targets[r].store.Name()
+	if m.isLocal(r) {
+		store = "disk" // as the primary store, it has the name kv in the metrics
+	}
 	m.log.Error("persist: a store has lost values of a snapshot; their data is lost unless a peer or another store has it",
 		"store", store, "writer", node, "missing", len(missing), "first", missing[0])
 	for _, what := range missing {
 		if m.cfg.Missing != nil {
 			m.cfg.Missing(store, what)
 		}
-	}
-}
-
-// IsLagging reports whether the primary store may still hide a value from before the start that is older than one that it has shown. It takes no lock.
-func (m *Manager) IsLagging() bool { return m.isLagging.Load() }
-
-// noteLag updates IsLagging after a store has been read. begin is when the listing started.
-func (m *Manager) noteLag(r role, begin time.Time) {
-	if lag := m.targets[r].store.Lag(); r == primary && lag > 0 {
-		newest := m.Stats().Restored.Newest.Add(-m.cfg.WallAhead)
-		m.isLagging.Store(begin.Sub(newest) < lag && begin.Sub(m.started) < lag)
 	}
 }

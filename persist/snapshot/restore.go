@@ -113,7 +113,6 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	if err == nil {
 		m.reportGaps(r, listed, begin)
 		m.noteWriters(r, listed)
-		m.noteLag(r, begin)
 		m.updateStats(func(*persist.Stats) { t.wasRead = true })
 	}
 	lag := t.store.Lag()
@@ -296,7 +295,6 @@ func (m *Manager) countJoined(r role, s *segment.Segment, bytes int, first bool)
 	m.updateStats(func(st *persist.Stats) {
 		f := &st.Restored
 		f.Values++
-		f.FromDisk = f.FromDisk || m.isLocal(r)
 		if first {
 			f.Segments++
 		}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/persist"
@@ -106,8 +105,6 @@ type Manager struct {
 	loggedAt time.Time  // when the progress of a restore was last logged
 
 	forgotten map[uint64]bool // the writers whose values Forget has released for deletion; guarded by stateMu
-
-	isLagging atomic.Bool
 
 	statsMu sync.Mutex // guards stats and target.stats
 	stats   persist.Stats

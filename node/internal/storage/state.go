@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
@@ -26,7 +27,11 @@ type state struct {
 
 func newState(s *Service) *state {
 	var kindOf []uint8
-	records := private.RecordsOf(s.cfg.Reservations)
+	var lag time.Duration
+	if primary := s.stores.Primary; primary != nil && primary.Lag() > 0 {
+		lag = s.cfg.Settings.Persist.SnapshotEvery + primary.Lag()
+	}
+	records := private.RecordsOf(s.cfg.Reservations, lag)
 	for _, kind := range s.cfg.Data.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
 			buckets.Records = records

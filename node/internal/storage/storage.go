@@ -184,8 +184,7 @@ func (s *Service) restore(ctx context.Context) {
 	defer cancel()
 	_, _ = s.snapshots.Restore(limited) // it logs what it could not read, and the Manager's Run retries that
 	s.checkSnapshot()
-	isOnDisk := s.snapshots.Stats().Restored.FromDisk
-	s.state.records.EndRestore(func() bool { return !isOnDisk && s.snapshots.IsLagging() })
+	s.state.records.EndRestore()
 	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
 		s.loadLog()
 	}

@@ -22,16 +22,16 @@ var (
 	Of func(limiter any) Limiter
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
-	// RecordsOf returns a new view of a *reserve.Reservations for the snapshots of one run.
-	RecordsOf func(reservations any) Records
+	// RecordsOf returns a new view of a *reserve.Reservations for the snapshots of one run. lag is the longest time from the change of a record
+	// until a store shows it to every reader, or 0 for stores that show their values in the order of the writes.
+	RecordsOf func(reservations any, lag time.Duration) Records
 )
 
 // Records is the reservations that snapshots store with their buckets.
 type Records interface {
 	store.Records
-	// EndRestore must be called once, after the stores have been read at startup. mayLack reports whether they may still hide some of the values
-	// that they held then. It is called with the lock of the reservations held.
-	EndRestore(mayLack func() bool)
+	// EndRestore must be called once, after the stores have been read at startup.
+	EndRestore()
 }
 
 // Limiter is the internal API of a *limiter.Limiter. That is also the type of the results declared as any, which this package cannot import.

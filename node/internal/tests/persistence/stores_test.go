@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -169,6 +170,24 @@ func TestAMissingValueInKVIsReported(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAMissingBaseIsReportedAlthoughNoDeltaHasChangedIt(t *testing.T) {
+	withSite(t, func(s *site) {
+		o := s.start("a")
+		useAndSave(o)
+		o.OK("POST /v1/take/calls/"+org(1), "POST /v1/take/calls/"+org(2), "POST /v1/take/calls/"+org(3))
+		time.Sleep(12 * time.Second)
+		s.crash(o)
+		lost := s.keys(func(k segment.Key) bool { return k.Prefix == "rating_bucket" && k.Part == 0 })
+		s.drop(lost)
+		time.Sleep(2 * time.Minute)
+		o = s.start("a")
+		defer o.Stop()
+		if !strings.Contains(o.Log.String(), fmt.Sprint(" missing=", len(lost), " ")) {
+			s.t.Errorf("%d bases are lost; the log:\n%s", len(lost), o.Log)
+		}
+	})
 }
 
 func TestKVIsUsedSoonAfterItsDailyQuotaIsLifted(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,8 +130,18 @@ func (c *cluster) start(h *host) {
 	if c.wrapPrimary != nil {
 		h.Config.Stores.Primary = c.wrapPrimary(h.Config.Stores.Primary)
 	}
+	h.Config.Logger = slog.New(slog.NewTextHandler(h.Log, &slog.HandlerOptions{Level: slog.LevelError}))
 	h.Launch()
 	c.startedAt = time.Now()
+}
+
+// expectNoReportedLoss fails if a node has taken the effect of a crash or of a stale read for lost values.
+func (c *cluster) expectNoReportedLoss() {
+	for _, h := range c.hosts {
+		if strings.Contains(h.Log.String(), "lost values") {
+			c.t.Errorf("%s reports a loss that did not happen:\n%s", h.Config.Node, h.Log)
+		}
+	}
 }
 
 // crash ends a node as kill -9 would.

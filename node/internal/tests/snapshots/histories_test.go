@@ -22,6 +22,7 @@ func TestStoresRestoreWhatWholeSegmentsWould(t *testing.T) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			s := newHistory(t, net, seed)
 			s.play()
+			s.expectNoReportedLoss()
 			for _, failure := range s.failures[:min(3, len(s.failures))] {
 				t.Errorf("%v; %d failures\n%s", s.cluster, len(s.failures), failure)
 			}

@@ -3,7 +3,6 @@ package snapshots
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -73,7 +72,6 @@ func newBilling(t *testing.T, net *memnet.Network, seed uint64) *billing {
 		m := harness.NewMachine(t, net, i, nodetest.Disk(t))
 		m.Config = fixture.WithFile(t, m.Config, harness.AccountsFile(1, ledgerLimits))
 		m.Config.RoundRegion, m.Config.RoundWAN, m.Config.Tick = round, round, round/2
-		m.Config.Logger = slog.New(slog.NewTextHandler(m.Log, &slog.HandlerOptions{Level: slog.LevelError}))
 		m.Config.Persist.SnapshotEvery = every
 		m.Config.Persist.ReconcileEvery = 20 * time.Second
 		if i > 0 {
@@ -106,11 +104,7 @@ func (s *billing) play() {
 		s.endAll()
 		s.restoreAll()
 	}
-	for _, h := range s.hosts {
-		if strings.Contains(h.Log.String(), "lost values") {
-			s.t.Errorf("%s reports a loss that did not happen:\n%s", h.Config.Node, h.Log)
-		}
-	}
+	s.expectNoReportedLoss()
 }
 
 func allCustomers() (all []customer) {
