@@ -17,14 +17,16 @@ import (
 
 // place is an element of Reservations.places, whose index is the record's item number in gossip. It holds a full record, a frozen one, or nothing.
 type place struct {
-	rec        *reservation
-	call       uint32        // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
-	segment    store.Segment // see Reservations.segmentFor
-	hasSegment bool
-	keyed      bool // see reservations.Reservation.Tagged
-	dirty      bool // the record has a change that gossip has yet to send
-	charged    bool // the unsent change has charged the bucket, so the bucket must be sent first
+	rec     *reservation
+	call    uint32 // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
+	stored  uint8  // one more than the segment; 0 until Reservations.segmentFor has chosen it
+	keyed   bool   // see reservations.Reservation.Tagged
+	dirty   bool   // the record has a change that gossip has yet to send
+	charged bool   // the unsent change has charged the bucket, so the bucket must be sent first
 }
+
+// segment returns the snapshot segment of the record. One that names no bucket yet is in the first.
+func (p place) segment() store.Segment { return store.Segment(max(p.stored, 1) - 1) }
 
 func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }
 

@@ -72,8 +72,9 @@ type Reservations struct {
 	limitsChanged int64          // when, in Unix seconds
 	erased        int64          // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
-	changed [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
-	counts  *counters
+	changed      [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
+	inOneSegment [2]atomic.Bool   // likewise; see maxSpread
+	counts       *counters
 }
 
 // counters is for the metrics.

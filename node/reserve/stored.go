@@ -29,14 +29,13 @@ type unsaved struct {
 	copiedAt int64            // Unix seconds; a record that was made later has no stored copy yet
 }
 
-// segmentFor returns the segment of a record. One that names no bucket yet is in the first.
+// segmentFor returns the segment of a record. It does not move after an edit, or a rewrite of the old segment could drop it.
 func (r *Reservations) segmentFor(rec *reservation) store.Segment {
 	p := &r.places[rec.place]
-	if !p.hasSegment && rec.Known() { // it does not move after an edit, or a rewrite of the old segment could drop it
-		p.segment = private.Of(r.Takes).Store().SegmentOf(rec.Limit, rec.bucketKey())
-		p.hasSegment = true
+	if p.stored == 0 && rec.Known() {
+		p.stored = 1 + uint8(private.Of(r.Takes).Store().SegmentOf(rec.Limit, rec.bucketKey()))
 	}
-	return p.segment
+	return p.segment()
 }
 
 // resaveWithBucket makes the next snapshot of a record's segment include it. Caller holds mu.
@@ -147,10 +146,10 @@ func (c *recordCopies) add(places []uint32, isWanted func(store.Segment) bool, i
 			if int(at) >= len(r.places) {
 				continue
 			}
-			if p := r.places[at]; p.isUsed() && isWanted(p.segment) {
+			if p := r.places[at]; p.isUsed() && isWanted(p.segment()) {
 				rec := r.at(at)
 				name := bucketName{rec.Limit, rec.bucketKey()}
-				c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: p.segment}, isRepeated})
+				c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: p.segment()}, isRepeated})
 			}
 		}
 		r.mu.Unlock()

@@ -15,8 +15,8 @@ const (
 	firstOfSeveral = 1 << 14
 	firstDelta     = 1 << 15
 
-	// firstRedundant is the lowest part number of a segment for which DeltaState.IsRedundant was true when it was written.
-	firstRedundant = 1 << 13
+	// The sequence numbers of a writer with redundant segments start after redundantSince. That tells their values from those of an older release.
+	redundantSince = 1 << 32
 
 	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to the store. So a store holds about as many deltas for
 	// any number of nodes. It ends sooner if it would outgrow its bases, or minChainBytes for each segment if that is more.
@@ -89,7 +89,9 @@ func (m *Manager) findFamilies() {
 		return
 	}
 	for i := range m.segments {
-		m.segments[i].isRedundant = m.deltas.IsRedundant(i)
+		if m.deltas.IsRedundant(i) {
+			m.segments[i].isRedundant, m.sequence = true, redundantSince
+		}
 	}
 	for first, count := range m.deltas.Families() {
 		f := &family{first: first, segments: m.segments[first : first+count]}

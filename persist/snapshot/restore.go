@@ -236,7 +236,7 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 	var note []byte
 	if err == nil {
 		reason = "refused"
-		if m.segments[i].isRedundant && s.Part >= firstRedundant {
+		if m.segments[i].isRedundant && s.Sequence > redundantSince {
 			s.Payload = nil // it is of another moment than the families
 		}
 		if l.chain.family != nil {

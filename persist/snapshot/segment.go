@@ -105,10 +105,7 @@ func (s *segmentState) partNumbers(n int, now time.Time) []int {
 	}
 	parts := make([]int, 0, n)
 	first := 0
-	switch {
-	case s.isRedundant:
-		first = firstRedundant
-	case n > 1 && s.family != nil:
+	if n > 1 && s.family != nil {
 		first = firstOfSeveral
 	}
 	for p := first; len(parts) < n; p++ {
