@@ -81,6 +81,10 @@ func (r *Replica) Beyond(version int) bool {
 // Unpack joins a payload, and appends the items that it changed. What a later version says of kinds that are not known here is
 // skipped. An error spoils its own batch only.
 func (r *Replica) Unpack(payload []byte, ids []uint32) (_ []uint32, err error) {
+	if r.Unpacking != nil {
+		r.Unpacking.RLock()
+		defer r.Unpacking.RUnlock()
+	}
 	for len(payload) > 0 {
 		wireID, rest := payload[0], payload[1:]
 		n, size := binary.Uvarint(rest)

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
@@ -25,11 +26,14 @@ type state struct {
 	checkpointFailed bool // see checkpoint
 }
 
+// takeoverDelay is how long a segment can go without a snapshot while another node becomes its owner.
+const takeoverDelay = 30 * time.Second
+
 func newState(s *Service) *state {
 	var kindOf []uint8
 	var lag time.Duration
 	if primary := s.stores.Primary; primary != nil && primary.Lag() > 0 {
-		lag = s.cfg.Settings.Persist.SnapshotEvery + primary.Lag()
+		lag = s.cfg.Settings.Persist.SnapshotEvery + takeoverDelay + primary.Lag()
 	}
 	records := private.RecordsOf(s.cfg.Reservations, lag)
 	for _, kind := range s.cfg.Data.Kinds {
@@ -58,6 +62,22 @@ func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, ba
 	return s.packCut(ctx, which, emit, func() error { return nil })
 }
 
+// cutBetweenPayloads is a Cut whose lock also waits until the buckets and records of a peer's payload have both been joined.
+type cutBetweenPayloads struct {
+	*reserve.Cut
+	unpacking *sync.RWMutex
+}
+
+func (c cutBetweenPayloads) Lock() {
+	c.unpacking.Lock()
+	c.Cut.Lock()
+}
+
+func (c cutBetweenPayloads) Unlock() {
+	c.Cut.Unlock()
+	c.unpacking.Unlock()
+}
+
 // packCut is Pack. It calls more after the segments, to pack further buckets within the same Cut.
 func (s *state) packCut(ctx context.Context, which []int, emit func(segment int, batch []byte) error, more func() error) error {
 	s.Together.Hold(true)
@@ -66,7 +86,7 @@ func (s *state) packCut(ctx context.Context, which []int, emit func(segment int,
 	defer cut.End()
 	for _, kind := range s.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			buckets.Cut = cut
+			buckets.Cut = cutBetweenPayloads{cut, s.Unpacking}
 		}
 	}
 	type heldBatch struct {
