@@ -22,7 +22,7 @@ func (rec *reservation) rememberedUntil() int64 { return max(rec.KeptUntil(), re
 func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored bool) bool {
 	switch {
 	case r.endsByHorizon(in):
-		return in.KeptUntil() >= r.horizon.at.Load()
+		return in.KeptUntil() >= r.horizon.at.Load() || r.isOrdinaryEstimate(in) && r.placeOf(in.ID) != 0
 	case r.placeOf(in.ID) != 0:
 		return true
 	case !stored: // the peer has already decided that the record counts
@@ -38,6 +38,21 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 		return wasTakenOver(in)
 	}
 	return r.Refill.RanUntil().Unix() <= in.KeptUntil() // a node that ran past the deadline still has the record, or has not saved its refund
+}
+
+// isOrdinaryEstimate reports whether a record is an open reservation of a limit that is not strict. Its owner refunds it without the log. So it gets a
+// second lifetime even if its chain leads to a strict quota, because the horizon waits for a missing owner only until maxAbsence.
+func (r *Reservations) isOrdinaryEstimate(rec *reservations.Reservation) bool {
+	l := r.Takes.Find(rec.Limit)
+	_, isSettled := rec.Used()
+	return l != nil && !l.Strict && !isSettled && rec.Request == reservations.Reserve
+}
+
+// wasLeftToOthers reports whether other nodes ran until the end of a record's retention while this one was down, and so have refunded its estimate.
+// Only the horizon admits such a record, before this node knows that.
+func (r *Reservations) wasLeftToOthers(rec *reservation, now int64) bool {
+	return now > rec.KeptUntil() && rec.Net() > 0 && r.endsByHorizon(&rec.Reservation) && r.isOrdinaryEstimate(&rec.Reservation) &&
+		r.Refill.RanUntil().Unix() > rec.KeptUntil()
 }
 
 // mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because the record's normal retention or its

@@ -95,3 +95,35 @@ func TestEstimateComesBackOnceInAnyOrderOfStarts(t *testing.T) {
 		})
 	})
 }
+
+func TestEstimateOfAStrictChainComesBackOnceIfItsOwnerReturnsAfterADay(t *testing.T) {
+	const limits = `limits:
+  - {name: allowance, key: org, capacity: 100, window: lifetime, then: credits}
+  - {name: credits, key: org, capacity: 1000, window: lifetime, strict: true}`
+	harness.Story(t, 3, limits, func(net *memnet.Network, nodes []*harness.Operator) {
+		for _, n := range nodes {
+			n.Config.Voters = 3 // a node that stops keeps its vote
+			n.Config.Join = []string{nodes[0].Addr, nodes[1].Addr, nodes[2].Addr}
+			n.Restart()
+			time.Sleep(5 * time.Second)
+		}
+		owner := nodes[2]
+		owner.OK("POST /v1/take/allowance/acme?cost=30", "POST /v1/reserve/allowance/acme?cost=20&ttl=10m")
+		time.Sleep(time.Second)
+		for _, n := range nodes {
+			n.Stop()
+		}
+		time.Sleep(30 * time.Hour)
+		nodes[0].Launch()
+		nodes[1].Launch()
+		time.Sleep(20 * time.Second)
+		harness.Partition(net, true, owner.Machine, nodes[0].Machine, nodes[1].Machine) // so it acts before it has the horizon
+		owner.Launch()
+		time.Sleep(20 * time.Second)
+		harness.Partition(net, false, owner.Machine, nodes[0].Machine, nodes[1].Machine)
+		time.Sleep(20 * time.Second)
+		for _, n := range nodes {
+			n.ExpectLevel(n.Config.Node, "allowance", "acme", 70, 0)
+		}
+	})
+}
