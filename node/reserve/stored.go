@@ -190,7 +190,7 @@ func (s *storedRecords) NoteValue(from store.Origin) {
 }
 
 // Load holds back a record whose retention has ended until all stores have been read, because a newer value may show that it is obsolete.
-func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin) {
+func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, isNews bool) {
 	c := &storedCopy{Reservation: rec, Origin: from}
 	switch other := s.past[rec.ID]; {
 	case other != nil:
@@ -200,9 +200,19 @@ func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin) {
 		}
 	case s.past != nil && s.r.Wall().Unix() > rec.KeptUntil() && !s.isObsolete(c):
 		s.past[rec.ID] = c
+	case s.past == nil && !isNews && !s.r.endsByHorizon(rec) && s.isForgotten(rec):
+		// A running node that has the bucket has had the record too, and has seen it end. The copy is a former owner's, and would be refunded again.
 	default:
 		s.join(c)
 	}
+}
+
+// isForgotten reports whether a record's retention has ended, and this node does not have it.
+func (s *storedRecords) isForgotten(rec *reservations.Reservation) bool {
+	r := s.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.Wall().Unix() > rec.KeptUntil() && r.placeOf(rec.ID) == 0 && r.aside[rec.ID] == nil
 }
 
 func (s *storedRecords) EndRestore() {

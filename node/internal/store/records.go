@@ -67,8 +67,8 @@ type Records interface {
 	Copy(family int, in func(Segment) bool, isDelta bool) RecordCopies
 	// NoteValue is called for each value with items of a segment, before Load.
 	NoteValue(from Origin)
-	// Load merges a stored record.
-	Load(rec *reservations.Reservation, from Origin)
+	// Load merges a stored record. isNews reports whether the bucket that precedes it in its value had something that this node lacked.
+	Load(rec *reservations.Reservation, from Origin, isNews bool)
 }
 
 // Origin describes a stored value with items of a segment.
@@ -130,7 +130,7 @@ func carrierOf(name string, key []byte) record {
 }
 
 // loadPiece collects the pieces of a batch of records, and loads the batch with the last one.
-func (c *Collection) loadPiece(key []byte, made time.Time, clock crdt.Readings) error {
+func (c *Collection) loadPiece(key []byte, made time.Time, clock crdt.Readings, isNews bool) error {
 	if len(key) == 0 || c.Records == nil {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (c *Collection) loadPiece(key []byte, made time.Time, clock crdt.Readings) 
 	c.Records.NoteValue(from)
 	return reservations.Each(batch, func(rec *reservations.Reservation) {
 		if c.chain.isNewest(bucketID(xxhash.Sum64(rec.ID[:]))) {
-			c.Records.Load(rec, from)
+			c.Records.Load(rec, from, isNews)
 		}
 	})
 }

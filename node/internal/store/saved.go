@@ -239,14 +239,15 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	}
 	c.pieces = nil
 	var invalid error
+	var isNews bool  // the latest bucket, which the next records belong to, has changed the table
 	var noted uint64 // the segments that c.Records knows to be in this batch
 	err := eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
 		if in.Limit == recordsName {
-			invalid = cmp.Or(invalid, c.loadPiece(in.Key, made, clock))
+			invalid = cmp.Or(invalid, c.loadPiece(in.Key, made, clock, isNews))
 			return
 		}
-		if !c.chain.admits(in) {
+		if isNews = false; !c.chain.admits(in) {
 			return
 		}
 		if number := segmentOf(in.Limit, keyOf(in)); c.Records != nil && noted>>number&1 == 0 {
@@ -254,7 +255,7 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 			c.Records.NoteValue(c.origin(number, made, clock))
 		}
 		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-		c.load(in, made, clock)
+		isNews = c.load(in, made, clock)
 	})
 	return cmp.Or(err, invalid)
 }
@@ -272,12 +273,13 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 	return fmt.Errorf("limiter: %w", err)
 }
 
-// load merges one bucket of the batch that c.loader has open. The parameter made is when the batch was saved.
-func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
+// load merges one bucket of the batch that c.loader has open. The parameter made is when the batch was saved. It returns false if the table
+// is known to have learned nothing.
+func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (learnt bool) {
 	s := c.store
 	s.noteEarlier(c.loader.Set)
 	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // no snapshot has single slots
-		return
+		return false
 	}
 	var l *Limit
 	var r record
@@ -289,11 +291,11 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	}
 	if l == nil {
 		s.receive(r, fromStore)
-		return
+		return true
 	}
 	if l.Steps() && s.erasedSince(l, in, made) { // the clock of a short window cannot tell
 		s.resaveSegment(l.Segment(string(in.Key)))
-		return
+		return false
 	}
 	if isOutdated(l, keyOf(in)) {
 		s.resaveSegment(l.Segment(string(in.Key))) // so that the next snapshot no longer has the unnormalized key
@@ -302,8 +304,9 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
 	if l = l.For(string(in.Key)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
 		limit.InferStep(l, in.Bucket.Mark, made, clock)
-		s.merge(l, in, fromStore)
+		_, learnt = s.merge(l, in, fromStore)
 	}
+	return learnt
 }
 
 // recount moves usage from a raw key, which the first release stored as the caller wrote it, to the normalized key.

@@ -271,7 +271,8 @@ func (s *billing) restoreAll() {
 				return false
 			}
 			wrong := s.compare(h, visible, false)
-			if len(wrong) > 0 && len(s.hosts) > 1 && s.hasDisks { // two disks can be of different moments, and gossip then corrects a duplicate refund
+			// Two disks, or two reads of KV, can be of different moments. A node may then repeat a refund, which is undone as soon as both are known.
+			if len(wrong) > 0 && len(s.hosts) > 1 && (s.hasDisks || s.lag() > 0) {
 				time.Sleep(spread)
 				wrong = s.compare(h, visible, false)
 			}
