@@ -5,7 +5,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -25,9 +24,6 @@ type collection = store.Collection
 func (n *Limiter) Buckets() *Buckets {
 	return &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
 }
-
-// Deltas returns the part of the collection that saves only what has changed. It is for use within this module.
-func (b *Buckets) Deltas() delta.Collection { return store.Deltas(&b.collection) }
 
 // SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent stores. Gossip does not use it, and sends these
 // buckets together with all others. It is for use within this module.

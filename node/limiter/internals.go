@@ -11,7 +11,10 @@ import (
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
-func init() { private.Of = func(n any) private.Limiter { return internals{n.(*Limiter)} } }
+func init() {
+	private.Of = func(n any) private.Limiter { return internals{n.(*Limiter)} }
+	private.CollectionOf = func(b any) *store.Collection { return &b.(*Buckets).collection }
+}
 
 // internals implements private.Limiter. It holds only a pointer, so that converting it to an interface does not allocate.
 type internals struct{ *Limiter }

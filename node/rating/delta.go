@@ -5,10 +5,12 @@ import (
 
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// Deltas returns the part of the collection that saves only what has changed. It is for use within this module.
-func (c *Pages) Deltas() delta.Collection { return &deltas{r: c.r} }
+func init() {
+	private.DeltasOf = func(pages any) delta.Collection { return &deltas{r: pages.(*Pages).r} }
+}
 
 // deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a delta needs to hide no older copy.
 type deltas struct {

@@ -51,8 +51,8 @@ func (r *Reservations) isOrdinaryEstimate(rec *reservations.Reservation) bool {
 // wasLeftToOthers reports whether other nodes ran until the end of a record's retention while this one was down, and so have refunded its estimate.
 // Only the horizon admits such a record, before this node knows that.
 func (r *Reservations) wasLeftToOthers(rec *reservation, now int64) bool {
-	return now > rec.KeptUntil() && rec.Net() > 0 && r.endsByHorizon(&rec.Reservation) && r.isOrdinaryEstimate(&rec.Reservation) &&
-		r.Refill.RanUntil().Unix() > rec.KeptUntil()
+	isOverdue := now > rec.KeptUntil() && r.endsByHorizon(&rec.Reservation)
+	return isOverdue && rec.Net() > 0 && r.isOrdinaryEstimate(&rec.Reservation) && r.Refill.RanUntil().Unix() > rec.KeptUntil()
 }
 
 // mayHaveForgotten reports whether this node may have held and forgotten a late record since it started, because the record's normal retention or its

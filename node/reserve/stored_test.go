@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -15,7 +17,8 @@ import (
 func savedWithRecords(t *testing.T, n *node) (values [][]byte) {
 	buckets, cut := n.Buckets(), BeginCut(n.Reservations, 1<<20)
 	defer cut.End()
-	buckets.Cut, buckets.Records = cut, newStoredRecords(n.Reservations, 0)
+	buckets.Cut = cut
+	store.AttachRecords(private.CollectionOf(buckets), newStoredRecords(n.Reservations, 0))
 	all := make([]int, limiter.Segments)
 	for i := range all {
 		all[i] = i
@@ -44,7 +47,7 @@ func TestARunningNodeRefundsAnOldStoredEstimateOnlyIfItIsNew(t *testing.T) {
 				n.Reservations.Tick()
 			}
 			buckets, records := n.Buckets(), newStoredRecords(n.Reservations, 0)
-			buckets.Records = records
+			store.AttachRecords(private.CollectionOf(buckets), records)
 			records.EndRestore()
 			for _, value := range values {
 				if err := buckets.Load(value, made, crdt.Readings{}); err != nil {

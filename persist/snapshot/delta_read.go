@@ -54,7 +54,8 @@ func (m *Manager) foreignChains(listed []persist.Entry) []*foreignChain {
 			continue
 		}
 		v := listedValue{Entry: e, part: k.Part, segment: i, writer: k.Writer}
-		if f := m.segments[i].family; !m.isDelta(i, k) {
+		if !m.isDelta(i, k) {
+			f := m.segments[i].family
 			allBases[f] = append(allBases[f], v)
 		}
 		if m.isOwn(k) {

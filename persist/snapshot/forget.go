@@ -49,7 +49,8 @@ func (m *Manager) Forget(ctx context.Context, node string) error {
 			if m.recordOf(r, e.Key).written.After(m.startedByWall()) {
 				return ErrWriting
 			}
-			if _, k, _ := m.parse(e.Key); !m.recordOf(r, e.Key).unusable {
+			if !m.recordOf(r, e.Key).unusable {
+				_, k, _ := m.parse(e.Key)
 				writers[k.Writer] = true
 			}
 		}

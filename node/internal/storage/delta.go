@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist/segment"
@@ -25,9 +27,9 @@ func familiesOf(kinds []replica.Kind) map[int]family {
 	families, first := map[int]family{}, 0
 	for _, kind := range kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			families[first] = family{buckets.Deltas(), kind.Segments}
+			families[first] = family{store.Deltas(private.CollectionOf(buckets)), kind.Segments}
 		} else if pages, ok := kind.Collection.(*rating.Pages); ok {
-			families[first] = family{pages.Deltas(), kind.Segments}
+			families[first] = family{private.DeltasOf(pages), kind.Segments}
 		}
 		first += kind.Segments
 	}

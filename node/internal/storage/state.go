@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
@@ -38,7 +39,7 @@ func newState(s *Service) *state {
 	records := private.RecordsOf(s.cfg.Reservations, lag)
 	for _, kind := range s.cfg.Data.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			buckets.Records = records
+			store.AttachRecords(private.CollectionOf(buckets), records)
 		}
 		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
 	}

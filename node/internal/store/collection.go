@@ -13,7 +13,7 @@ import (
 )
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see replica.Collection. Item 0 is the set of limits. Every other item is a
-// bucket, identified by its position in the table. The fields Owed, Joined, Cut and Records may be nil, and are for use within this module.
+// bucket, identified by its position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this module.
 type Collection struct {
 	// Deprecated: Withholds is not called.
 	Withholds func(limit, key string) bool
@@ -31,8 +31,7 @@ type Collection struct {
 		Copied(limit, key string, b *crdt.Bucket)
 	}
 
-	// Records makes Save and Load include the reservations of the buckets. It requires Cut.
-	Records Records
+	reservations Records // see AttachRecords; may be nil
 
 	store  *Store
 	family family // the segments that Changed and Save cover

@@ -92,8 +92,8 @@ func (d deltas) Next() (size int, whole uint64) {
 		c.tombstones, c.evicted = c.evicted, nil
 		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
 	})
-	if d.Records != nil {
-		size += typicalRecord * d.Records.Next(int(d.family))
+	if d.reservations != nil {
+		size += typicalRecord * d.reservations.Next(int(d.family))
 	}
 	whole = d.store.whole[d.family].Swap(0)
 	d.store.unsaved[d.family].Or(whole)

@@ -71,6 +71,9 @@ type Records interface {
 	Load(rec *reservations.Reservation, from Origin, isNews bool)
 }
 
+// AttachRecords makes Save and Load include the reservations of the buckets. Save then requires Collection.Cut.
+func AttachRecords(c *Collection, records Records) { c.reservations = records }
+
 // Origin describes a stored value with items of a segment.
 type Origin struct {
 	Segment Segment
@@ -131,7 +134,7 @@ func carrierOf(name string, key []byte) record {
 
 // loadPiece collects the pieces of a batch of records, and loads the batch with the last one.
 func (c *Collection) loadPiece(key []byte, made time.Time, clock crdt.Readings, isNews bool) error {
-	if len(key) == 0 || c.Records == nil {
+	if len(key) == 0 || c.reservations == nil {
 		return nil
 	}
 	c.pieces = append(c.pieces, key[1:]...)
@@ -144,10 +147,10 @@ func (c *Collection) loadPiece(key []byte, made time.Time, clock crdt.Readings, 
 		return nil
 	}
 	from := c.origin(number, made, clock)
-	c.Records.NoteValue(from)
+	c.reservations.NoteValue(from)
 	return reservations.Each(batch, func(rec *reservations.Reservation) {
 		if c.chain.isNewest(bucketID(xxhash.Sum64(rec.ID[:]))) {
-			c.Records.Load(rec, from, isNews)
+			c.reservations.Load(rec, from, isNews)
 		}
 	})
 }

@@ -58,7 +58,7 @@ type packing struct {
 	*Collection
 	batches  []openBatch
 	isDelta  bool
-	attached RecordCopies // nil without Collection.Records
+	attached RecordCopies // nil without AttachRecords
 	maxBytes int
 	emit     func(set int, batch []byte) error
 	buf      []byte
@@ -120,8 +120,8 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 			copyRow(b)
 		}
 	}
-	if p.Records != nil {
-		p.attached = p.Records.Copy(int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
+	if p.reservations != nil {
+		p.attached = p.reservations.Copy(int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
 	}
 	began := time.Now()
 	p.copyStrides(walk, visit, func() bool {
@@ -240,19 +240,20 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	c.pieces = nil
 	var invalid error
 	var isNews bool  // the latest bucket, which the next records belong to, has changed the table
-	var noted uint64 // the segments that c.Records knows to be in this batch
+	var noted uint64 // the segments that c.reservations knows to be in this batch
 	err := eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
 		if in.Limit == recordsName {
 			invalid = cmp.Or(invalid, c.loadPiece(in.Key, made, clock, isNews))
 			return
 		}
-		if isNews = false; !c.chain.admits(in) {
+		isNews = false
+		if !c.chain.admits(in) {
 			return
 		}
-		if number := segmentOf(in.Limit, keyOf(in)); c.Records != nil && noted>>number&1 == 0 {
+		if number := segmentOf(in.Limit, keyOf(in)); c.reservations != nil && noted>>number&1 == 0 {
 			noted |= 1 << number
-			c.Records.NoteValue(c.origin(number, made, clock))
+			c.reservations.NoteValue(c.origin(number, made, clock))
 		}
 		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
 		isNews = c.load(in, made, clock)

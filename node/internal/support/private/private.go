@@ -1,5 +1,5 @@
-// Package private gives internal packages, mainly the log of strict limits, access to the internals of packages limiter and reserve. Users can import
-// those two packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets one hook in an
+// Package private gives internal packages, mainly the log of strict limits, access to the internals of packages limiter, rating and reserve. Users can import
+// those packages, so any name that they exported for this purpose would have to be kept forever. Instead, each sets its hooks in an
 // init function.
 package private
 
@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
@@ -20,6 +21,10 @@ import (
 var (
 	// Of returns the internals of a *limiter.Limiter. It does not allocate.
 	Of func(limiter any) Limiter
+	// CollectionOf returns what a *limiter.Buckets embeds.
+	CollectionOf func(buckets any) *store.Collection
+	// DeltasOf returns the part of a *rating.Pages that saves only what has changed.
+	DeltasOf func(pages any) delta.Collection
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.
 	StateOf func(reservations any) State
 	// RecordsOf returns a new view of a *reserve.Reservations for the snapshots of one run. lag is the longest time from the change of a record
