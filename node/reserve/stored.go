@@ -87,12 +87,32 @@ type storedCopy struct {
 	isRepeated   bool // it is saved only if its bucket is
 }
 
-func (s *storedRecords) Next(family int) int {
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
-	oldest := s.r.local() - int64(s.lag)
-	maps.DeleteFunc(s.r.unsaved.replaced, func(_ uint32, changed int64) bool { return changed < oldest })
-	return s.r.unsaved.marks[family].Next()
+func (s *storedRecords) Next(family int, include func(limit, key string)) int {
+	r := s.r
+	r.mu.Lock()
+	oldest := r.local() - int64(s.lag)
+	maps.DeleteFunc(r.unsaved.replaced, func(_ uint32, changed int64) bool { return changed < oldest })
+	count := r.unsaved.marks[family].Next()
+	changed := r.unsaved.marks[family].Items()
+	r.mu.Unlock()
+	r.visitPlaces(changed, func(at uint32) {
+		rec := r.at(at)
+		include(rec.Limit, rec.bucketKey())
+	})
+	return count
+}
+
+// visitPlaces calls visit for those of some places that have a record. It holds mu for a stretch of them at a time.
+func (r *Reservations) visitPlaces(places []uint32, visit func(at uint32)) {
+	for some := range slices.Chunk(places, lookedAtOnce) {
+		r.mu.Lock()
+		for _, at := range some {
+			if int(at) < len(r.places) && r.places[at].isUsed() {
+				visit(at)
+			}
+		}
+		r.mu.Unlock()
+	}
 }
 
 func (s *storedRecords) Copy(family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
@@ -140,20 +160,13 @@ type recordCopies struct {
 // add copies the records at some places, if they are in a wanted segment.
 func (c *recordCopies) add(places []uint32, isWanted func(store.Segment) bool, isRepeated bool) {
 	r := c.cut.r
-	for some := range slices.Chunk(places, lookedAtOnce) {
-		r.mu.Lock()
-		for _, at := range some {
-			if int(at) >= len(r.places) {
-				continue
-			}
-			if p := r.places[at]; p.isUsed() && isWanted(p.segment()) {
-				rec := r.at(at)
-				name := bucketName{rec.Limit, rec.bucketKey()}
-				c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: p.segment()}, isRepeated})
-			}
+	r.visitPlaces(places, func(at uint32) {
+		if g := r.places[at].segment(); isWanted(g) {
+			rec := r.at(at)
+			name := bucketName{rec.Limit, rec.bucketKey()}
+			c.of[name] = append(c.of[name], storedCopy{cloneOf(rec), store.Origin{Segment: g}, isRepeated})
 		}
-		r.mu.Unlock()
-	}
+	})
 }
 
 func (c *recordCopies) Of(limit, key string, b *crdt.Bucket) (records []*reservations.Reservation) {

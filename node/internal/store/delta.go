@@ -51,6 +51,19 @@ func (s *Store) changesOf(b row) *changes { return &s.changes[b.shard.number][fa
 // mark puts a bucket into the next delta.
 func (s *Store) mark(b row) { s.changesOf(b).Add(b.pos) }
 
+// markBucket is mark for the present bucket of a key, if it has one.
+func (s *Store) markBucket(name, key string) {
+	l := s.InForce().Find(name)
+	if l == nil {
+		return
+	}
+	b := s.lockRow(l, key)
+	defer b.shard.mu.Unlock()
+	if b.entry != nil {
+		s.mark(b)
+	}
+}
+
 // bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside. name is that of its limit.
 func (s *Store) bury(b row, name string) {
 	c := s.changesOf(b)
@@ -87,14 +100,14 @@ func (d deltas) visitShard(i int, visit func(*shard, *changes)) {
 }
 
 func (d deltas) Next() (size int, whole uint64) {
+	if d.reservations != nil {
+		size = typicalRecord * d.reservations.Next(int(d.family), d.store.markBucket)
+	}
 	d.eachShard(func(_ *shard, c *changes) {
 		c.isInUse = true
 		c.tombstones, c.evicted = c.evicted, nil
 		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
 	})
-	if d.reservations != nil {
-		size += typicalRecord * d.reservations.Next(int(d.family))
-	}
 	whole = d.store.whole[d.family].Swap(0)
 	d.store.unsaved[d.family].Or(whole)
 	return size, whole

@@ -61,8 +61,9 @@ func (s *Store) RewriteRecords(g Segment) { s.resaveSegments(g.bit()) }
 
 // Records is the table of reservations, as snapshots use it. Only the goroutine that saves and restores them calls it.
 type Records interface {
-	// Next starts a delta of a family, and returns how many of its records have changed since the previous call.
-	Next(family int) int
+	// Next starts a delta of a family, and returns how many of its records have changed since the previous call. It passes their buckets to
+	// include, without which a reader could get a settlement before the estimate that it refunds.
+	Next(family int, include func(limit, key string)) int
 	// Copy copies the records of some segments of a family. With isDelta, it takes only those that have changed since the last but one call of Next.
 	Copy(family int, in func(Segment) bool, isDelta bool) RecordCopies
 	// NoteValue is called for each value with items of a segment, before Load.
