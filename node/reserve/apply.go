@@ -138,7 +138,10 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 		return
 	}
 	l := r.Takes.Find(rec.Limit)
-	pays := (hasSplit || r.mayApply(rec)) && r.canAdjust(l, rec, now) && (more > 0 || !r.awaitsBucket(l, rec) && !r.wasLeftToOthers(rec, now))
+	pays := (hasSplit || r.mayApply(rec)) && r.canAdjust(l, rec, now)
+	if pays && more < 0 {
+		pays = !r.awaitsBucket(l, rec) && !r.wasLeftToOthers(rec, now)
+	}
 	if pays && more < 0 && r.holds > 0 && rec.Split == nil {
 		pays, r.later = false, append(r.later, rec)
 	}
