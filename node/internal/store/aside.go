@@ -24,12 +24,12 @@ const (
 func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
 	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
-	if b.aside {
+	if b.is(setAside) {
 		r.note = b.shard.notes[b.pos]
 	}
 	if r.since == ended && s.isRecent(&in.note) {
 		r.note = in.note
-	} else if l := s.InForce().Find(r.name); l != nil && !b.aside {
+	} else if l := s.InForce().Find(r.name); l != nil && !b.is(setAside) {
 		r.policy = l.Policy
 	}
 	return r
@@ -163,7 +163,7 @@ func (s *Store) exceedsMaxAside(h *holders, b row, r *record) bool {
 	case s.hasGrant(r) || r.isQuota() && !s.CaughtUp(): // a starting node may not know the top-ups yet
 		return false
 	case b.entry != nil:
-		return !b.aside
+		return !b.is(setAside)
 	}
 	return s.findAside(h, b.shard, r.window, r.key, nil).entry == nil // a copy needs no room if it merges into an existing bucket
 }
@@ -182,7 +182,7 @@ func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
 // drop removes an inactive bucket from memory, if it is there, and from the stores. Windows end all the time, so their buckets get a tombstone, unless
 // that would also hide a bucket of an active window that starts in the same minute.
 func (s *Store) drop(h *holders, b row, r *record, isErased bool) {
-	hasJustEnded := b.entry != nil && !b.aside && r.since == ended
+	hasJustEnded := b.entry != nil && !b.is(setAside) && r.since == ended
 	if !hasJustEnded || isErased || h.holding(r.name, r.policy, r.Gen) != nil {
 		s.resaveSegment(segmentOf(r.name, r.key))
 		s.erase(b)

@@ -124,14 +124,14 @@ func (s *Store) findAside(h *holders, sh *shard, w window, key string, match fun
 
 // annotate marks a row as set aside, and stores r.note, which says since and until when the bucket is kept.
 func (s *Store) annotate(b row, r *record) {
-	if !b.aside {
+	if !b.is(setAside) {
 		s.asideCount(r.Bucket).Add(1)
 		if b.shard.notes == nil {
 			b.shard.notes = map[uint32]note{}
 		}
 	}
-	if !b.aside || b.shard.notes[b.pos] != r.note {
-		b.aside = true
+	if !b.is(setAside) || b.shard.notes[b.pos] != r.note {
+		b.flags |= setAside
 		b.shard.notes[b.pos] = r.note
 		s.resave(b)
 		s.resaveSegment(int(b.segment) - 1) // the stored copy may have another note, or none

@@ -66,6 +66,10 @@ func (s *Store) markBucket(name, key string) {
 
 // bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside. name is that of its limit.
 func (s *Store) bury(b row, name string) {
+	if b.is(buried) {
+		return
+	}
+	b.flags |= buried
 	c := s.changesOf(b)
 	if len(c.evicted) == maxTombstones || !c.isInUse {
 		s.resaveSegment(int(b.segment) - 1)

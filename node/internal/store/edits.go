@@ -75,10 +75,10 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.active.Store(both)
 	if len(changed)+len(resized) > 0 {
 		s.walk(len(changed) == 0, func(b row) {
-			if resized[b.series] && !b.aside {
+			if resized[b.series] && !b.is(setAside) {
 				s.resize(e, b)
 			}
-			if changed[b.series] || b.aside {
+			if changed[b.series] || b.is(setAside) {
 				s.prepareEdit(e, b)
 			}
 		})
@@ -92,7 +92,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.collectRepeated(e.old.InForce)
 	if len(changed) > 0 {
 		s.walk(false, func(b row) {
-			if b.aside { // a peer or a snapshot may have delivered this inactive bucket since the second walk
+			if b.is(setAside) { // a peer or a snapshot may have delivered this inactive bucket since the second walk
 				s.prepareEdit(e, b)
 			} else if changed[b.series] {
 				s.finishEdit(e, b)
@@ -107,7 +107,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 // reviewIfEnded drops or sets aside a bucket whose window has ended, if the edit affects that window. Sweep would do the same later, but then its timing
 // would decide whether the edit brings the usage back.
 func (s *Store) reviewIfEnded(e *edit, b row, seriesChanges bool) {
-	if b.aside || s.holder(b) != nil {
+	if b.is(setAside) || s.holder(b) != nil {
 		return
 	}
 	in := s.catalog.get(b.series)
@@ -127,7 +127,7 @@ func (s *Store) resize(e *edit, b row) {
 func (s *Store) prepareEdit(e *edit, b row) {
 	was := e.old.bySeries[b.series]
 	switch {
-	case was != nil && !b.aside:
+	case was != nil && !b.is(setAside):
 		s.prepare(b, s.resolve(b, was)) // record any erasure in terms of the old limit's clock, because a limit that becomes strict changes clocks
 		if l := e.next.bySeries[b.series]; changesOwners(namingOf(was), l, b.key()) {
 			handOver(e.next, &b.Bucket, b.key(), namingOf(was), l, b.shard.newer[b.pos])
@@ -137,7 +137,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 			s.describe(&r, was, was.Reading())
 			s.revive(e.next, b.shard, to, r)
 		}
-	case b.aside:
+	case b.is(setAside):
 		if r := s.recordOf(b); e.next.bySeries[b.series] != nil || s.claimant(e.next, &r) != nil {
 			s.applyFate(e.next, b, r)
 		}
@@ -177,7 +177,7 @@ func (s *Store) finishEdit(e *edit, b row) {
 		s.applyFate(e.next, b, r)
 		// b is still valid even if Store.applyFate has moved the bucket to another inactive series, because that reuses the row. Send the bucket again,
 		// because a peer that started with the new limits has ignored it so far.
-		if b.aside && b.IsQuota() {
+		if b.is(setAside) && b.IsQuota() {
 			b.touch(dirtyBucket)
 		}
 	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // for example, the customer was erased under a new key name before this edit arrived

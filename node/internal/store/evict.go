@@ -104,7 +104,7 @@ func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
 // evict removes a bucket from memory, and with it the value of this node's slot. The parameters first and counts come from the bucket's series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	counts.Held.Add(-1)
-	if b.aside {
+	if b.is(setAside) {
 		s.asideCount(&b.Bucket).Add(-1)
 	}
 	s.retireSlot(b.entry, first)

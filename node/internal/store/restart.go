@@ -167,7 +167,7 @@ func (s *Store) FinishStart() {
 		sh := &s.shards[i]
 		sh.mu.Lock()
 		for _, pos := range slices.Collect(maps.Keys(sh.notes)) {
-			if sh.at(pos).aside {
+			if sh.at(pos).is(setAside) {
 				s.review(sh.row(pos))
 			}
 		}

@@ -226,7 +226,11 @@ func (c *Collection) copyRow(b row) bool {
 			c.addCopy(b, r)
 		}
 	}
-	return len(c.copies) > before
+	if len(c.copies) == before {
+		return false
+	}
+	b.flags &^= buried
+	return true
 }
 
 // storedMargin is how far the refill time (Mark) of a stored bucket may be ahead of the refill clock that was saved with it.

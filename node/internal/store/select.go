@@ -5,7 +5,7 @@ func (s *Store) Select(limits map[uint32]*Limit, from uint32, visit func(*Handle
 	var h Handle
 	return s.scan(from, Shards, func(b row) bool {
 		l := limits[b.series]
-		if l == nil || b.aside || l.Stale(&b.Bucket) {
+		if l == nil || b.is(setAside) || l.Stale(&b.Bucket) {
 			return true
 		}
 		h = s.handle(b, l)

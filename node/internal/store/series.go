@@ -169,7 +169,7 @@ func (h *holders) holding(name string, policy crdt.Policy, gen uint32) *Limit {
 
 // holder returns the limit of a bucket, or nil if it is not active.
 func (s *Store) holder(b row) *Limit {
-	if b.aside {
+	if b.is(setAside) {
 		return nil
 	}
 	return s.active.Load().bySeries[b.series]

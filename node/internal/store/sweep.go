@@ -56,7 +56,7 @@ func (s *Store) Sweep(i int, coordinates bool) {
 func (w *sweep) visit(b row) {
 	l := w.holder(b)
 	if l == nil {
-		isSafe := w.reachesAll || b.aside || b.series > w.reach.lastSeries
+		isSafe := w.reachesAll || b.is(setAside) || b.series > w.reach.lastSeries
 		if isSafe && w.cfg.Time.Known() {
 			w.review(b)
 		}
@@ -79,7 +79,7 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		w.erase(b)
 	case hasExpired && w.awaitsPeers(b, l):
 		b.Advance(&l.Definition, r)
-		w.resave(b)
+		w.bury(b, l.Name) // the stored copies lack that refill
 		return false
 	case hasExpired:
 		w.bury(b, l.Name)

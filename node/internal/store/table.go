@@ -62,12 +62,21 @@ type entry struct {
 	keyLen  uint8
 	segment uint8 // the snapshot segment that saves the bucket, plus 1; 0: the entry is free
 	dirty   dirty
-	aside   bool // the bucket is set aside, and has a note in shard.notes
+	flags   entryFlags
 	crdt.Bucket
 	room [1]crdt.Slot // holds the bucket's slot while it has only one, which saves most buckets an allocation
 
 	customer limit.Customer
 }
+
+type entryFlags uint8
+
+const (
+	setAside entryFlags = 1 << iota // the bucket is set aside, and has a note in shard.notes
+	buried                          // it has a tombstone, and no snapshot has copied it since
+)
+
+func (e *entry) is(flag entryFlags) bool { return e.flags&flag != 0 }
 
 // newEntry returns an entry with a copy of the key, which must have at most crdt.MaxKey bytes.
 func newEntry(key string, series uint32, segment int, b crdt.Bucket) entry {

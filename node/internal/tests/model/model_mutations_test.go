@@ -99,7 +99,7 @@ var mutations = []mutation{
 	{"evict no reset", "internal/store/evict.go", "return !b.RetainedAt(s.now())", "return true"},
 	{"adapt buckets to an edit", editsFile, "if adapt && resizes(", "if false && resizes("},
 	{"adapt no lockout", editsFile, "!isLocks(l) && ", ""},
-	{"bring back what a revert claims", editsFile, "\tcase b.aside:", "\tcase false:"},
+	{"bring back what a revert claims", editsFile, "\tcase b.is(setAside):", "\tcase false:"},
 	{"rewind after a short window", editsFile, "b.Mark, b.Touched = r, min(b.Touched, r)", ""},
 	{"keep what is set aside", asideFile, "asideFor = 30 * 24 * time.Hour", "asideFor = -time.Hour"},
 	{"give no usage to a later window", asideFile, "editedAt < l.Start().UnixMilli()", "editedAt < 0"},
