@@ -47,7 +47,9 @@ func (n *Node) memberFacts() *findings.State {
 			Voter: a.HasVote(m.Node), NeverVotes: m.NonVoter, WantedVoters: wanted,
 			LagMS: milliseconds(m.Lag), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version,
 		}
-		s.Members = append(s.Members, findings.Member{Member: member, Linked: a.HasLinkTo(m.Node), Replaced: a.IsReplaced(m.Node)})
+		s.Members = append(s.Members, findings.Member{
+			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node),
+		})
 	}
 	return s
 }
@@ -89,6 +91,7 @@ func (n *Node) facts() *findings.State {
 
 	s.Join = n.gossip.Seeds()
 	s.FileRejected = n.judge.Fault() != ""
+	s.WithholdsLimits = n.judge.WithholdsLimits()
 	s.HasJWTProblems = len(n.tokens.Problems()) > 0
 	s.RefillPaused, s.Failover = n.refill.Paused.Load(), n.Failover()
 	s.HasBackups = n.backupLimits() > 0

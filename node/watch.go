@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/settings/reload"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
@@ -166,6 +167,9 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		var advice []string
 		advice, err = r.applier.Apply(&c, force)
 		warnings = append(warnings, advice...)
+		if err == nil && r.node.judge.WithholdsLimits() {
+			warnings = append(warnings, findings.LimitsWithheld())
+		}
 		r.warnOfTokens(&c)
 	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
 		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))

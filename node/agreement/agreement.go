@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,10 +33,13 @@ type Agreement struct {
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
 	standIn  atomic.Pointer[standIn]               // nil: there is no trial
+	awaited  atomic.Bool                           // a peer has enforced older limits than this node; see reviewWithoutMajority
+	ahead    atomic.Pointer[crdt.Edition]          // see askForLimits
 	assigned atomic.Pointer[func() map[string]int] // see CaughtUp; nil until then
 
 	mu      sync.Mutex // guards what follows, and is held while a set is applied
 	file    *crdt.Set  // this node's own limits
+	drift   drift
 	upgrade upgrade
 	trial   *trial // nil unless the config file is on trial
 }
@@ -195,6 +196,7 @@ func (a *Agreement) Run(done <-chan struct{}) {
 			}
 		case <-members.C:
 			a.reviewMembers()
+			a.askForLimits()
 		case <-copied.C:
 			a.warnOfDrift()
 		case <-done:
@@ -210,24 +212,6 @@ func (a *Agreement) warnOfDrift() {
 		a.Log.Warn("the cluster's limits differ from this node's config file; copy the newer file to this node, or raise version in this one",
 			"in_force", set.Edition.Version(), "file", a.file.Edition.Version())
 	}
-}
-
-// Drift reports whether the named limit in this node's config file differs from the active definition.
-func (a *Agreement) Drift(limit string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return !slices.EqualFunc(withPlanEntries(a.file, limit), withPlanEntries(a.InForce(), limit), (*crdt.Definition).Same)
-}
-
-// withPlanEntries returns a limit and the entries that plans have for it.
-func withPlanEntries(set *crdt.Set, limit string) (all []*crdt.Definition) {
-	for i := range set.Limits {
-		d := &set.Limits[i]
-		if name, _, _ := strings.Cut(d.Name, "@"); name == limit || d.Name == limit {
-			all = append(all, d)
-		}
-	}
-	return all
 }
 
 // Rejected describes a set of limits that the cluster uses but this node cannot apply.

@@ -53,7 +53,7 @@ func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	if saved == nil {
 		return
 	}
-	if before == nil && saved.Same(a.file) {
+	if before == nil && saved.Same(a.file) && !a.trial.needsMajority {
 		return // The node has only ever had this file, so comparing it with the saved limits proves nothing. Wait for a peer's limits.
 	}
 	a.compareFile(saved)
@@ -98,7 +98,7 @@ func (a *Agreement) CaughtUp(assigned func() map[string]int) {
 }
 
 // Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has the limits and customers of a majority, and the
-// trial ends. Until then, every plan is assumed to have customers. If a reload or a peer's newer limits have ended the trial, there is no error.
+// trial ends. Until then, every plan is assumed to have customers. If the trial has ended in another way, there is no error.
 // Verdict is for use within this module.
 func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 	a.mu.Lock()
@@ -115,6 +115,23 @@ func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 		a.endTrial()
 	}
 	return !hasMajority, t.reason
+}
+
+// NoteSender is called for each batch from a peer, with the limits that the peer enforces. It does not block, and is for use within this module.
+func (a *Agreement) NoteSender(active crdt.Edition) {
+	switch order := active.Compare(a.InForce().Edition); {
+	case order < 0:
+		a.awaited.Store(true)
+	case order > 0:
+		a.ahead.Store(new(active))
+	}
+}
+
+// askForLimits sends this node's limits if a peer enforces newer ones that it has not sent. That tells the peer that its file on trial is awaited.
+func (a *Agreement) askForLimits() {
+	if ahead := a.ahead.Swap(nil); ahead != nil && ahead.Compare(a.Newest().Edition) > 0 {
+		a.changed.Store(true)
+	}
 }
 
 // heardInTrial handles a set of limits from a peer while this node's config file is on trial (see the type trial). Caller holds mu.
@@ -204,7 +221,11 @@ func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) 
 // reviewEvery intervals since the last call. A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
 func (a *Agreement) reviewTrial(elapsed int) {
 	t := a.trial
-	if t == nil || t.needsMajority || t.awaitsCustomers || a.upgrade.withheld.Load() {
+	if t == nil || t.awaitsCustomers || a.upgrade.withheld.Load() {
+		return
+	}
+	if t.needsMajority {
+		a.reviewWithoutMajority(elapsed)
 		return
 	}
 	if t.isRejected && a.hasFirstRelease() { // the member's version was still unknown when its limits arrived
@@ -221,6 +242,19 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	}
 	hasAnswer := t.heardPeer && !t.caughtUpAlone || t.reviews > quietReviews
 	if hasAnswer && silent == 0 || t.reviews > maxReviews {
+		a.endTrial()
+	}
+}
+
+// reviewWithoutMajority ends a trial that has had no Verdict, if the file removes no known plan and a peer lacks it. That lets an operator change the
+// limits during an outage. If no peer lacks the file, waiting for a majority costs nothing. Caller holds mu.
+func (a *Agreement) reviewWithoutMajority(elapsed int) {
+	t := a.trial
+	if t.isRejected || !a.awaited.Load() || a.View().Phase != gossip.Synced {
+		return
+	}
+	t.reviews += elapsed
+	if t.reviews > quietReviews {
 		a.endTrial()
 	}
 }

@@ -22,6 +22,7 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	case c.reader.BadSet != nil:
 		c.limits.Reject(&agreement.Rejected{Edition: c.reader.Edition, Why: c.reader.BadSet})
 	}
+	c.limits.NoteSender(c.reader.Edition)
 	notYet := false
 	for more := true; more; {
 		entries, err := c.readAhead()

@@ -121,6 +121,19 @@ func (s *State) recoverMissing(nodes []string) string {
 	if !s.Majority {
 		command += " --force"
 	}
-	return "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
+	return s.checkAddresses(nodes) + "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
 		"if they are down, start them with their disks; only if they are permanently gone, run: " + command
+}
+
+// checkAddresses returns the start of an action if one of the nodes has never responded, so that an advertised address may be wrong. Otherwise it returns "".
+func (s *State) checkAddresses(nodes []string) string {
+	i := slices.IndexFunc(nodes, func(node string) bool { return s.member(node).NeverReached })
+	if i < 0 {
+		return ""
+	}
+	silent := s.member(nodes[i])
+	if sharing := s.where(func(m *Member) bool { return m.Address == silent.Address }); len(sharing) > 1 {
+		return fmt.Sprintf("%s advertise the same address, %s, so set --advertise on each unless one has replaced the other; ", list(sharing), silent.Address)
+	}
+	return fmt.Sprintf("set --advertise if %s is not the right address for %s, or %s for this node; ", silent.Address, silent.Node, cmp.Or(s.member(s.Node).Address, "the logged one"))
 }

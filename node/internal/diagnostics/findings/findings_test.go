@@ -117,6 +117,15 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a new voter is not in the log yet", func(s *State) { s.Members[ap].InLog = false }, "", 0, "", ""},
 
 		{"a region is lost", func(s *State) { lose(s, us) }, "members_missing", 0, `unreachable: us-1 in region us.*forget us-1 \[`, "--force"},
+		{"a peer has never responded", func(s *State) {
+			lose(s, us)
+			s.Members[us].NeverReached, s.Members[us].Address = true, "172.17.0.1:7946"
+		}, "members_missing", 0, "--advertise if 172.17.0.1:7946 is not the right address for us-1", "same address"},
+		{"members share an address", func(s *State) {
+			cutOff(s)
+			s.Members[us].NeverReached = true
+			s.Members[eu].Address, s.Members[us].Address = "172.17.0.1:7946", "172.17.0.1:7946"
+		}, "no_majority", -1, "eu-1, us-1 advertise the same address, 172.17.0.1:7946, so set --advertise", ""},
 		{"a peer has another key", func(s *State) { lose(s, us); s.OtherKey = []string{"us-1"} }, "other_key", 0, "correct gossip.keys", "forget"},
 		{"a restart", func(s *State) { lose(s, us); s.Members[us].Stopped = true }, "member_stopped", 0, "stopped: us-1.*lower gossip.voters", "unreachable|forget"},
 		{"a lagging peer", func(s *State) { s.Members[us].LagMS = 6000 }, "replication_lag", 1, "to us-1", ""},

@@ -68,6 +68,15 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 	return f
 }
 
+var limitsWithheld = finding{
+	id: "limits_withheld", severity: warning, after: 2 * settling,
+	problem: "this node enforces its new limits, but has not sent them to other nodes, because it started with a new config file and has no majority",
+	action:  "it sends them a few seconds after it reaches a majority, or a node with older limits; to change a node that it does not reach, reload the file there",
+}
+
+// LimitsWithheld returns the warning for a reload whose limits do not spread yet.
+func LimitsWithheld() string { return limitsWithheld.String() }
+
 // checkSettings reports what an operator has configured or switched on this node.
 func (d *diagnosis) checkSettings() {
 	add := func(applies bool, f finding) {
@@ -84,6 +93,7 @@ func (d *diagnosis) checkSettings() {
 		id: "config_rejected", severity: warning, alert: "OpenClawReloadFailed",
 		problem: "the config file could not be loaded, so the previous config remains active", action: "the log says why, and what to do",
 	})
+	add(d.WithholdsLimits, limitsWithheld)
 	add(len(d.Drift) > 0, finding{
 		id: "config_drift", severity: warning, alert: "OpenClawConfigDrift", after: 10 * time.Second,
 		problem: "this node's config file differs from the active limits: " + list(d.Drift),

@@ -36,7 +36,8 @@ func (s *State) notReady() finding {
 		if len(unreached) > 0 {
 			f.problem += "; this node has not reached " + s.describe(unreached)
 		}
-		f.action = "a start takes a few seconds; if this lasts, check that its --join, gossip key and cluster name match those of the other nodes, " +
+		f.action = "a start takes a few seconds; if this lasts, " + s.checkAddresses(unreached) +
+			"check that its --join, gossip key and cluster name match those of the other nodes, " +
 			"and that the network carries UDP and TCP to them, with packets of 1,280 bytes"
 	}
 	return f

@@ -44,20 +44,22 @@ type State struct {
 
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
-	FileRejected   bool
-	Drift          []string // the limits that differ from the config file
-	HasJWTProblems bool
-	RefillPaused   bool
-	HasBackups     bool // some limit has a backup
-	Failover       bool
+	FileRejected    bool
+	WithholdsLimits bool     // the active limits are not sent to peers
+	Drift           []string // the limits that differ from the config file
+	HasJWTProblems  bool
+	RefillPaused    bool
+	HasBackups      bool // some limit has a backup
+	Failover        bool
 }
 
 // Member is what a node knows about a member.
 type Member struct {
 	api.Member
-	Linked   bool // this node reaches it, or reaches a node that does
-	Replaced bool // it has lost its vote
-	InLog    bool // it is a voter of the Raft log of strict limits
+	Linked       bool // this node reaches it, or reaches a node that does
+	NeverReached bool // its present run has never responded to this one
+	Replaced     bool // it has lost its vote
+	InLog        bool // it is a voter of the Raft log of strict limits
 }
 
 // Link is a broken link, as the node at its start reports it. The other node may simply be down.

@@ -113,6 +113,15 @@ func (j *Judge) isInformed(now time.Time, needsCustomers bool) bool {
 	return true // an ordinary start, whose sync has brought the cluster's limits
 }
 
+// WithholdsLimits reports whether the node lacks a majority, and enforces limits that it does not send to its peers yet.
+func (j *Judge) WithholdsLimits() bool {
+	if j.HasMajority() || len(j.Limits.View().Members) <= 1 {
+		return false
+	}
+	sent := j.Limits.ForPeer(gossip.Version)
+	return sent == nil || j.Limits.InForce().Newer(sent)
+}
+
 // report shows a rejection like that of a reload, or withdraws it if err is nil. The fault of a reload is more recent, so it stays.
 func (j *Judge) report(err error) {
 	s := &j.start

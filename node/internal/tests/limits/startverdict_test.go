@@ -95,7 +95,10 @@ func TestANodeThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 		"cut off": func(c *billedCluster) {
 			last, heal := c.startCutOff()
 			wantVersion(last, 3) // as after a reload, because it knows no plan that the file removes
-			mustReloadFile(last, 3, withoutTeam)
+			if warnings := mustReloadFile(last, 3, withoutTeam); !strings.Contains(warnings, "has not sent them") {
+				c.t.Errorf("the reload does not say that the limits are withheld: %q", warnings)
+			}
+			last.Want("GET /v1/cluster", "limits_withheld")
 			heal()
 		},
 	} {
@@ -244,4 +247,46 @@ func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
 		}
 		wantFault(stale, "removes the plan team")
 	})
+}
+
+// Two of five voters are left, and the second gets the limits only from the first.
+func TestNewLimitsReachTheSurvivorsOfALostMajority(t *testing.T) {
+	seeds.SkipSlow(t)
+	for name, change := range map[string]func(first, second *harness.Operator){
+		"by a restart": func(first, _ *harness.Operator) {
+			stopForFile(first, 3, withUnusedPlan)
+			first.Launch()
+		},
+		"by a reload after both have restarted": func(first, second *harness.Operator) {
+			stopForFile(first, 2, workingLimits)
+			stopForFile(second, 2, workingLimits)
+			first.Launch()
+			second.Launch()
+			time.Sleep(30 * time.Second)
+			mustReloadFile(first, 3, withUnusedPlan)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Story(t, 5, workingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+				for _, o := range nodes {
+					nodetest.SetVoters(o.Node, 5)
+					o.Config.CompatibilityLevel, o.Config.Voters = 2, 5
+				}
+				time.Sleep(5 * time.Second)
+				harness.Kill(nodes[2].Machine, nodes[3].Machine, nodes[4].Machine)
+				time.Sleep(5 * time.Second)
+				change(nodes[0], nodes[1])
+				time.Sleep(15 * time.Second)
+				for _, o := range nodes[:2] {
+					wantVersion(o, 3)
+					if strings.Contains(o.Send("GET /v1/cluster"), "limits_withheld") {
+						t.Errorf("%s reports withheld limits", o.Config.Node)
+					}
+				}
+				harness.StartAll(nodes[2].Machine, nodes[3].Machine, nodes[4].Machine)
+				time.Sleep(5 * time.Second)
+				wantVersion(nodes[4], 3)
+			})
+		})
+	}
 }
