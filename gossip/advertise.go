@@ -27,7 +27,7 @@ func (c *Config) advertised(ctx context.Context) (addr string, port int, err err
 		return "", 0, nil
 	}
 	if ip, err := sockaddr.GetPrivateIP(); err == nil && ip != "" {
-		return ip, 0, nil
+		return c.avoidBridge(ctx, ip), 0, nil
 	}
 	all, err := net.InterfaceAddrs()
 	if err == nil {

@@ -33,7 +33,7 @@ func (c *Config) advertisesName() bool {
 
 // checkName returns an error if the advertised name is invalid or does not exist. An outage of DNS is not an error, because the node waits for its end.
 func (g *Gossip) checkName(ctx context.Context) error {
-	if !g.cfg.advertisesName() {
+	if !g.cfg.advertisesName() || g.cfg.AwaitAdvertise {
 		return nil
 	}
 	_, err := g.lookup.resolve(ctx, g.cfg.Advertise, resolveTimeout)

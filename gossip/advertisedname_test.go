@@ -278,3 +278,18 @@ func TestANameThatDoesNotExistIsAnError(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeStartsWhileDNSServersDisagree(t *testing.T) {
+	story(t, 1, 2, func(t *testing.T, c *cluster, _ []*node) {
+		var lookups atomic.Int32
+		lookup := func(ctx context.Context, network, host string) ([]netip.Addr, error) {
+			if lookups.Add(1)%3 != 0 {
+				return nil, &net.DNSError{Err: "no such host", IsNotFound: true}
+			}
+			return newRecord(address(2)).lookup(ctx, network, host)
+		}
+		cfg := c.config(2)
+		cfg.Advertise, cfg.AwaitAdvertise = "edge.example:7946", true
+		c.reachedAt(c.start(address(2), cfg, func(g *gossip.Gossip) { g.ResolveWith(lookup) }), address(2))
+	})
+}

@@ -41,8 +41,11 @@ func (j *joiner) tooFewMet(v *View) string {
 		return ""
 	}
 	met := []string{cfg.Node}
-	for name := range j.liveNodes() {
-		if mayVote(name) {
+	for name, addr := range j.liveNodes() {
+		switch {
+		case addr == j.addr(): // what this node sends there comes back to it
+			j.sharesAddress = j.sharesAddress || nodeName(name) != cfg.Node
+		case mayVote(name):
 			met = append(met, nodeName(name))
 		}
 	}
@@ -51,6 +54,10 @@ func (j *joiner) tooFewMet(v *View) string {
 	wanted := cfg.Voters()
 	if wanted == 0 || 2*len(met) > wanted {
 		return ""
+	}
+	if j.sharesAddress {
+		return fmt.Sprintf("another node advertises this node's address %s, so they cannot reach each other; "+
+			"set --advertise on each node to an address at which the others reach it", j.addr())
 	}
 	return fmt.Sprintf("this node has no data, and only %d of the %d voters in gossip.voters have met (%s); a new cluster needs %d: "+
 		"start the others, and check that gossip.join and the gossip key match, or lower gossip.voters", len(met), wanted, strings.Join(met, ", "), wanted/2+1)

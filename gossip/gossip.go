@@ -49,6 +49,8 @@ type Config struct {
 	Seeds     []string // host:port of nodes to join; may contain this node
 	Keys      [][]byte // 16, 24 or 32 bytes; the first encrypts, all decrypt; none: no encryption
 
+	AwaitAdvertise bool // wait for a name in Advertise that does not exist, instead of failing
+
 	Encryption Encryption // with Keys: whether plain text is accepted; default Require
 
 	RosterFile string // where the list of members is kept; "": nowhere, so after a restart the node knows only its seeds

@@ -160,7 +160,7 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 			Rejoin: n.rejoin,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
-		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.voters,
+		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.voters, AwaitAdvertise: cfg.AwaitAdvertise,
 	})
 	return err
 }

@@ -34,6 +34,7 @@ func (f *flags) resolveAdvertise(ctx context.Context, c *config.Config, log *slo
 		return fmt.Errorf("--advertise %q: not resolved within %.0f s: %w; correct the name or repair DNS", c.Advertise, dnsPatience.Seconds(), err)
 	}
 	*c, _, err = f.config()
+	c.AwaitAdvertise = true // another DNS server may still deny that the name exists
 	return err
 }
 

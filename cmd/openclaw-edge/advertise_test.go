@@ -86,6 +86,9 @@ func TestANodeWaitsForItsAdvertisedName(t *testing.T) {
 				if !strings.Contains(got, c.want) || time.Since(start) != c.took {
 					t.Errorf("%q after %v, want %q after %v", got, time.Since(start), c.want, c.took)
 				}
+				if resolved := err == nil && c.absent != never; cfg.AwaitAdvertise != resolved {
+					t.Errorf("AwaitAdvertise is %v", cfg.AwaitAdvertise)
+				}
 				if strings.Count(log.String(), "no such host") != c.warnings {
 					t.Errorf("want %d warnings, got:\n%s", c.warnings, &log)
 				}

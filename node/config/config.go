@@ -72,6 +72,7 @@ type Config struct {
 	Lease            time.Duration     // unheard for so long, a peer is unreachable; less: partitions show sooner, and slow links look like one
 	ForgetAfter      time.Duration     // a majority forgets a node that has been silent for so long; 0: only people do
 	Voters           int               // gossip.voters: how many voters the cluster is meant to have, in all regions; 0: unknown
+	AwaitAdvertise   bool              // wait for a name in Advertise that does not exist, instead of failing
 	VotersFixed      bool              // a flag has set Voters, so reloads do not change it
 	NoVote           bool              // gossip.vote: false. The node counts for no majority, and is removed soon after it dies; it refills only with the voters
 	RoundRegion      time.Duration     // between frames to a peer in this region; less: fresher counts, more packets
