@@ -22,8 +22,9 @@ type subject struct{ *Request }
 
 // Client implements match.Client.
 func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
-	if s.client.IsValid() {
-		return s.client, s.Chain().Behind() != ""
+	if s.client.IsValid() || s.isPeerReplaced() {
+		chain := s.Chain()
+		return chain.Client, chain.Behind() != ""
 	}
 	peer, ok := s.peer()
 	if !ok {
@@ -39,11 +40,13 @@ func (s subject) Chain() forwarded.Chain {
 		return forwarded.ChainOf(s.http, s.clientAddress())
 	}
 	chain := forwarded.Chain{Hops: s.form.all(api.AttrHeader + "x-forwarded-for"), Client: s.clientAddress()}
-	if s.form.first(forwarded.AttrReplaced) != "1" {
+	if !s.isPeerReplaced() {
 		chain.Peer, _ = s.peer()
 	}
 	return chain
 }
+
+func (s subject) isPeerReplaced() bool { return s.form.first(forwarded.AttrReplaced) == "1" }
 
 // Claim implements match.Claims.
 func (s subject) Claim(name string) (values []string, known bool) {

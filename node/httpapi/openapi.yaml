@@ -97,7 +97,7 @@ components:
         | `peer` | The IP address of the client's connection. |
         | `keys` | `auto` if the application has chosen no key. The node then reads the keys from the description. |
         | `client` | The client's IP address, if the application has resolved it behind its own proxies. The node then reads `X-Forwarded-For` only to see whether that address may be a proxy. |
-        | `peer_replaced` | `1` if the server has replaced `peer` with an entry of `X-Forwarded-For`. |
+        | `peer_replaced` | `1` if the server or the application has replaced `peer` with an address from a header. |
         | `method`, `host` | As in the request. |
         | `path` | As in the request line, not decoded, and without the query. |
         | `app_path`, `app_host` | The path and host that the application's framework sees, where they differ. `app_path` may be repeated. The node never asks for these. |

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isPrivate = exports.hopsOf = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
+exports.namesVisitor = exports.isPrivate = exports.hopsOf = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
 exports.addressKey = addressKey;
 exports.numberOf = numberOf;
 exports.networkTest = networkTest;
@@ -66,3 +66,5 @@ const privateIPv4 = /^(127|10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[
 const privateIPv6 = /^(::1$|f[cd][\da-f]{2}:|fe[89ab][\da-f]:)/i;
 const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.test(address);
 exports.isPrivate = isPrivate;
+const namesVisitor = (peer, connection = "") => !(0, exports.isPrivate)((0, exports.plainAddress)(peer)) && (0, exports.plainAddress)(peer) !== (0, exports.plainAddress)(connection);
+exports.namesVisitor = namesVisitor;

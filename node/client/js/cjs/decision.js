@@ -13,8 +13,11 @@ async function decideRequest(context, request, options) {
     const decide = (0, decide_js_1.decider)(options, { ...context, trust: "trustedProxies", refunds: "possible" });
     const incoming = incomingOf(request);
     const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
-    if (peer)
-        incoming.client = incoming.peer = (0, address_js_1.withoutPort)(peer.trim());
+    if (peer) {
+        const address = (0, address_js_1.withoutPort)(peer.trim());
+        incoming.replaced = (0, address_js_1.namesVisitor)(address, "socket" in request ? incoming.peer : undefined);
+        incoming.client = incoming.peer = address;
+    }
     if (options.trustedProxies) {
         const trusts = proxyTest(options.trustedProxies);
         incoming.client = (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts);

@@ -28,6 +28,8 @@ function rateLimit(options) {
         const incoming = (0, incoming_js_1.fromFetch)(c.req.raw, address || (unix || unconnected ? address_js_1.loopback : ""), raw?.rawHeaders);
         const { target } = incoming;
         incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
+        if (options.peer && address)
+            incoming.replaced = (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
         incoming.target = raw?.url ?? target;
         incoming.appPaths = () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
         if (trusts)

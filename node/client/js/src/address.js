@@ -77,3 +77,9 @@ const privateIPv6 = /^(::1$|f[cd][\da-f]{2}:|fe[89ab][\da-f]:)/i;
 
 /** Reports whether a plain address is loopback, private, link-local or in 100.64.0.0/10. @param {string} address */
 export const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.test(address);
+
+/**
+ * Reports whether the option `peer` names a visitor. A private address, or that of the connection, may be a proxy that is not listed.
+ * @param {string} peer @param {string} [connection]
+ */
+export const namesVisitor = (peer, connection = "") => !isPrivate(plainAddress(peer)) && plainAddress(peer) !== plainAddress(connection);

@@ -1,6 +1,6 @@
 // Client.decideRequest, for frameworks that have no middleware in this package.
 
-import { clientBehind, networkTest, withoutPort } from "./address.js";
+import { clientBehind, namesVisitor, networkTest, withoutPort } from "./address.js";
 import { decider, ruleOptions } from "./decide.js";
 import { fromExpress, fromFetch, onWorkers } from "./incoming.js";
 import { warnOfUnknown, warnOnce } from "./options.js";
@@ -45,7 +45,11 @@ export async function decideRequest(context, request, options) {
   const decide = decider(options, { ...context, trust: "trustedProxies", refunds: "possible" });
   const incoming = incomingOf(request);
   const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
-  if (peer) incoming.client = incoming.peer = withoutPort(peer.trim());
+  if (peer) {
+    const address = withoutPort(peer.trim());
+    incoming.replaced = namesVisitor(address, "socket" in request ? incoming.peer : undefined);
+    incoming.client = incoming.peer = address;
+  }
   if (options.trustedProxies) {
     const trusts = proxyTest(options.trustedProxies);
     incoming.client = clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts);

@@ -11,7 +11,7 @@ const (
 	// attributes that it needs from the client.
 	AttrRefundable = "refundable"
 
-	// AttrReplaced, if "1", says that the peer is not the connection's, but an entry of X-Forwarded-For that the server has put in its place.
+	// AttrReplaced, if "1", says that the peer is not the connection's, but an address from a header that the server or the application has put in its place.
 	AttrReplaced = "peer_replaced"
 
 	// AttrKeyed has no value. When a node asks for it, the client adds an idempotency key to its refundable takes.
