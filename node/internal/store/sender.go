@@ -1,9 +1,11 @@
 package store
 
 import (
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 )
 
 // fewUses is how many more uses of the same size a bucket must have room for, or its change is urgent. It exceeds what three nodes can allow between
@@ -13,7 +15,31 @@ const fewUses = 64
 // NoteUse is called after a local change has been marked for gossip. used is the amount that it has taken or returned, and left is the level without that
 // amount. If that is little, gossip is woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
 func (s *Store) NoteUse(used, left crdt.Milli) {
-	if used > 0 && left/fewUses < used && s.draft == nil {
+	if s.isUrgent(used, left) {
+		s.wakeGossip()
+	}
+}
+
+func (s *Store) isUrgent(used, left crdt.Milli) bool {
+	return used > 0 && left/fewUses < used && s.draft == nil
+}
+
+// wakeOrDefer is called after an urgent take or charge has been marked for gossip.
+//
+// A bucket's first one in a round waits, because most keys get no second one. That needs half of the capacity to be left, and room for
+// every other node of the region to do the same, and for one more take. That one is sent at once, and the peers respond with theirs; see noteMerge.
+func (s *Store) wakeOrDefer(b row, l *Limit, used, left crdt.Milli) {
+	if !b.is(deferred) && left >= l.Capacity/2 && int64(left/used) >= s.regionSize.Load() {
+		b.flags |= deferred
+		return
+	}
+	s.wakeGossip()
+}
+
+// noteMerge is called when another copy has added something to a bucket.
+func (s *Store) noteMerge(b row) {
+	s.resave(b)
+	if b.is(deferred) {
 		s.wakeGossip()
 	}
 }
@@ -50,6 +76,20 @@ func (s *Sender) BeginDrain(now time.Time, isRound bool) {
 		s.epoch = now.Add(-1)
 	}
 	s.drainedAt, s.isFlush = now.Sub(s.epoch), !isRound
+	if isRound {
+		s.store.regionSize.Store(regionSize(s.store.cfg.View()))
+	}
+}
+
+// regionSize counts the members in this node's region, including itself.
+func regionSize(v *gossip.View) (count int64) {
+	self := slices.IndexFunc(v.Members, func(m gossip.Member) bool { return m.Node == v.Self })
+	for i := range v.Members {
+		if self < 0 || v.Members[i].Region == v.Members[self].Region {
+			count++
+		}
+	}
+	return count
 }
 
 // BeginPack says that the peer of the next calls of Pack has all changes that were drained before since, unless that is zero.

@@ -50,6 +50,8 @@ type table struct {
 	cfg    Config
 	urgent chan struct{} // see NoteUse
 
+	regionSize atomic.Int64 // the members in this node's region, as of the last gossip round
+
 	catalog  catalog
 	reach    reach
 	editing  sync.Mutex                      // held during an edit, which a sweep must not see half done

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ const smallLimits = `limits:
   - {name: calls, key: org, capacity: %[1]d, in_flight: true}
   - {name: ban, key: org, capacity: %[1]d, window: month, count_when: {status: 404}}
   - {name: large, key: org, capacity: 1000000, window: month}
-  - {name: other, key: org, capacity: 5, refill_rate: 1/h}
+  - {name: other, key: org, capacity: 2, refill_rate: 1/h}
 groups: {both: [large, bucket]}`
 
 // sequentialUse is a way to use a limit. It reports whether a request for the key was allowed.
@@ -78,6 +80,21 @@ func TestSequentialRequestsInOneRegionGetExactlyTheLimit(t *testing.T) {
 			expectExact(nodes, capacity, func() { time.Sleep(time.Millisecond) })
 		})
 	}
+}
+
+// A node's first take may wait for the next round, so the order of the nodes must not matter.
+func TestSequentialRequestsToRandomNodesGetExactlyTheLimit(t *testing.T) {
+	seeds.Run(t, 30, func(t *testing.T, seed uint64) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		capacity := 3 + int(seed%10)
+		inOneRegion(t, capacity, func(nodes []*harness.Operator) {
+			var order []*harness.Operator
+			for len(order) < capacity+15 {
+				order = append(order, slices.Repeat(nodes[random.IntN(3):][:1], 1+len(order)/3*random.IntN(6))...)
+			}
+			expectExact(order, capacity, func() { time.Sleep(time.Duration(1+random.IntN(5)) * time.Millisecond) })
+		})
+	})
 }
 
 // Each request uses the whole limit on one node and returns it, and the next one goes to another node.
@@ -165,6 +182,17 @@ func TestOnlyUsesOfNearlyEmptyBucketsCostExtraFrames(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		})
+		for _, use := range []string{"bucket", "quota", "sliding", "group", "charge", "ban"} {
+			first := framesPerSecond(func() {
+				for i := range 100 {
+					sequentialUses[use](nodes[0], fmt.Sprint(use, i))
+					time.Sleep(10 * time.Millisecond)
+				}
+			})
+			if first > 42 {
+				nodes[0].T.Errorf("%s: %.0f frames per second for the first uses of small buckets", use, first)
+			}
+		}
 		takeOthers(nodes, "other", &keys, time.Second)
 		small := framesPerSecond(func() { takeOthers(nodes, "other", &keys, time.Second) })
 		if denials > 42 || large > 42 || small < 400 || small > 500+42 {
