@@ -111,23 +111,3 @@ func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 	}
 	return end, l.plans.at(s.Plan).with(l.overrideAt(parts, o.Until), bought)
 }
-
-// noteSpeeds updates fullSpeedAt for each refill clock that currently runs at full speed.
-func (g *Registry) noteSpeeds() {
-	for p, speed := range g.authority().Speeds {
-		if speed == 1 {
-			g.fullSpeedAt[p].Store(g.Time.Now().UnixNano())
-		}
-	}
-}
-
-// withheldFrom estimates how far the refill clock of policy p has fallen behind real time during the last d. It returns 0 if the clock has not yet
-// run at full speed in this process, because a starting node adopts the reading of its peers, whose clocks kept running.
-func (g *Registry) withheldFrom(p crdt.Policy, d time.Duration) time.Duration {
-	at := g.fullSpeedAt[p].Load()
-	if at == 0 {
-		return 0
-	}
-	slowFor := min(d, max(0, g.Time.Now().Sub(time.Unix(0, at))))
-	return time.Duration(float64(slowFor) * (1 - g.authority().Speeds[p]))
-}

@@ -3,7 +3,6 @@ package limit
 import (
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -36,7 +35,7 @@ type Registry struct {
 	indices   map[string]int      // Limit.Index by limit name
 	steps     map[stepKey]*stepClock
 
-	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran at full speed, in Unix nanoseconds; 0 if it has not yet
+	lags [crdt.Policies]lagHistory
 }
 
 // idsPerName is the number of IDs reserved for each limit name: one for the limit itself, and one each for a quota's previous and next window.
@@ -76,7 +75,7 @@ func (g *Registry) Apply(set *crdt.Set, old *InForce) (*InForce, error) {
 // Roll returns f with the quotas rebuilt whose window or spendable share is out of date, or f itself if there are none. If all is true, Roll rebuilds
 // every quota. Callers set it after the clock was corrected, when any window may be wrong.
 func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
-	g.noteSpeeds()
+	g.noteLags()
 	now := g.Time.Now()
 	a := g.authority()
 	isDue := func(l *Limit) bool { return l.Window != crdt.NoWindow && (all || l.isLate(now, a)) }

@@ -235,3 +235,22 @@ func TestRestoreKeepsUsageAsideFromALaterWindowOfTheSameMinute(t *testing.T) {
 		s.wantUsed(0)
 	})
 }
+
+// A node adapts a bucket when it first sees it after the expiry. Here, the majority's refill clock is back at full speed by then, but has not caught up.
+func TestPartitionAfterAnOverrideHasEndedAddsNoRefill(t *testing.T) {
+	for range 4 { // a sweep may adapt the bucket earlier
+		playFound(t, 3, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
+			s.override(model.Size{Capacity: 100}, 5*time.Second)
+			s.take(100)
+			s.sleep(5 * time.Second)
+			s.cluster.isolate(s.cluster.members[2])
+			s.sleep(5 * time.Second)
+			for s.at = range 2 {
+				s.view()
+			}
+			s.check(s.cluster.heal())
+			s.pause(3 * time.Second)
+			auditAll(s.world, s.g)
+		})
+	}
+}
