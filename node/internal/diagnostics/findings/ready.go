@@ -33,6 +33,7 @@ func (s *State) notReady() finding {
 			break
 		}
 		unreached := s.where(func(m *Member) bool { return !m.isAlive() && !m.NeverVotes && (m.Linked || !m.Replaced) })
+		unreached = slices.DeleteFunc(unreached, func(node string) bool { return node == s.Node }) // it is listed before its first tick
 		if len(unreached) > 0 {
 			f.problem += "; this node has not reached " + s.describe(unreached)
 		}
