@@ -175,7 +175,7 @@ func (r *runner) publish(n *protocol.Node) {
 		}
 	}
 	if why := r.notJoining.Load(); why != nil {
-		v.PhaseNote = *why
+		v.PhaseNote, v.IsHeldBack = *why, true
 	}
 	r.g.view.Store(v)
 }

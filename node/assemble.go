@@ -20,6 +20,7 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/internal/membership"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/store/history"
@@ -48,6 +49,7 @@ import (
 //	services        decisions and accounts, which the front ends call
 //	storage         snapshots of the data
 //	files           the saved clock, votes and limits
+//	membership      leaving and evicting
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
@@ -82,14 +84,20 @@ func New(cfg config.Config) (*Node, error) {
 	n.newStrictStorage()
 	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations, Start: n.start}
 	n.accounts = &account.Service{
-		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
-		Members: n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
+		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit,
+		Starting: func() bool { return n.gossip.Addr() != "" && !n.life.caughtUp() },
+		Members:  n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
 	}
 	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
 	account.UseLog(n.accounts, accountLog)
 	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
 	n.storage = n.newStorage()
 	n.files = n.newFiles()
+	*n.membership = membership.Service{
+		Settings: &n.cfg, Writer: uint64(n.writer), Isolated: n.isolated(), Status: n.life.status, Wall: n.wallNow,
+		Gossip: n.gossip, Refill: n.refill, Limiter: n.Limiter, Strict: n.strict, Storage: n.storage, Log: n.log,
+	}
+	n.membership.SetVoters(cfg.Voters)
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
@@ -124,7 +132,8 @@ func newNode(cfg config.Config) *Node {
 	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg)}
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
-	n.setVoters(cfg.Voters)
+	n.life = newLifeCycle(n)
+	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.findings = findings.NewTracker(n.log)
@@ -157,10 +166,10 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 		Protocol: gossip.Protocol{
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
 			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
-			Rejoin: n.rejoin,
+			Rejoin: n.membership.Rejoin,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
-		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.voters, AwaitAdvertise: cfg.AwaitAdvertise,
+		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,
 	})
 	return err
 }
@@ -205,7 +214,7 @@ func (n *Node) newCollections() (err error) {
 	})
 	n.Reservations = reserve.New(reserve.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
-		Settled: n.restoredAll, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
+		Settled: n.life.caughtUp, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
 		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt, Upgraded: n.allKnowKeys,
 		Journal: n.strict.JournalParts, TookOver: n.history.TookOver,
 	})
@@ -232,8 +241,7 @@ func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string)
 func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	maps.Copy(all, n.copier.Handlers())
-	all[peerapi.MethodIsStopping] = n.answerIsStopping
-	all[peerapi.MethodStopped] = n.answerStopped
+	maps.Copy(all, n.membership.Handlers())
 	all[peerapi.MethodRelayCommit] = n.answerRelayCommit
 	all[peerapi.MethodCommit] = n.committer.Receive
 	all[peerapi.MethodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
 )
@@ -16,22 +18,21 @@ import (
 
 const diagnoseEvery = time.Second
 
-// diagnose logs the node's findings, if that is due. Only Node.tick calls it.
-func (n *Node) diagnose(now time.Time) {
-	if now.Sub(n.diagnosed) >= diagnoseEvery {
-		n.diagnosed = now
-		n.findings.Update(now, n.facts())
-	}
-}
-
 // memberFacts returns the node's readiness and what gossip knows of the members. It takes no lock of the node's other parts.
 func (n *Node) memberFacts() *findings.State {
 	v, a := n.gossip.View(), n.refill.State.Load()
 	s := &findings.State{
-		Node: n.cfg.Node, Paused: n.pauses.recent(time.Now()),
-		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.voters(), OtherKey: n.gossip.OtherKey(),
+		Node: n.cfg.Node, WaitsFor: n.life.waitsFor(v), Lease: n.cfg.Lease, Paused: n.pauses.recent(time.Now()),
+		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.membership.Voters(), OtherKey: n.gossip.OtherKey(),
 	}
-	s.Readiness, s.WaitsFor = n.readiness()
+	switch s.WaitsFor {
+	case lifecycle.Stores:
+		s.Detail = n.storage.Progress()
+	case lifecycle.Admission, lifecycle.PeerData:
+		s.Detail = v.PhaseNote
+	case lifecycle.Limits:
+		s.Detail = fmt.Sprint(n.CannotObey())
+	}
 	for i := range v.Members {
 		m := &v.Members[i]
 		state := "unreachable"
@@ -40,7 +41,7 @@ func (n *Node) memberFacts() *findings.State {
 		}
 		wanted := n.refill.VotersOf(m.Node)
 		if m.Node == v.Self {
-			wanted = n.voters()
+			wanted = n.membership.Voters()
 		}
 		member := api.Member{
 			Node: m.Node, Region: m.Region, Address: m.Addr, State: state, Stopped: a.HasEnded(m.Node),
@@ -157,4 +158,14 @@ func (p *pauses) recent(now time.Time) time.Duration {
 		return r.pause
 	}
 	return 0
+}
+
+// firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or returns "".
+func (n *Node) firstStrictObstacle() string {
+	if !n.HasStrict() {
+		return ""
+	}
+	s := n.memberFacts()
+	s.Outage = outageFacts(n.strict.FirstLogWaitsFor())
+	return findings.StrictUnavailable(s)
 }

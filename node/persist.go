@@ -29,13 +29,10 @@ func (n *Node) newFiles() *storage.Files {
 	})
 }
 
-// restoredAll reports whether this node has caught up, and may write snapshots.
-func (n *Node) restoredAll() bool { return n.CaughtUp() && !n.storage.AwaitsBegin() }
-
 // Snapshot saves all changes now. The error says why some were not saved. A node that is ready may need a few more seconds to verify the restored
 // state, and Snapshot waits for that.
 func (n *Node) Snapshot(ctx context.Context) error {
-	if n.storage.AwaitsBegin() {
+	if n.storage.Enabled() && !n.life.caughtUp() {
 		if ok, why := n.Ready(); !ok {
 			return fmt.Errorf("the node is still starting (%s); retry when /readyz returns 200", why)
 		}

@@ -65,7 +65,7 @@ func newServer(n *Node) (*server, error) {
 	s.API = httpapi.New(httpapi.Config{
 		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts, Gate: gate,
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
-		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, ForgetWarning: n.forgetWarning, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
+		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
 		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits, Denials: n.denials, Tokens: n.tokens,
 	})

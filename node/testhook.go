@@ -39,7 +39,7 @@ func (p testParts) Refill() *refill.Clock            { return p.n.refill }
 func (p testParts) Replicated() replica.Config       { return p.n.replicated() }
 func (p testParts) Strict() *strict.Service          { return p.n.strict }
 func (p testParts) Writer() crdt.Writer              { return p.n.writer }
-func (p testParts) RestoredAll() bool                { return p.n.restoredAll() }
+func (p testParts) RestoredAll() bool                { return p.n.life.caughtUp() }
 func (p testParts) Hears(node string, w uint64) bool { return p.n.storage.Hears(node, w) }
 
 func (p testParts) SyncedJournal() map[string]int64 { return p.n.journal.Synced() }
@@ -48,7 +48,7 @@ func (p testParts) SyncedLog() map[string]int64 { return p.n.logStore.Synced() }
 
 func (p testParts) SetLogSync(sync func(*os.File) error) { p.n.logStore.SetSync(sync) }
 
-func (p testParts) SetVoters(count int) { p.n.setVoters(count) }
+func (p testParts) SetVoters(count int) { p.n.membership.SetVoters(count) }
 
 func (p testParts) Commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
 	return p.n.committer.Commit(ctx, batches)

@@ -6,40 +6,46 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/limit"
 )
 
-// refillLoop calls n.tick periodically until ctx ends. It closes the channel ticks when the node can serve takes: after the first tick or, if the node has
-// no seeds to join, once it has formed a cluster of its own.
-func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
+// firstTicks returns when the node can serve takes, or ctx ends: after the first tick or, if the node has no seeds to join, once it has formed a cluster
+// of its own.
+func (c *lifeCycle) firstTicks(ctx context.Context) {
+	n := c.node
 	select {
 	case <-n.gossip.Started():
-		n.tick(time.Now())
-		for range 100 {
-			if len(n.cfg.Join) > 0 || n.refill.State.Load().Members > 0 {
-				break
-			}
-			time.Sleep(time.Millisecond)
-			n.tick(time.Now())
-		}
-		close(ticks)
 	case <-ctx.Done():
 		return
 	}
-	step := n.step()
+	c.tick(time.Now())
+	for range 100 {
+		if len(n.cfg.Join) > 0 || n.refill.State.Load().Members > 0 {
+			break
+		}
+		time.Sleep(time.Millisecond)
+		c.tick(time.Now())
+	}
+}
+
+// refillLoop calls tick periodically until ctx ends.
+func (c *lifeCycle) refillLoop(ctx context.Context) {
+	n := c.node
+	step := c.step()
 	tick := time.NewTicker(step)
 	defer tick.Stop()
 	var windowStarts <-chan time.Time // fires when a short window starts, which must not wait for the next tick
 	for {
 		select {
 		case <-windowStarts:
-			n.tick(time.Now())
+			c.tick(time.Now())
 		case <-tick.C:
-			n.tick(time.Now())
+			c.tick(time.Now())
 			if wait := n.UntilStep(); wait > 0 && wait <= step {
 				windowStarts = time.After(wait)
 			}
-			if now := n.step(); now != step {
+			if now := c.step(); now != step {
 				step = now
 				tick.Reset(step)
 			}
@@ -50,7 +56,8 @@ func (n *Node) refillLoop(ctx context.Context, ticks chan<- struct{}) {
 }
 
 // step returns the current interval between ticks.
-func (n *Node) step() time.Duration {
+func (c *lifeCycle) step() time.Duration {
+	n := c.node
 	if n.cfg.Tick > 0 {
 		return n.cfg.Tick
 	}
@@ -59,43 +66,24 @@ func (n *Node) step() time.Duration {
 
 // tick is one step of refillLoop. It advances the refill clock, completes the startup once the node has its data, and runs the periodic work of the
 // other parts.
-func (n *Node) tick(now time.Time) {
-	n.pauses.tick(now, n.step())
+func (c *lifeCycle) tick(now time.Time) {
+	n := c.node
+	n.pauses.tick(now, c.step())
 	v := n.gossip.View()
 	before := n.refill.State.Load()
 	readings := n.refill.Readings()
-	starting := !n.CaughtUp()
+	starting := !c.caughtUp()
 	if n.refill.Tick(now, v) {
 		state := n.refill.State.Load()
 		n.log.Debug("refill", "refill", state, "members", state.Members)
 	}
-	loaded := !n.storage.Restoring() && n.strict.Replayed()
-	restored := n.CaughtUp() || loaded && n.isSynced(v)
-	if restored && !n.CaughtUp() {
-		n.refill.StartSteady(n.Now())
+	c.advance(now, v)
+	if now.Sub(c.diagnosed) >= diagnoseEvery {
+		c.diagnosed = now
+		n.findings.Update(now, n.facts())
 	}
-	if restored && n.HasStrict() {
-		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the
-		// start.
-		n.refill.FollowSteady()
-	}
-	if restored {
-		n.refill.Resume(n.Now())
-		limit.ResumeSteps(n.InForce(), n.Now())
-	}
-	if restored && !n.CaughtUp() {
-		n.judge.CaughtUp()
-		n.history.Begin()
-		n.Begin()
-		n.strict.Wake()
-		n.storage.Begin()
-	}
-	n.followVoteWait(now)
-	n.diagnose(now)
-	n.adviseVoters(now)
 	n.tokens.Tick(now)
-	n.forgetSilent(now, v)
-	n.followVotes(v, before)
+	n.membership.Tick(now, v, before)
 	n.files.SaveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
@@ -106,18 +94,75 @@ func (n *Node) tick(now time.Time) {
 	n.Reservations.Tick()
 	// The limiter denies all quotas until its first Tick. An isolated node delays that Tick until it has loaded its data, or it would allow quota that was
 	// spent before the restart.
-	if loaded || !n.isolated() {
-		n.Limiter.Tick(n.restoredAll())
+	status := c.status()
+	if status.Reached(lifecycle.Syncing) || !n.isolated() {
+		n.Limiter.Tick(status.CaughtUp())
 	}
-	// The node has caught up, and its wait for a vote has ended or is blocked. Release the calls that were waiting for the start.
-	if n.voteWait.over.Load() || n.voteWait.blocked.Load() {
-		n.start.Open()
+	if status.IsSettled() {
+		n.start.Open() // only now, because the calls that have waited need the limiter's Tick
 	}
 }
 
-// isSynced reports whether a starting node has received the cluster's data, refill clock and time of day.
-func (n *Node) isSynced(v *gossip.View) bool {
-	return v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime()
+// advance makes the transitions of the start that are due.
+func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.caughtUp() {
+		c.resumeClocks()
+	}
+	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {
+		switch c.machine.Step(now, c.progress(v)) {
+		case lifecycle.None:
+			moved = false
+		case lifecycle.CaughtUp:
+			c.catchUp()
+		case lifecycle.VoteTimedOut:
+			c.node.log.Warn("reporting ready without a vote; check the disks of the voters and the links to them before you stop another node",
+				"waited", c.machine.MaxVoteWait())
+		}
+		c.publish()
+	}
+}
+
+// progress gathers the facts for a step of the start.
+func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
+	n := c.node
+	p := lifecycle.Progress{
+		Conditions: c.conditions(v),
+		IsLoaded:   !n.storage.Restoring() && n.strict.Replayed(),
+		IsSynced:   v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime(),
+	}
+	if c.caughtUp() {
+		a := n.refill.State.Load()
+		p.CanGetVote = a.CanGrantVotes(func(gossip.Member) bool { return true })
+		p.MayGetVote = a.CanGrantVotes(n.gossip.VersionKnown)
+		p.HasStrictVote, p.CanGetStrictVote = n.strict.Counts(), n.strict.CanGetVote()
+	}
+	return p
+}
+
+// catchUp has all effects of the transition lifecycle.CaughtUp. Each step relies on those before it.
+func (c *lifeCycle) catchUp() {
+	n := c.node
+	n.refill.StartSteady(n.Now())
+	c.resumeClocks()
+	n.judge.CaughtUp()
+	n.history.Begin()
+	n.Begin()
+	n.strict.Wake()
+	n.storage.Begin()
+}
+
+// resumeClocks adds the downtime to the clocks. It is repeated, because they wait for all members to return.
+func (c *lifeCycle) resumeClocks() {
+	n := c.node
+	if n.HasStrict() {
+		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the
+		// start.
+		n.refill.FollowSteady()
+	}
+	n.refill.Resume(n.Now())
+	limit.ResumeSteps(n.InForce(), n.Now())
 }
 
 // hasJumped reports whether a refill clock advanced by more than a second during one tick, as it does to make up for a downtime or a partition.

@@ -44,7 +44,9 @@ var layers = map[string][]string{
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
-	"node/internal/diagnostics/findings": {"node/api"},
+	"node/internal/diagnostics/findings": {"node/api", "node/internal/lifecycle"},
+	"node/internal/lifecycle":            {"node/api"},
+	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
 	"node/middleware": {"node/api", "node/internal/request/forwarded", "node/internal/support/guarded"},
 

@@ -27,6 +27,7 @@ type View struct {
 	Rejoins   int    // how often this run has joined again after an eviction. Package gossip adds the earlier runs
 	PhaseNote string // why the phase is what it is, for humans
 
+	IsHeldBack bool // package gossip keeps the node from joining, and PhaseNote has the cause
 	AwaitsSync bool // a full sync is due or under way, which it can be in the phase Synced too
 }
 

@@ -47,9 +47,9 @@ var strictBreakages = []breakage{
 
 	// Members and founding.
 	{name: "a node is ready before it is a strict voter", law: "stuck: ", story: "TestAReadyNodeIsAStrictVoter",
-		file: "node/votewait.go", from: "n.strict.Counts()", to: "true"},
+		file: "node/tick.go", from: "n.strict.Counts()", to: "true"},
 	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
-		file: "node/votewait.go", from: "case votes && (!n.HasStrict() || n.strict.Counts()):", to: "case !n.HasStrict() || !votes || n.strict.Counts():"},
+		file: "node/internal/lifecycle/vote.go", from: "votes && (!p.HasStrict || p.HasStrictVote):", to: "!p.HasStrict || !votes || p.HasStrictVote:"},
 	{name: "a new node ignores its join list", law: "exceeded: ", story: "TestANewNodeInAPartitionWaitsForItsJoinList",
 		file: "node/internal/strict/group/establish.go", from: `case searching != "":`, to: "case false:"},
 	{name: "a node without a join list does not wait", law: "exceeded: ", story: "TestAWipedSeedIsFoundBeforeItDecides",

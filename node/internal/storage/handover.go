@@ -22,7 +22,7 @@ const (
 // HandOver looks for the successor of a non-voter that has stopped serving. The successor is a voter that has acknowledged the non-voter's changes, and
 // then confirms that it will save them. Gossip must still be running.
 func (s *Service) HandOver(ctx context.Context) {
-	if !s.Enabled() || !s.cfg.Settings.NoVote || !s.stores.Shared || !s.saving.Load() {
+	if !s.Enabled() || !s.cfg.Settings.NoVote || !s.stores.Shared || !s.cfg.Limiter.CaughtUp() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
@@ -79,7 +79,7 @@ func (s *Service) awaitView(ctx context.Context, ok func(*gossip.View) bool) *go
 
 // AnswerWillSave handles peerapi.MethodWillSave. It returns an error unless the data that this node now holds will be saved to the shared stores.
 func (s *Service) AnswerWillSave([]byte) ([]byte, error) {
-	isSaving := s.Enabled() && s.stores.Shared && s.saving.Load() && !s.primaryFails.Load()
+	isSaving := s.Enabled() && s.stores.Shared && s.cfg.Limiter.CaughtUp() && !s.primaryFails.Load()
 	if !isSaving || s.cfg.Refill.Stopping() {
 		return nil, errors.New("this node is stopping, or is not saving to a shared store")
 	}

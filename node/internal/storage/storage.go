@@ -96,8 +96,7 @@ type Service struct {
 
 	restored atomic.Bool
 	intact   atomic.Bool   // see checkSnapshot
-	saving   atomic.Bool   // the node has caught up, so it may write snapshots
-	begun    chan struct{} // closed when saving is set
+	begun    chan struct{} // closed by Begin
 
 	successor    atomic.Uint64 // the writer of the voter that saves the changes of this stopping node; 0: none
 	primaryFails atomic.Bool   // the last write to the primary store failed
@@ -202,22 +201,14 @@ func (s *Service) Progress() string {
 }
 
 // Begin allows snapshots. Call it once, when the node has caught up.
-func (s *Service) Begin() {
-	if s.Enabled() {
-		s.saving.Store(true)
-		close(s.begun)
-	}
-}
-
-// AwaitsBegin reports whether the Service is enabled, and Begin has not been called yet.
-func (s *Service) AwaitsBegin() bool { return s.Enabled() && !s.saving.Load() }
+func (s *Service) Begin() { close(s.begun) }
 
 // Snapshot waits for Begin, and then saves all changes. The error says why some were not saved.
 func (s *Service) Snapshot(ctx context.Context) error {
 	if !s.Enabled() {
 		return errors.New("persistence is disabled on this node; set persist.kv.backend or --data-dir")
 	}
-	if !s.saving.Load() {
+	if !s.cfg.Limiter.CaughtUp() {
 		select {
 		case <-s.begun:
 		case <-ctx.Done():

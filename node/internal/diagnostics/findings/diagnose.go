@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 // The severities of findings.
@@ -59,12 +59,12 @@ func (d *diagnosis) addFor(nodes []string, f finding) {
 // diagnose returns all findings, the most severe ones first.
 func diagnose(s *State) []finding {
 	d := diagnosis{State: s}
-	isStarted := s.Readiness == api.Ready || s.Readiness == api.NoMajority || s.Readiness == api.OtherLimits
-	if s.Readiness != api.Ready && s.Readiness != api.NoMajority {
+	isStarted := s.WaitsFor == lifecycle.Nothing || s.WaitsFor == lifecycle.Majority || s.WaitsFor == lifecycle.Limits
+	if s.WaitsFor != lifecycle.Nothing && s.WaitsFor != lifecycle.Majority {
 		d.add(s.notReady())
 	}
 	switch {
-	case s.Readiness == api.Leaving:
+	case s.WaitsFor == lifecycle.Exit:
 	case s.isResuming():
 		d.add(s.resuming())
 	default:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 // The indexes of the members of a healthy cluster.
@@ -22,7 +23,7 @@ const (
 // healthy returns the state of eu-1, in a cluster of three regions with strict limits.
 func healthy() *State {
 	s := &State{
-		Node: "eu-1", Readiness: api.Ready, Majority: true, WantedVoters: 3, Join: []string{"us-1:7946"},
+		Node: "eu-1", WaitsFor: lifecycle.Nothing, Majority: true, WantedVoters: 3, Join: []string{"us-1:7946"},
 		Stores:        []api.StoreHealth{{Name: "Cloudflare KV", Role: "primary", Healthy: true}, {Name: "Redis", Role: "fallback", Healthy: true}},
 		SnapshotEvery: 10 * time.Second, SnapshotAge: 5 * time.Second,
 	}
@@ -42,7 +43,7 @@ func lose(s *State, members ...int) {
 
 func cutOff(s *State) {
 	lose(s, ap, us)
-	s.Readiness, s.Majority, s.StopsRefill = api.NoMajority, false, true
+	s.WaitsFor, s.Majority, s.StopsRefill = lifecycle.Majority, false, true
 }
 
 // breaks adds broken links, each as "FROM TO".
@@ -94,7 +95,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 			"restart the missing"},
 		{"it is cut off, with strict limits", func(s *State) { cutOff(s); noLeader(s) }, "no_majority strict_unavailable", -1,
 			"denies all requests to strict limits, because they have no leader.*repair the network", ""},
-		{"it is cut off, and no limit needs a majority", func(s *State) { cutOff(s); s.Readiness, s.StopsRefill = api.Ready, false }, "no_majority", -1, "cut off", "refill"},
+		{"it is cut off, and no limit needs a majority", func(s *State) { cutOff(s); s.WaitsFor, s.StopsRefill = lifecycle.Nothing, false }, "no_majority", -1, "cut off", "refill"},
 		{"it is cut off by another key", func(s *State) { cutOff(s); s.OtherKey = []string{"us-1"} }, "no_majority", -1, "us-1 uses a different gossip key", "forget"},
 		{"it has reached nobody since its start", func(s *State) { cutOff(s); s.Members[ap].Voter, s.Members[us].Voter = false, false }, "no_majority", -1,
 			"has not reached ap-1, us-1.*forget ap-1 us-1 --force", "a start takes"},
@@ -145,9 +146,10 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		}, "snapshot_too_old primary_store_failing fallback_store_failing", 1, "do not restart", "snapshots go to"},
 		{"no snapshot at all", func(s *State) { s.SnapshotAge = 0 }, "snapshot_too_old", 1, "no snapshot yet", ""},
 
-		{"it is joining", func(s *State) { s.Readiness, s.WaitsFor, s.SnapshotAge = api.Joining, "looking for other nodes", 0 }, "not_ready", 1, "joining: looking.*check that its --join", "snapshot"},
-		{"its name leads elsewhere", func(s *State) { s.Readiness, s.WaitsFor = api.Joining, "cannot advertise eu-1:7946; correct DNS" }, "not_ready", 1, "correct DNS", "gossip key"},
-		{"it cannot apply the limits", func(s *State) { s.Readiness, s.WaitsFor = api.OtherLimits, "their format is newer" }, "not_ready", 1, "format is newer.*upgrade it", "a start takes"},
+		{"it is joining", func(s *State) { s.WaitsFor, s.SnapshotAge = lifecycle.Peers, 0 }, "not_ready", 1, "joining: looking.*check that its --join", "snapshot"},
+		{"it waits for its issuer", func(s *State) { s.WaitsFor = lifecycle.JWTKeys }, "not_ready", 1, "syncing: fetching the keys.*reaches the issuer", "gossip"},
+		{"its name leads elsewhere", func(s *State) { s.WaitsFor, s.Detail = lifecycle.Admission, "cannot advertise eu-1:7946; correct DNS" }, "not_ready", 1, "correct DNS", "gossip key"},
+		{"it cannot apply the limits", func(s *State) { s.WaitsFor, s.Detail = lifecycle.Limits, "their format is newer" }, "not_ready", 1, "format is newer.*upgrade it", "a start takes"},
 		{"a mistake in the file", func(s *State) { s.FileRejected = true }, "config_rejected", 1, "previous config remains active", ""},
 		{"an outdated file", func(s *State) { s.Drift = []string{"api"} }, "config_drift", 1, "active limits: api", ""},
 		{"tokens do not count", func(s *State) { s.HasJWTProblems = true }, "jwt", 1, "limited as anonymous", ""},
@@ -167,7 +169,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 			if got := strings.Join(ids, " "); got != c.ids || !regexp.MustCompile(c.says).MatchString(said) {
 				t.Errorf("got %q, want %q with %q:\n%s", got, c.ids, c.says, said)
 			}
-			if s.Readiness != api.Ready {
+			if s.WaitsFor != lifecycle.Nothing {
 				said += NotReady(s)
 			}
 			said += StrictUnavailable(s)
@@ -207,7 +209,7 @@ func TestTheLogHasEachLastingFindingOnce(t *testing.T) {
 		{1, func(s *State) { cutOff(s); s.Paused = time.Minute }, `^.* level=WARN msg="this node was paused.*\n$`},
 		{60, func(*State) {}, `^$`},
 		{60, func(s *State) { lose(s, us) }, `unreachable`},
-		{5, func(s *State) { lose(s, us); s.Readiness = api.Leaving }, `^$`},
+		{5, func(s *State) { lose(s, us); s.WaitsFor = lifecycle.Exit }, `^$`},
 	} {
 		if got := play(step.seconds, step.change); !regexp.MustCompile(step.want).MatchString(got) {
 			t.Errorf("step %d logs %q, want %q", i, got, step.want)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 const (
@@ -21,9 +21,9 @@ const (
 func (d *diagnosis) checkMembers() {
 	if d.Majority {
 		d.checkMissing()
-	} else if len(d.Members) > 1 || d.Readiness == api.NoMajority {
+	} else if len(d.Members) > 1 || d.WaitsFor == lifecycle.Majority {
 		f := d.noMajority()
-		if d.Readiness != api.NoMajority { // nothing has stopped yet, and a join or a change of voters can cost the majority for a moment
+		if d.WaitsFor != lifecycle.Majority { // nothing has stopped yet, and a join or a change of voters can cost the majority for a moment
 			f.after = settling
 		}
 		d.add(f)
@@ -37,7 +37,7 @@ func (d *diagnosis) checkMembers() {
 		id: "replication_lag", severity: warning, alert: "OpenClawLinkFailing", after: settling,
 		problem: "replication to %s is lagging", action: "check for packet loss, a saturated link, or a peer that is short of CPU",
 	})
-	if len(d.Members) == 1 && len(d.Join) > 0 && d.WantedVoters != 1 && d.Readiness == api.Ready {
+	if len(d.Members) == 1 && len(d.Join) > 0 && d.WantedVoters != 1 && d.WaitsFor == lifecycle.Nothing {
 		d.add(finding{
 			id: "only_member", severity: warning, alert: "OpenClawClusterSplit", nodes: []string{d.Node}, isLogged: true,
 			problem: "this node is the only member, although it is configured to join " + list(d.Join),

@@ -1,12 +1,13 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 // NotReady says why a node is not ready, and what to do.
@@ -15,33 +16,55 @@ func NotReady(s *State) string {
 	return f.String()
 }
 
+// waits has the words for the reasons that come without State.Detail.
+var waits = map[lifecycle.Reason]string{
+	lifecycle.Exit:          "leaving the cluster",
+	lifecycle.Peers:         "looking for other nodes",
+	lifecycle.RefillClock:   "waiting for the refill clock",
+	lifecycle.JWTKeys:       "fetching the keys of the JWT issuer",
+	lifecycle.Voters:        "looking for the members that vote",
+	lifecycle.FirstMajority: "waiting for a majority",
+	lifecycle.StrictState:   "copying the state of strict limits",
+	lifecycle.Vote:          "waiting for a vote",
+}
+
 func (s *State) notReady() finding {
-	f := finding{id: "not_ready", severity: info, problem: s.WaitsFor, nodes: []string{s.Node}, isLogged: true}
-	switch s.Readiness {
-	case api.NoMajority:
+	f := finding{id: "not_ready", severity: info, problem: cmp.Or(s.Detail, waits[s.WaitsFor]), nodes: []string{s.Node}, isLogged: true}
+	if state := s.WaitsFor.State(); state == api.Joining || state == api.Syncing {
+		f.problem = string(state) + ": " + f.problem
+	}
+	switch s.WaitsFor {
+	case lifecycle.Majority:
 		if s.isResuming() {
 			return s.resuming()
 		}
 		return s.noMajority()
-	case api.OtherLimits:
+	case lifecycle.Limits:
 		f.severity = critical
 		f.action = "it keeps enforcing its previous limits; if it runs an older release than the other nodes, upgrade it"
-	case api.Joining, api.Syncing:
-		f.problem = string(s.Readiness) + ": " + s.WaitsFor
-		if strings.Contains(s.WaitsFor, "; ") { // gossip knows the cause, and has added what to do
-			f.severity = warning
-			break
-		}
-		unreached := s.where(func(m *Member) bool { return !m.isAlive() && !m.NeverVotes && (m.Linked || !m.Replaced) })
-		unreached = slices.DeleteFunc(unreached, func(node string) bool { return node == s.Node }) // it is listed before its first tick
-		if len(unreached) > 0 {
-			f.problem += "; this node has not reached " + s.describe(unreached)
-		}
-		f.action = "a start takes a few seconds; if this lasts, " + s.checkAddresses(unreached) +
-			"check that its --join, gossip key and cluster name match those of the other nodes, " +
-			"and that the network carries UDP and TCP to them, with packets of 1,280 bytes"
+	case lifecycle.Admission: // gossip has said what to do
+		f.severity = warning
+	case lifecycle.JWTKeys:
+		f.action = "if this lasts, check that this node reaches the issuer in the jwt section of its config"
+	case lifecycle.Vote:
+		f.problem += fmt.Sprintf(", and taking over that of an unreachable member takes about %v", 3*s.Lease)
+		s.adviseOnGossip(&f)
+	case lifecycle.Peers, lifecycle.PeerData, lifecycle.RefillClock, lifecycle.Voters, lifecycle.FirstMajority, lifecycle.StrictState:
+		s.adviseOnGossip(&f)
 	}
 	return f
+}
+
+// adviseOnGossip completes the finding of a starting node that waits for its peers.
+func (s *State) adviseOnGossip(f *finding) {
+	unreached := s.where(func(m *Member) bool { return !m.isAlive() && !m.NeverVotes && (m.Linked || !m.Replaced) })
+	unreached = slices.DeleteFunc(unreached, func(node string) bool { return node == s.Node }) // it is listed before its first tick
+	if len(unreached) > 0 {
+		f.problem += "; this node has not reached " + s.describe(unreached)
+	}
+	f.action = "a start takes a few seconds; if this lasts, " + s.checkAddresses(unreached) +
+		"check that its --join, gossip key and cluster name match those of the other nodes, " +
+		"and that the network carries UDP and TCP to them, with packets of 1,280 bytes"
 }
 
 // isResuming reports whether the node seems to miss peers only because it was paused itself.

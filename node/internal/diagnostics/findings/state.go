@@ -17,14 +17,16 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 // State is what a node knows about itself and its cluster. It has no text of an error, because the read token is enough to get the findings.
 type State struct {
-	Node      string
-	Readiness api.State
-	WaitsFor  string        // unless Readiness is api.Ready or api.NoMajority, what the node waits for or cannot do
-	Paused    time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
+	Node     string
+	WaitsFor lifecycle.Reason
+	Detail   string // what the part that the node waits for says about it, if anything
+	Lease    time.Duration
+	Paused   time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
 
 	Members      []Member // sorted by name; includes this node once it has joined
 	Broken       []Link

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
 // Tracker knows how long each finding has lasted, and logs findings when they appear, change and end. It is safe for concurrent use.
@@ -31,7 +32,7 @@ func NewTracker(log *slog.Logger) *Tracker { return &Tracker{log: log, open: map
 
 // Update diagnoses a state, and logs the changes. Call it about once a second.
 func (t *Tracker) Update(now time.Time, s *State) {
-	if s.Readiness == api.Leaving { // it no longer looks at its peers, so their problems would seem to end
+	if s.WaitsFor == lifecycle.Exit { // it no longer looks at its peers, so their problems would seem to end
 		return
 	}
 	begun, ended := t.record(now, diagnose(s), !s.isResuming())

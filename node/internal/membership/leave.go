@@ -1,4 +1,4 @@
-package node
+package membership
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
@@ -20,78 +21,77 @@ const (
 	minKeptVoters = 3
 )
 
-// withdraw ends this node's part in the cluster once it has stopped serving: it either leaves, or stays a member, as after a crash. Gossip must
-// still be running, unless the cause of the stop is that it has failed.
-func (n *Node) withdraw(ctx context.Context, cause error) {
-	leaves := false
-	if n.isNeeded(ctx) {
-		n.log.Info("stopping without leaving the cluster, which would otherwise have fewer voters than gossip.voters", "voters", n.voters())
-		n.strict.Stay()
-	} else {
-		leaves = n.tryLeave(ctx, cause)
+// Withdraw gives up this node's votes once it has stopped serving, and reports whether it has. If not, the node has to Stay. Gossip must still be
+// running, unless the cause of the stop is that it has failed.
+func (s *Service) Withdraw(ctx context.Context, cause error) (leaves bool) {
+	if !s.isNeeded(ctx) {
+		return s.tryLeave(ctx, cause)
 	}
-	n.refill.Stop(leaves)
-	if leaves {
-		return
-	}
-	n.gossip.Stay()
-	if n.voters() > 0 {
-		n.announceStop(ctx)
+	s.Log.Info("stopping without leaving the cluster, which would otherwise have fewer voters than gossip.voters", "voters", s.Voters())
+	s.Strict.Stay()
+	return false
+}
+
+// Stay keeps this node a member when gossip ends, as after a crash.
+func (s *Service) Stay(ctx context.Context) {
+	s.Gossip.Stay()
+	if s.Voters() > 0 {
+		s.announceStop(ctx)
 	}
 }
 
 // isNeeded reports whether this node has to keep its vote, because fewer than gossip.voters other voters keep running. During an upgrade or a
 // rollback it does not, because older releases rely on nodes that leave.
-func (n *Node) isNeeded(ctx context.Context) bool {
-	wanted := n.voters()
-	if wanted < minKeptVoters || n.reachesOlder() {
+func (s *Service) isNeeded(ctx context.Context) bool {
+	wanted := s.Voters()
+	if wanted < minKeptVoters || s.reachesOlder() {
 		return false
 	}
-	running, _ := n.askVoters(ctx)
+	running, _ := s.askVoters(ctx)
 	return running < wanted
 }
 
 // tryLeave gives up this node's votes unless the others need them for a majority, and reports whether it has.
-func (n *Node) tryLeave(ctx context.Context, cause error) bool {
-	n.strict.Leave(n.refill.State.Load().CanLeave())
-	n.storage.HandOver(ctx)
-	spared := n.canBeSpared(ctx)
+func (s *Service) tryLeave(ctx context.Context, cause error) bool {
+	s.Strict.Leave(s.Refill.State.Load().CanLeave())
+	s.Storage.HandOver(ctx)
+	spared := s.canBeSpared(ctx)
 	if !spared && !errors.Is(cause, gossip.ErrForgotten) {
-		logStaying(n.log, n.refill.State.Load().Reachable)
+		logStaying(s.Log, s.Refill.State.Load().Reachable)
 	}
-	joined := n.refill.State.Load().Members > 0 || n.cfg.NoVote // a start that has failed must keep the saved votes
-	return spared && joined && n.strict.Retire()
+	joined := s.Refill.State.Load().Members > 0 || s.Settings.NoVote // a start that has failed must keep the saved votes
+	return spared && joined && s.Strict.Retire()
 }
 
 // canBeSpared reports whether the cluster keeps its majority if this node leaves. While a voter is missing, the answer depends on which other nodes are
 // stopping.
-func (n *Node) canBeSpared(ctx context.Context) bool {
-	a := n.refill.State.Load()
+func (s *Service) canBeSpared(ctx context.Context) bool {
+	a := s.Refill.State.Load()
 	_, missing := a.Votes()
-	if !a.CanLeave() || len(missing) == 0 || !a.HasVote(n.cfg.Node) {
+	if !a.CanLeave() || len(missing) == 0 || !a.HasVote(s.Settings.Node) {
 		return a.CanLeave()
 	}
-	running, silent := n.askVoters(ctx)
+	running, silent := s.askVoters(ctx)
 	return running > len(missing)+silent
 }
 
-// askVoters counts the other reachable voters that keep running, and those that do not respond. Each node sets n.stopping before it asks, so of two
+// askVoters counts the other reachable voters that keep running, and those that do not respond. Each node is Withdrawing before it asks, so of two
 // nodes that stop together, at least one learns of the other.
-func (n *Node) askVoters(ctx context.Context) (int, int) {
-	a := n.refill.State.Load()
+func (s *Service) askVoters(ctx context.Context) (int, int) {
+	a := s.Refill.State.Load()
 	ctx, cancel := context.WithTimeout(ctx, stoppingTimeout)
 	defer cancel()
 	var running, silent atomic.Int32
 	var asking sync.WaitGroup
-	for _, m := range n.members() {
+	for _, m := range s.Gossip.View().Members {
 		switch {
-		case m.Node == n.cfg.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node):
+		case m.Node == s.Settings.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node):
 		case m.Version < peerapi.IsStoppingSince:
 			running.Add(1)
 		default:
 			asking.Go(func() {
-				response, err := n.gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
-				if _, listed := peerapi.MemberByWriter(n.gossip.View(), m.Writer); err != nil && listed {
+				response, err := s.Gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
+				if _, listed := peerapi.MemberByWriter(s.Gossip.View(), m.Writer); err != nil && listed {
 					silent.Add(1)
 				} else if err == nil && len(response) == 0 {
 					running.Add(1)
@@ -115,32 +115,32 @@ func logStaying(log *slog.Logger, reachable int) {
 
 // answerIsStopping responds with one byte if this node is stopping, and otherwise with none. With gossip.voters, a node that is still starting
 // responds like one that stops, because it cannot take the caller's place yet.
-func (n *Node) answerIsStopping([]byte) ([]byte, error) {
-	if n.stopping.Load() || n.voters() > 0 && !n.voteWait.over.Load() {
+func (s *Service) answerIsStopping([]byte) ([]byte, error) {
+	if status := s.Status(); status.Reached(lifecycle.Withdrawing) || s.Voters() > 0 && !status.Reached(lifecycle.Serving) {
 		return []byte{1}, nil
 	}
 	return nil, nil
 }
 
 // announceStop tells the reachable members that this run allows no more requests. One that misses the call treats the stop as a crash.
-func (n *Node) announceStop(ctx context.Context) {
-	a, request := n.refill.State.Load(), binary.BigEndian.AppendUint64(nil, uint64(n.writer))
+func (s *Service) announceStop(ctx context.Context) {
+	a, request := s.Refill.State.Load(), binary.BigEndian.AppendUint64(nil, s.Writer)
 	ctx, cancel := context.WithTimeout(ctx, stoppingTimeout)
 	defer cancel()
 	var telling sync.WaitGroup
-	for _, m := range n.members() {
-		if m.Node != n.cfg.Node && m.Version >= peerapi.VotersSince && a.HasLinkTo(m.Node) {
-			telling.Go(func() { _, _ = n.gossip.Call(ctx, m, peerapi.MethodStopped, request) })
+	for _, m := range s.Gossip.View().Members {
+		if m.Node != s.Settings.Node && m.Version >= peerapi.VotersSince && a.HasLinkTo(m.Node) {
+			telling.Go(func() { _, _ = s.Gossip.Call(ctx, m, peerapi.MethodStopped, request) })
 		}
 	}
 	telling.Wait()
 }
 
 // answerStopped handles the call of announceStop. The request is the caller's writer ID, in eight bytes.
-func (n *Node) answerStopped(request []byte) ([]byte, error) {
+func (s *Service) answerStopped(request []byte) ([]byte, error) {
 	if len(request) < 8 {
 		return nil, errors.New("the announcement of a stop has no writer")
 	}
-	n.refill.NoteEnded(binary.BigEndian.Uint64(request))
+	s.Refill.NoteEnded(binary.BigEndian.Uint64(request))
 	return nil, nil
 }

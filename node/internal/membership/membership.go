@@ -1,0 +1,66 @@
+// Package membership decides when this node and others leave the cluster, and whether this node may return. Package gossip keeps the list of members,
+// and package refill their votes. refill/DESIGN.md has the rules.
+//
+//	leave.go   whether a stopping node leaves, or keeps its vote
+//	evict.go   removing silent members, and rejoining
+//	forget.go  removing a member on an operator's request
+//	voters.go  the setting gossip.voters
+package membership
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/node/internal/strict"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/refill"
+)
+
+// Service is one node's part in the membership. All exported fields must be set before its first use. It is safe for concurrent use, except for Tick.
+type Service struct {
+	Settings *config.Config
+	Writer   uint64 // the ID of this run of the node
+	Isolated bool   // the node has no gossip port
+	Status   func() lifecycle.Status
+	Wall     func() time.Time
+
+	Gossip  *gossip.Gossip
+	Refill  *refill.Clock
+	Limiter *limiter.Limiter
+	Strict  *strict.Service
+	Storage *storage.Service
+	Log     *slog.Logger
+
+	inMajorityAt atomic.Int64 // Unix ms at which this node last had a majority, or else when its previous run ended; 0: unknown
+
+	// Tick owns the rest.
+	looked       time.Time                // when it last looked for silent members
+	silent       map[uint64]time.Duration // how long members have been silent, by writer
+	votersAdvice votersAdvice
+}
+
+// Open is called before the first Tick. endedMS is when the previous run ended, in Unix milliseconds, or 0.
+func (s *Service) Open(endedMS int64, wasMember bool) {
+	s.inMajorityAt.Store(endedMS)
+	if wasMember {
+		s.votersAdvice.delay = time.Minute
+	}
+}
+
+// Tick follows each tick of the refill clock. before is the state of the previous one.
+func (s *Service) Tick(now time.Time, v *gossip.View, before *refill.Authority) {
+	s.adviseVoters(now)
+	s.forgetSilent(now, v)
+	s.followVotes(v, before)
+}
+
+// Handlers returns the handlers for the calls of stopping peers.
+func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
+	return map[gossip.Method]gossip.Handler{peerapi.MethodIsStopping: s.answerIsStopping, peerapi.MethodStopped: s.answerStopped}
+}
