@@ -76,7 +76,8 @@ type Problem struct {
 	State  State  `json:"state,omitempty"`  // of the node, from /readyz
 	Reason Reason `json:"reason,omitempty"` // of a denial
 
-	StrictUnavailable string `json:"strict_unavailable,omitempty"` // from /readyz: see Cluster
+	StrictUnavailable string   `json:"strict_unavailable,omitempty"` // from /readyz: see Cluster
+	Finding           *Finding `json:"finding,omitempty"`            // from /readyz: Detail in fields
 
 	Violated []string `json:"violated-policies,omitempty"` // as draft-ietf-httpapi-ratelimit-headers has it
 }

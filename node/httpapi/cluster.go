@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -65,17 +66,33 @@ func (s *API) healthz(w http.ResponseWriter, _ *http.Request, _ string) (int, er
 }
 
 func (s *API) readyz(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
-	var strict string
+	var c api.Cluster
 	if s.Cluster != nil {
-		strict = s.Cluster().StrictUnavailable
+		c = s.Cluster()
 	}
 	if state, why := s.State(); state != api.Ready {
-		api.Problem{Status: http.StatusServiceUnavailable, Detail: why, State: state, StrictUnavailable: strict}.Write(w)
+		api.Problem{
+			Status: http.StatusServiceUnavailable, Detail: why, State: state, StrictUnavailable: c.StrictUnavailable,
+			Finding: firstFinding(c.Findings, "not_ready", "no_majority", "paused"),
+		}.Write(w)
 		return http.StatusServiceUnavailable, nil
 	}
-	body := map[string]string{"status": "ready"}
-	if strict != "" {
-		body["strict_unavailable"] = strict
+	body := map[string]any{"status": "ready"}
+	if c.StrictUnavailable != "" {
+		body["strict_unavailable"] = c.StrictUnavailable
+	}
+	if f := firstFinding(c.Findings, "strict_unavailable"); f != nil {
+		body["finding"] = f
 	}
 	return reply(w, body)
+}
+
+// firstFinding returns the finding for the first of the IDs that has one, or nil.
+func firstFinding(all []api.Finding, ids ...string) *api.Finding {
+	for _, id := range ids {
+		if i := slices.IndexFunc(all, func(f api.Finding) bool { return f.ID == id }); i >= 0 {
+			return &all[i]
+		}
+	}
+	return nil
 }

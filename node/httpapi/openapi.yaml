@@ -180,6 +180,7 @@ components:
         reason: {$ref: "#/components/schemas/Reason"}
         state: {$ref: "#/components/schemas/State"}
         strict_unavailable: {type: string, description: "From /readyz: why the node denies all requests to strict limits."}
+        finding: {$ref: "#/components/schemas/Finding"}
     Quota:
       description: The fields that only some limits have.
       type: object
@@ -590,17 +591,18 @@ components:
         findings:
           description: What is wrong, as this node sees it, the most severe first. The wording of problem and action may change.
           type: array
-          items:
-            type: object
-            properties:
-              id: {type: string, description: "The kind of finding, such as no_majority."}
-              severity: {type: string, enum: [critical, warning, info]}
-              problem: *string
-              action: *string
-              nodes: {type: array, items: *string}
-              regions: {type: array, items: *string}
-              alert: {type: string, description: The alert under which the runbook says more.}
-              age_ms: {type: integer, description: How long it has lasted.}
+          items: {$ref: "#/components/schemas/Finding"}
+    Finding:
+      type: object
+      properties:
+        id: {type: string, description: "The kind of finding, such as no_majority."}
+        severity: {type: string, enum: [critical, warning, info]}
+        problem: *string
+        action: *string
+        nodes: {type: array, items: *string}
+        regions: {type: array, items: *string}
+        alert: {type: string, description: The alert under which the runbook says more.}
+        age_ms: {type: integer, description: How long it has lasted.}
     TopKey:
       type: object
       properties:
@@ -1354,11 +1356,11 @@ paths:
     get:
       operationId: readiness
       summary: Check that the node is ready for traffic
-      description: Otherwise returns 503 with the node's state.
+      description: Otherwise returns 503 with the node's state. `finding` has the reason, or that of `strict_unavailable`, in fields.
       tags: [operations]
       security: []
       responses:
-        "200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string, strict_unavailable: *strictUnavailable}}}}}
+        "200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string, strict_unavailable: *strictUnavailable, finding: {$ref: "#/components/schemas/Finding"}}}}}}
         default: *error
   /healthcheck:
     get:

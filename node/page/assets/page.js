@@ -30,7 +30,7 @@ async function look() {
   s.answers = answers !== null;
   if (answers) {
     const [ready, ...more] = answers;
-    Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "", strict: ready.body.strict_unavailable });
+    Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "", strict: ready.body.strict_unavailable, finding: ready.body.finding });
     if (token === session.token) learn(...more);
   }
   show();

@@ -21,8 +21,7 @@ export function ago(ms) {
   return s < 120 ? `${s} s` : s < 7200 ? `${Math.round(s / 60)} min` : `${Math.round(s / 3600)} h`;
 }
 
-// sentences turns the clauses of a node's message into sentences. A command at the end gets no period, so that it can be copied.
-const sentences = (text) => text.split("; ").map((clause) => clause.charAt(0).toUpperCase() + clause.slice(1) + (clause.includes("run: ") ? "" : ".")).join(" ");
+const capitalized = (text = "") => text.charAt(0).toUpperCase() + text.slice(1);
 
 const tones = { critical: "bad", warning: "note", info: "note" };
 
@@ -32,25 +31,22 @@ const tones = { critical: "bad", warning: "note", info: "note" };
 export function wrong(s) {
   const list = [];
   const say = (id, tone, text, todo, alert, more) => list.push({ id, tone, text, todo, alert, ...more });
+  // An action gets no period, because it may end in a command to copy.
+  const sayFinding = (f) => say(f.id, tones[f.severity], `${capitalized(f.problem)}.`, capitalized(f.action), f.alert, { lost: f.age_ms });
   if (!s.answers) {
     say("silent", "bad", "This node is not responding.", "Check that it is running and that you can reach its host. Every other node serves this page too.", "OpenClawNodeDown");
     return list;
   }
   if (s.cluster) {
     const details = { config_rejected: s.stats.file_error, jwt: s.stats.jwt_problems?.join("; ") }; // only the operator token can read these
-    for (const f of s.cluster.findings)
-      say(f.id, tones[f.severity], sentences(f.problem), details[f.id] ? `Reason: ${visible(details[f.id])}.` : f.action && sentences(f.action), f.alert, { lost: f.age_ms });
+    for (const f of s.cluster.findings) sayFinding(details[f.id] ? { ...f, action: `Reason: ${visible(details[f.id])}.` } : f);
     refill(s, say);
     denials(s, say);
     backup(s, say);
     return list;
   }
-  const fromReadyz = (id, message, alert) => { // without the operator token, there is nothing else
-    const [problem, ...action] = message.split("; ");
-    say(id, "bad", sentences(problem), action.map(sentences).join(" "), alert);
-  };
-  if (!s.ready) fromReadyz("ready", s.reason, s.state === "no_majority" ? "OpenClawClusterSplit" : "");
-  else if (s.strict) fromReadyz("strict", s.strict, "OpenClawStrictUnavailable");
+  // Without the operator token, there is only /readyz.
+  if (!s.ready || s.strict) sayFinding({ id: "ready", problem: s.reason || s.strict, ...s.finding, severity: "critical" });
   return list;
 }
 

@@ -64,7 +64,7 @@ func noLeader(s *State) {
 }
 
 func delayed(s *State) {
-	s.Outage = &Outage{Cause: "they have no coordinator yet: the voters are still loading", IsDelayed: true}
+	s.Outage = &Outage{Cause: "the voters are still loading", IsDelayed: true}
 }
 
 // lasting returns the findings for a state that has lasted for two minutes.

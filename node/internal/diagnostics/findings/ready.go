@@ -97,8 +97,10 @@ func (s *State) noMajority() finding {
 		if len(mayVote) > 0 {
 			f.problem += fmt.Sprintf(", as are members that may have a vote (%s)", list(mayVote))
 		}
-		f.action = fmt.Sprintf("either they are down or this node%s is cut off, so send traffic to another region; %s",
-			s.inRegions([]string{s.Node}), s.recoverMissing(f.nodes))
+		f.action = "either they are down or this node is cut off; " + s.recoverMissing(f.nodes)
+		if region := s.inRegions([]string{s.Node}); region != "" {
+			f.action = "either they are down or this node" + region + " is cut off, so send traffic to another region; " + s.recoverMissing(f.nodes)
+		}
 	case len(mayVote) > 0: // after a clean stop, the node does not know which members vote
 		f.nodes = mayVote
 		f.problem = fmt.Sprintf("no majority: this node has not reached %s since it started", s.describe(mayVote))

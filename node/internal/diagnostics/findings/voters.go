@@ -3,7 +3,6 @@ package findings
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 const repairFirst = "repair that before you stop another voter"
@@ -104,9 +103,11 @@ func (s *State) outage() finding {
 	case len(o.Absent) > 0:
 		f.action = s.recoverMissing(o.Absent)
 	case o.IsDelayed && len(links) > 0:
-		start, _, _ := strings.Cut(o.Cause, ": ")
-		f.problem, f.action = start+": "+links[0].problem, links[0].action
+		f.problem, f.action = links[0].problem, links[0].action
 		f.nodes = links[0].nodes
+	}
+	if o.IsDelayed && !s.isResuming() {
+		f.problem = "they have no coordinator yet: " + f.problem // the test of rolling upgrades matches this, so keep the wording
 	}
 	f.problem = "this node denies all requests to strict limits, because " + f.problem
 	return f

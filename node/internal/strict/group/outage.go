@@ -75,8 +75,8 @@ func (g *Group) explain(waitsFor *Outage) *Outage {
 	switch {
 	case causes == "" && o.Met:
 		return &Outage{Cause: "two clusters have met, and the voters are still merging their data", forData: true}
-	case causes == "": // the test of rolling upgrades matches the start of this text, so keep the wording
-		return &Outage{Cause: "they have no coordinator yet: " + g.delayCause(), IsDelayed: true}
+	case causes == "":
+		return &Outage{Cause: g.delayCause(), IsDelayed: true}
 	case o.Met:
 		return &Outage{Cause: "two clusters have met, and " + causes, Absent: absent, forData: true}
 	}

@@ -56,9 +56,15 @@ func (s *transcript) observe() {
 	}
 	slices.Sort(lines)
 	status, body := s.Try("GET /readyz", "")
-	var got struct{ State, Detail string }
+	var got struct {
+		State, Detail string
+		Finding       struct{ Problem, Action string }
+	}
 	if err := json.Unmarshal([]byte(body), &got); err != nil {
 		s.T.Fatal(err)
+	}
+	if strings.TrimSuffix(got.Finding.Problem+"; "+got.Finding.Action, "; ") != got.Detail {
+		s.T.Fatalf("the finding differs from the detail: %s", body)
 	}
 	if now := strings.TrimSpace(fmt.Sprintln("readyz", status, got.State, got.Detail)); now != s.readyz {
 		lines, s.readyz = append(lines, now), now
