@@ -53,7 +53,8 @@ func TestSnapshotCost(t *testing.T) {
 		c := startMetered(t, net, costQuota)
 		defer c.stop()
 		c.fill(*costKeys)
-		c.measure(time.Minute, 2*time.Hour, func() { c.takeRandom(*costTakes, *costKeys) })
+		// A chain on disk lasts 64 minutes, and the fill shortens the first at random. So many minutes include two rewrites in either case.
+		c.measure(time.Minute, 132*time.Minute, func() { c.takeRandom(*costTakes, *costKeys) })
 		c.restoreFromKV()
 	})
 	run("buckets", func(t *testing.T, net *memnet.Network) {
