@@ -4,18 +4,24 @@ import (
 	"slices"
 	"time"
 
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/replica"
 )
 
-// gossipState is the node's data as a gossip.State. It adds the optional methods of gossip's interface urgentState and of package protocol's timedState,
-// which only buckets need.
+// gossipState is the node's data as a gossip.State. It adds the optional methods that only buckets need.
 type gossipState struct {
 	*replica.Replica
 	buckets *store.Sender
 }
+
+var _ interface {
+	gossip.UrgentState
+	protocol.TimedState
+} = (*gossipState)(nil)
 
 func newGossipState(data replica.Config) gossipState {
 	i := slices.IndexFunc(data.Kinds, func(k replica.Kind) bool { return k.ID == account.BucketsKind })

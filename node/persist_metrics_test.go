@@ -59,7 +59,12 @@ func TestStoresWithTheSameNameShareTheirSeries(t *testing.T) {
 		{Name: "kv", Written: 2, WrittenBytes: 200, Deleted: 20},
 	}
 	got := map[*prometheus.Desc]float64{}
-	record := func(d *prometheus.Desc, v float64, _ ...string) { got[d] = v }
+	record := func(d *prometheus.Desc, v float64, labels ...string) {
+		if _, isRepeated := got[d]; isRepeated || len(labels) != 1 || labels[0] != "kv" {
+			t.Errorf("unexpected series %v of %v", labels, d)
+		}
+		got[d] = v
+	}
 	s.collectUsage(record, record)
 	want := map[*prometheus.Desc]float64{descStoreHealthy: 0, descWrittenValues: 3, descWrittenBytes: 300, descDeletedValues: 30}
 	if !maps.Equal(got, want) {

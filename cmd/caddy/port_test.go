@@ -55,9 +55,14 @@ func TestEachReloadDecidesOnTheDefaultPort(t *testing.T) {
 		if free := defaultPortIsFree(); free != (tc.want == leftToSite) {
 			t.Fatalf("%s\nthe port is free: %v", tc.site, free)
 		}
-		eventually(t, tc.want, func() bool { return strings.Contains(c.log.String()[before:], tc.want) })
 		c.mustReload(caddyfile(withoutHTTP, limited))
 		expectAPI(t)
+		eventually(t, "both reloads are logged", func() bool { return strings.Count(c.log.String()[before:], "load complete") >= 2 })
+		for _, warning := range []string{leftToSite, exposed} {
+			if isLogged := strings.Contains(c.log.String()[before:], warning); isLogged != (warning == tc.want) {
+				t.Errorf("%s\n%q is logged: %v", tc.site, warning, isLogged)
+			}
+		}
 	}
 	if got := c.get("/").left(); got != left-1 {
 		t.Errorf("%d tokens are left, want %d", got, left-1)

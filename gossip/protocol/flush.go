@@ -9,9 +9,9 @@ const (
 	flushBurst = 512
 )
 
-// timedState is a State that is told when its changes were drained, so that it can send only the recent part of an item. Its methods replace Drain
-// and Pack.
-type timedState interface {
+// TimedState is a State that is told when its changes were drained, so that it can send only the recent part of an item. Its methods replace Drain
+// and Pack. It is for use within this module.
+type TimedState interface {
 	// DrainAt is Drain. isRound is false for a Flush.
 	DrainAt(ids []uint32, now time.Time, isRound bool) []uint32
 	// PackSince is Pack for a peer that has, or is being sent, all changes that were drained before since. If that is zero, the peer may have none.

@@ -24,7 +24,7 @@ type change struct {
 
 // drain collects the changes that were made on this node.
 func (n *Node) drain(isRound bool) {
-	if s, ok := n.cfg.State.(timedState); ok {
+	if s, ok := n.cfg.State.(TimedState); ok {
 		n.ids = s.DrainAt(n.ids[:0], n.now, isRound)
 	} else {
 		n.ids = n.cfg.State.Drain(n.ids[:0])

@@ -215,7 +215,7 @@ func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
 	if p.founders == 0 { // p has not finished its first sync
 		since = time.Time{}
 	}
-	if s, ok := n.cfg.State.(timedState); ok {
+	if s, ok := n.cfg.State.(TimedState); ok {
 		n.packed, count = s.PackSince(n.packed[:0], q.ids, room, p.commonVersion(), since)
 	} else {
 		n.packed, count = n.cfg.State.Pack(n.packed[:0], q.ids, room, p.commonVersion())

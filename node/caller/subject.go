@@ -20,6 +20,13 @@ func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
 // subject wraps a Request to add the methods that package match needs, without adding them to the public API.
 type subject struct{ *Request }
 
+var _ interface {
+	forwarded.Chained
+	match.Client
+	match.Claims
+	match.Rewritten
+} = subject{}
+
 // Client implements match.Client.
 func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 	if s.client.IsValid() || s.isPeerReplaced() {

@@ -114,16 +114,6 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 	return d, nil
 }
 
-// sleep waits for d and returns true, or returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // Usage reads the bucket of a limit, or of each limit of a group, without consuming tokens. It ignores Cost and Amounts.
 func (c *Client) Usage(ctx context.Context, r Request) ([]api.Bucket, error) {
 	r.Cost, r.Amounts = 0, nil

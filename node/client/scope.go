@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 const (
@@ -68,7 +69,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	working, stop := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for sleep(working, l.ttl/3) {
+		for delay.Sleep(working, l.ttl/3) {
 			l.renew(ctx) // not canceled with the work, because the renewal's outcome would then be unknown
 		}
 	})

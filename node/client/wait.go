@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 // firstBackoff is how soon a queued request is retried in an outage. The delay then doubles, up to a second.
@@ -63,11 +64,11 @@ func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (o
 			return got, err
 		}
 		denial = got
-		delay, ok := withJitter(got.retryAfter(), left())
+		pause, ok := withJitter(got.retryAfter(), left())
 		if !ok {
 			return got, nil
 		}
-		sleep(ctx, delay) // if ctx ends, the next attempt reports it
+		delay.Sleep(ctx, pause) // if ctx ends, the next attempt reports it
 	}
 }
 
@@ -112,15 +113,15 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 		case w.probe:
 			c.jobs.denyOverdue(got)
 		}
-		delay := got.retryAfter()
+		pause := got.retryAfter()
 		if got.Degraded {
-			delay, backoff = min(backoff, max(left()/2, firstBackoff)), min(2*backoff, time.Second)
+			pause, backoff = min(backoff, max(left()/2, firstBackoff)), min(2*backoff, time.Second)
 		}
-		delay, ok := withJitter(delay, left())
+		pause, ok := withJitter(pause, left())
 		if !ok {
 			return got.clone(), nil
 		}
-		c.jobs.retry(j, time.Now(), delay, got)
+		c.jobs.retry(j, time.Now(), pause, got)
 	}
 }
 

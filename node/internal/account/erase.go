@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/support/delay"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -38,7 +39,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 		return out, err
 	}
 	// Wait, so that the clock readings in the tombstone are later than all earlier usage on any node.
-	if !sleep(ctx, eraseMargin) {
+	if !delay.Sleep(ctx, eraseMargin) {
 		return out, ctx.Err()
 	}
 	at := s.Limiter.Now().Add(2 * eraseMargin).Truncate(time.Second).Add(time.Second - eraseMargin)
@@ -53,7 +54,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	s.mu.Unlock()
 	s.purge()
 	if out.Receipt, err = s.commit(ctx, &w); err == nil {
-		sleep(ctx, at.Add(2*eraseMargin).Sub(s.Limiter.Now()))
+		delay.Sleep(ctx, at.Add(2*eraseMargin).Sub(s.Limiter.Now()))
 		s.purge()
 	}
 	return out, err

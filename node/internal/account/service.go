@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/support/delay"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/reserve"
@@ -76,7 +77,7 @@ const expireEvery = 10 * time.Minute
 // Run discards the data of customers that other nodes have erased, and forgets what has expired, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	for !s.Limiter.CaughtUp() { // the limits are not known before that
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !delay.Sleep(ctx, 100*time.Millisecond) {
 			return
 		}
 	}
@@ -91,17 +92,6 @@ func (s *Service) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -121,7 +111,7 @@ func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx
 func waitUntil(ctx context.Context, done func() bool) bool {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	for waited := time.Duration(0); !done(); waited += step {
-		if waited >= most || !sleep(ctx, step) {
+		if waited >= most || !delay.Sleep(ctx, step) {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 const (
@@ -49,7 +50,7 @@ func (p *pass) run(ctx context.Context) time.Duration {
 		first[i] = p.inspect(c.bucketID)
 		p.left.Add(int64(len(first[i].events) - c.events - p.markDone(c.bucketID, &first[i])))
 	}
-	if len(first) == 0 || !sleep(ctx, confirmAfter) {
+	if len(first) == 0 || !delay.Sleep(ctx, confirmAfter) {
 		return 0
 	}
 	began := time.Now()
@@ -114,7 +115,7 @@ func (p *pass) start(ctx context.Context, id bucketID, e epochEvent, release fun
 		defer release()
 		p.deliver(ctx, id, e)
 	})
-	sleep(wait, orderedFor)
+	delay.Sleep(wait, orderedFor)
 }
 
 // deliver sends an event if it is still due, and records the result.

@@ -27,6 +27,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/support/delay"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
@@ -108,7 +109,7 @@ func (s *Sender) Run(ctx context.Context) {
 	defer s.inFlight.Wait()
 	var to *config.Webhook
 	var pace *throttle
-	for spent := time.Duration(0); sleep(ctx, pause-spent); {
+	for spent := time.Duration(0); delay.Sleep(ctx, pause-spent); {
 		receiver := s.receiver.Load()
 		spent = 0
 		if receiver == nil || !s.isActive() {
@@ -138,15 +139,4 @@ func (s *Sender) report(left int64) {
 		s.loggedAt = time.Time{}
 		s.cfg.Log.Info("webhook: no events are waiting any more")
 	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 const (
@@ -49,7 +51,7 @@ func (t *throttle) acquire(ctx context.Context) (release func()) {
 		now := time.Now()
 		next := t.nextStart(now)
 		if next.After(now) {
-			sleep(ctx, next.Sub(now))
+			delay.Sleep(ctx, next.Sub(now))
 			continue
 		}
 		t.last = next

@@ -29,6 +29,9 @@ func ChainOf(r *http.Request, client netip.Addr) Chain {
 	return c
 }
 
+// Chained is a request that knows its Chain.
+type Chained interface{ Chain() Chain }
+
 // Behind returns the entry for which the client has itself forwarded the request, or "". If there is one, the client is either a proxy that is not
 // trusted, or has forged the entry. The search is from the right, so that a visitor cannot hide a proxy by naming it.
 func (c Chain) Behind() string {

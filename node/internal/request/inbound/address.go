@@ -14,7 +14,7 @@ func AddressChain(req *decision.Request, limits []*limit.Limit) forwarded.Chain 
 	readsAddress := func(l *limit.Limit) bool {
 		return slices.Contains(l.Rule.Needs(), api.AttrPeer) || req.Source != nil && slices.Contains(specs.Of(l).Needs(), api.AttrPeer)
 	}
-	subject, ok := req.Attributes.(interface{ Chain() forwarded.Chain })
+	subject, ok := req.Attributes.(forwarded.Chained)
 	if !ok || !slices.ContainsFunc(limits, readsAddress) {
 		return forwarded.Chain{}
 	}

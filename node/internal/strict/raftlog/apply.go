@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 // applyCommitted applies entries up to the store's commit index, as it advances, until ctx ends. It does not depend on Raft, so a node
@@ -39,7 +41,7 @@ func (r *Replica) applyEntries(ctx context.Context, applied position, entries []
 		if err := r.apply(ctx, e); err != nil {
 			r.applyErr.CompareAndSwap(nil, new(fmt.Errorf("cannot apply entry %d of the log: %w", e.GetIndex(), err)))
 			notify(r.wake)
-			sleep(ctx, tickEvery)
+			delay.Sleep(ctx, tickEvery)
 			return
 		}
 		applied = applied.after(e)

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 // cluster runs replicas in virtual time. A replica's state is the number of proposals that it has applied, and each proposal carries its
@@ -123,7 +125,7 @@ func (c *cluster) load(n *testNode) {
 		n.store.limits = *c.limits
 	}
 	n.store.SetSync(func(*os.File) error {
-		sleep(power, read(c, &n.syncTime))
+		delay.Sleep(power, read(c, &n.syncTime))
 		c.with(func() { n.syncs++ })
 		return errors.Join(power.Err(), read(c, &n.diskErr))
 	})
@@ -234,7 +236,7 @@ func (c *cluster) carry(link chan packet, to *testNode) {
 }
 
 func (c *cluster) arrive(p packet, to *testNode) {
-	sleep(c.ctx, time.Until(p.due))
+	delay.Sleep(c.ctx, time.Until(p.due))
 	if r := read(c, &to.replica); r != nil {
 		r.Receive(p.msg)
 	}
@@ -264,9 +266,9 @@ func (c *cluster) apply(n *testNode, e Entry) error {
 
 // copy simulates a state copy that takes n.copyTime. It reads the peer's state halfway through.
 func (c *cluster) copy(ctx context.Context, n, from *testNode) error {
-	sleep(ctx, read(c, &n.copyTime)/2)
+	delay.Sleep(ctx, read(c, &n.copyTime)/2)
 	state := read(c, &from.state)
-	sleep(ctx, read(c, &n.copyTime)/2)
+	delay.Sleep(ctx, read(c, &n.copyTime)/2)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n.cut || ctx.Err() != nil {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
 const (
@@ -112,7 +114,7 @@ func (r *Replica) runSessions(ctx context.Context) error {
 			return err
 		case err != nil && ctx.Err() == nil:
 			r.reportDisk(err)
-			sleep(ctx, repairEvery)
+			delay.Sleep(ctx, repairEvery)
 		default:
 			r.publish(r.idleStatus(nil))
 		}
@@ -138,7 +140,7 @@ func (r *Replica) awaitDisk(ctx context.Context) bool {
 		}
 		if ctx.Err() == nil {
 			r.reportDisk(err)
-			sleep(ctx, repairEvery)
+			delay.Sleep(ctx, repairEvery)
 		}
 	}
 	return false
@@ -151,13 +153,6 @@ func (r *Replica) reportDisk(err error) {
 	r.publish(r.idleStatus(err))
 	if r.leaving.Load() || r.yielding.Load() {
 		r.finishLeave(false)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
 

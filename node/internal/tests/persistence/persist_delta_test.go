@@ -78,6 +78,7 @@ func TestAKeyThatReturnsAfterItsEvictionIsRestoredExactly(t *testing.T) {
 		harness.Story(t, 2, returningKeys, func(_ *memnet.Network, nodes []*harness.Operator) {
 			takeFromAll(nodes[0], "calls", 60)
 			time.Sleep(15 * time.Second)
+			bases := valuesWritten(nodes[0])
 			for i := range deltaKeys {
 				nodes[0].OK("POST /v1/charge/calls/" + org(i) + "?cost=300")
 			}
@@ -87,6 +88,10 @@ func TestAKeyThatReturnsAfterItsEvictionIsRestoredExactly(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			takeFromAll(nodes[returnsAt], "calls", 90)
+			time.Sleep(12 * time.Second)
+			if written := valuesWritten(nodes[0]) - bases; written > 20 {
+				t.Errorf("ten snapshots have written %d values, so they are no deltas", written)
+			}
 			crashAll(nodes...)
 			for _, o := range nodes {
 				expectTaken(o, 90)
