@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -26,14 +27,33 @@ func (s *Store) isUrgent(used, left crdt.Milli) bool {
 
 // wakeOrDefer is called after an urgent take or charge has been marked for gossip.
 //
-// A bucket's first one in a round waits, because most keys get no second one. That needs half of the capacity to be left, and room for
+// In a busy limit, a bucket's first one in a round waits, because most keys get no second one. That needs half of the capacity to be left, and room for
 // every other node of the region to do the same, and for one more take. That one is sent at once, and the peers respond with theirs; see noteMerge.
 func (s *Store) wakeOrDefer(b row, l *Limit, used, left crdt.Milli) {
-	if !b.is(deferred) && left >= l.Capacity/2 && int64(left/used) >= s.regionSize.Load() {
+	mayWait := !b.is(deferred) && left >= l.Capacity/2 && int64(left/used) >= s.regionSize.Load()
+	if mayWait && !s.firstTakes[l.Index%len(s.firstTakes)].allow(s.cfg.Refill.Local.Load()) {
 		b.flags |= deferred
 		return
 	}
 	s.wakeGossip()
+}
+
+// firstTakeBudget is how many takes of a limit are sent at once although they could wait. That lets another node refund them right away.
+type firstTakeBudget struct{ fullAt atomic.Int64 }
+
+const (
+	firstTakeEvery = int64(100 * time.Millisecond)
+	firstTakeBurst = 200
+)
+
+// allow spends one take of the budget. Concurrent calls may spend the same one.
+func (b *firstTakeBudget) allow(now int64) bool {
+	fullAt := max(now, b.fullAt.Load())
+	if fullAt-now >= firstTakeBurst*firstTakeEvery {
+		return false
+	}
+	b.fullAt.Store(fullAt + firstTakeEvery)
+	return true
 }
 
 // noteMerge is called when another copy has added something to a bucket.

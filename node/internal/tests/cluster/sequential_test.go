@@ -82,17 +82,52 @@ func TestSequentialRequestsInOneRegionGetExactlyTheLimit(t *testing.T) {
 	}
 }
 
-// A node's first take may wait for the next round, so the order of the nodes must not matter.
+// keepBusy charges new keys of the small limits on each node.
+func keepBusy(nodes []*harness.Operator, next *int, count int) {
+	for range count * len(nodes) {
+		*next++
+		for _, limit := range []string{"bucket", "quota", "sliding", "ban"} {
+			if _, err := nodes[*next%len(nodes)].Charge(limit, fmt.Sprint("other-", *next), 1); err != nil {
+				nodes[0].T.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestAFirstTakeCanBeReturnedOnAnotherNodeBesideABusyLimit(t *testing.T) {
+	inOneRegion(t, 5, func(nodes []*harness.Operator) {
+		keys := 0
+		takeOthers(nodes, "bucket", &keys, 200*time.Millisecond)
+		for i := range 25 {
+			key := fmt.Sprint(i)
+			nodes[0].MustTake("quota", key, 1)
+			time.Sleep(5 * time.Millisecond)
+			nodes[1].OK("POST /v1/credit/quota/" + key + "?tokens=1")
+			time.Sleep(5 * time.Millisecond)
+			nodes[0].ExpectLevel("after the credit", "quota", key, 5, 0)
+		}
+	})
+}
+
+// In a busy limit, a node's first take may wait for the next round, so the order of the nodes must not matter.
 func TestSequentialRequestsToRandomNodesGetExactlyTheLimit(t *testing.T) {
 	seeds.Run(t, 30, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		capacity := 3 + int(seed%10)
+		capacity := 4 + int(seed%10)
 		inOneRegion(t, capacity, func(nodes []*harness.Operator) {
+			keys := 0
+			keepBusy(nodes, &keys, 210)
+			time.Sleep(200 * time.Millisecond) // gossip sends that burst in several rounds
+			keepBusy(nodes, &keys, 3)
+			time.Sleep(5 * time.Millisecond)
 			var order []*harness.Operator
 			for len(order) < capacity+15 {
 				order = append(order, slices.Repeat(nodes[random.IntN(3):][:1], 1+len(order)/3*random.IntN(6))...)
 			}
-			expectExact(order, capacity, func() { time.Sleep(time.Duration(1+random.IntN(5)) * time.Millisecond) })
+			expectExact(order, capacity, func() {
+				time.Sleep(time.Duration(1+random.IntN(5)) * time.Millisecond)
+				keepBusy(nodes, &keys, 1)
+			})
 		})
 	})
 }
@@ -183,13 +218,15 @@ func TestOnlyUsesOfNearlyEmptyBucketsCostExtraFrames(t *testing.T) {
 			}
 		})
 		for _, use := range []string{"bucket", "quota", "sliding", "group", "charge", "ban"} {
+			keepBusy(nodes, &keys, 210)
+			time.Sleep(50 * time.Millisecond)
 			first := framesPerSecond(func() {
 				for i := range 100 {
 					sequentialUses[use](nodes[0], fmt.Sprint(use, i))
 					time.Sleep(10 * time.Millisecond)
 				}
 			})
-			if first > 42 {
+			if first > 42+2*11 { // ten first takes a second are sent at once
 				nodes[0].T.Errorf("%s: %.0f frames per second for the first uses of small buckets", use, first)
 			}
 		}
