@@ -9,10 +9,10 @@ import (
 )
 
 // localBridge matches the name and address of the bridges that Docker, Podman and libvirt create by default. Other machines have the same addresses. A
-// docker0 with another address may be routed, as under flannel.
-var localBridge = regexp.MustCompile(`^(docker0 172\.17\.0\.1|(br-[0-9a-f]{12}|docker_gwbridge) .*|(cni-)?podman0 10\.88\.0\.1|virbr0 192\.168\.122\.1)$`)
+// docker0 with another network may be routed, as under flannel.
+var localBridge = regexp.MustCompile(`^(docker0 172\.17\.0\.1/16|(br-[0-9a-f]{12}|docker_gwbridge) .*|(cni-)?podman0 10\.88\.0\.1/16|virbr0 192\.168\.122\.1/24)$`)
 
-// ownAddresses maps this machine's addresses to the names of their interfaces.
+// ownAddresses maps this machine's addresses to their interfaces, such as "docker0 172.17.0.1/16".
 type ownAddresses map[netip.Addr]string
 
 // listOwnAddresses leaves out the interfaces that it cannot read.
@@ -23,7 +23,7 @@ func listOwnAddresses() ownAddresses {
 		addrs, _ := i.Addrs()
 		for _, a := range addrs {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				own[prefix.Addr()] = i.Name
+				own[prefix.Addr()] = i.Name + " " + prefix.String()
 			}
 		}
 	}
@@ -31,7 +31,7 @@ func listOwnAddresses() ownAddresses {
 }
 
 func (own ownAddresses) isBridge(a netip.Addr) bool {
-	return localBridge.MatchString(own[a] + " " + a.String())
+	return localBridge.MatchString(own[a])
 }
 
 // avoidBridge returns ip, unless that belongs to a local bridge and a seed is on another machine. Then it returns the address from which this machine

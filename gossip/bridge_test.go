@@ -8,11 +8,11 @@ import (
 
 func TestOnlyDefaultBridgesAreAvoided(t *testing.T) {
 	for text, want := range map[string]bool{
-		"docker0 172.17.0.1": true, "br-0123456789ab 172.18.0.1": true, "podman0 10.88.0.1": true, "virbr0 192.168.122.1": true,
-		"eth0 172.17.0.1": false, "docker0 10.1.15.1": false, "br-lan 192.168.1.1": false, "wg0 10.0.0.1": false,
+		"docker0 172.17.0.1/16": true, "br-0123456789ab 172.18.0.1/16": true, "podman0 10.88.0.1/16": true, "virbr0 192.168.122.1/24": true,
+		"eth0 172.17.0.1/16": false, "docker0 172.17.0.1/24": false, "br-lan 192.168.1.1/16": false, "wg0 10.0.0.1/16": false,
 	} {
-		name, ip, _ := strings.Cut(text, " ")
-		if a := netip.MustParseAddr(ip); (ownAddresses{a: name}).isBridge(a) != want {
+		_, network, _ := strings.Cut(text, " ")
+		if a := netip.MustParsePrefix(network).Addr(); (ownAddresses{a: text}).isBridge(a) != want {
 			t.Errorf("%s: want %v", text, want)
 		}
 	}
@@ -20,7 +20,7 @@ func TestOnlyDefaultBridgesAreAvoided(t *testing.T) {
 
 func TestABridgeIsAvoidedOnlyForSeedsOnOtherMachines(t *testing.T) {
 	bridge, public, public6 := netip.MustParseAddr("172.17.0.1"), netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")
-	own := ownAddresses{bridge: "docker0", public: "eth0", public6: "eth0"}
+	own := ownAddresses{bridge: "docker0 172.17.0.1/16", public: "eth0", public6: "eth0"}
 	route := func(a netip.AddrPort) (netip.Addr, bool) {
 		switch {
 		case netip.PrefixFrom(bridge, 16).Contains(a.Addr()):
