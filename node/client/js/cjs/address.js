@@ -1,10 +1,11 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.namesVisitor = exports.isPrivate = exports.hopsOf = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
+exports.isPrivate = exports.hopsOf = exports.withoutPort = exports.plainAddress = exports.loopback = void 0;
 exports.addressKey = addressKey;
 exports.numberOf = numberOf;
 exports.networkTest = networkTest;
 exports.clientBehind = clientBehind;
+exports.namesVisitor = namesVisitor;
 exports.loopback = "127.0.0.1";
 const maxHops = 32;
 const plainAddress = (address) => address.replace(/^::ffff:(?=\d+\.)|%.*/gi, "");
@@ -66,5 +67,7 @@ const privateIPv4 = /^(127|10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[
 const privateIPv6 = /^(::1$|f[cd][\da-f]{2}:|fe[89ab][\da-f]:)/i;
 const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.test(address);
 exports.isPrivate = isPrivate;
-const namesVisitor = (peer, connection = "") => !(0, exports.isPrivate)((0, exports.plainAddress)(peer)) && (0, exports.plainAddress)(peer) !== (0, exports.plainAddress)(connection);
-exports.namesVisitor = namesVisitor;
+function namesVisitor(peer, connection = "") {
+    const number = numberOf(peer);
+    return number !== undefined && number !== 1n && number !== numberOf(connection) && !(0, exports.isPrivate)(addressKey(peer));
+}

@@ -14,9 +14,9 @@ async function decideRequest(context, request, options) {
     const incoming = incomingOf(request);
     const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
     if (peer) {
-        const address = (0, address_js_1.withoutPort)(peer.trim());
-        incoming.replaced = (0, address_js_1.namesVisitor)(address, "socket" in request ? incoming.peer : undefined);
-        incoming.client = incoming.peer = address;
+        const connection = "socket" in request ? incoming.peer : undefined;
+        incoming.client = incoming.peer = (0, address_js_1.withoutPort)(peer.trim());
+        incoming.isReplaced = () => (0, address_js_1.namesVisitor)(incoming.peer, connection);
     }
     if (options.trustedProxies) {
         const trusts = proxyTest(options.trustedProxies);

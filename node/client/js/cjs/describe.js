@@ -12,7 +12,7 @@ function describe(request, needs, autoKeys) {
     let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
     if (request.client && (autoKeys || needs.includes("peer")))
         form += `&client=${escape((0, address_js_1.plainAddress)(request.client))}`;
-    if (request.replaced && needs.includes("peer"))
+    if (needs.includes("peer") && request.isReplaced?.())
         form += "&peer_replaced=1";
     for (const name of needs) {
         if (name === "peer" || name === "keys")

@@ -29,7 +29,7 @@ function rateLimit(options) {
         const { target } = incoming;
         incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
         if (options.peer && address)
-            incoming.replaced = (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
+            incoming.isReplaced = () => (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
         incoming.target = raw?.url ?? target;
         incoming.appPaths = () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
         if (trusts)

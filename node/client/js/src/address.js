@@ -82,4 +82,7 @@ export const isPrivate = (address) => privateIPv4.test(address) || privateIPv6.t
  * Reports whether the option `peer` names a visitor. A private address, or that of the connection, may be a proxy that is not listed.
  * @param {string} peer @param {string} [connection]
  */
-export const namesVisitor = (peer, connection = "") => !isPrivate(plainAddress(peer)) && plainAddress(peer) !== plainAddress(connection);
+export function namesVisitor(peer, connection = "") {
+  const number = numberOf(peer);
+  return number !== undefined && number !== 1n && number !== numberOf(connection) && !isPrivate(addressKey(peer)); // 1 is ::1
+}

@@ -46,9 +46,9 @@ export async function decideRequest(context, request, options) {
   const incoming = incomingOf(request);
   const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
   if (peer) {
-    const address = withoutPort(peer.trim());
-    incoming.replaced = namesVisitor(address, "socket" in request ? incoming.peer : undefined);
-    incoming.client = incoming.peer = address;
+    const connection = "socket" in request ? incoming.peer : undefined;
+    incoming.client = incoming.peer = withoutPort(peer.trim());
+    incoming.isReplaced = () => namesVisitor(incoming.peer, connection);
   }
   if (options.trustedProxies) {
     const trusts = proxyTest(options.trustedProxies);

@@ -15,7 +15,7 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
- * @property {boolean} [replaced]  The application has passed a visitor's address as the peer.
+ * @property {() => boolean} [isReplaced]  Reports whether the application has passed a visitor's address as the peer.
  * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
@@ -31,7 +31,7 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
 export function describe(request, needs, autoKeys) {
   let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(plainAddress(request.peer))}`;
   if (request.client && (autoKeys || needs.includes("peer"))) form += `&client=${escape(plainAddress(request.client))}`;
-  if (request.replaced && needs.includes("peer")) form += "&peer_replaced=1";
+  if (needs.includes("peer") && request.isReplaced?.()) form += "&peer_replaced=1";
   for (const name of needs) {
     if (name === "peer" || name === "keys") continue;
     const values = attribute(request, name);

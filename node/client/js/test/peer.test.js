@@ -25,7 +25,7 @@ for (const [name, send] of Object.entries(frameworks)) {
     });
     const client = new Client({ nodes: [node], onFailure: "closed", timeout: 10_000 });
     const replaced = [];
-    for (const peer of ["203.0.113.7", "2001:db8::7", "192.0.2.10", "10.0.0.1", "::ffff:10.0.0.1", "100.64.0.1", "127.0.0.1", "::1", "fd00::1", undefined]) {
+    for (const peer of ["203.0.113.7", "2001:db8::7", "192.0.2.10", "10.0.0.1", "::ffff:10.0.0.1", "100.64.0.1", "127.0.0.1", "::1", "fd00::1", "::ffff:a00:1", "0:0:0:0:0:0:0:1", undefined]) {
       await send(client, peer);
       if (description.has("peer_replaced")) replaced.push(peer);
     }

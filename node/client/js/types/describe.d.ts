@@ -8,9 +8,9 @@ export type Incoming = {
      */
     peer: string;
     /**
-     * The application has passed a visitor's address as the peer.
+     * Reports whether the application has passed a visitor's address as the peer.
      */
-    replaced?: boolean;
+    isReplaced?: () => boolean;
     /**
      * The connection does not identify a client, so the node reads the keys as the config defines them.
      */
@@ -48,7 +48,7 @@ export type Incoming = {
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
- * @property {boolean} [replaced]  The application has passed a visitor's address as the peer.
+ * @property {() => boolean} [isReplaced]  Reports whether the application has passed a visitor's address as the peer.
  * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
