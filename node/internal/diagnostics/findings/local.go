@@ -69,7 +69,7 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 }
 
 var limitsWithheld = finding{
-	id: "limits_withheld", severity: warning, after: 2 * settling,
+	id: "limits_withheld", severity: warning, after: settling,
 	problem: "this node enforces its new limits, but has not sent them to other nodes, because it started with a new config file and has no majority",
 	action:  "it sends them a few seconds after it reaches a majority, or a node with older limits; to change a node that it does not reach, reload the file there",
 }
