@@ -148,12 +148,15 @@ func (c *forgetCmd) Run(s *session) error {
 		members, err := s.memberNames()
 		return append(members, s.unknownWriters()...), err
 	}
-	for _, node := range c.Nodes {
+	for i, node := range c.Nodes {
 		var body struct {
 			Forgotten string `json:"forgotten"`
 			Warning   string `json:"warning"`
 		}
 		if _, err := s.ask("POST", fmt.Sprintf("/-/forget/%s?force=%v", url.PathEscape(node), c.Force), &body); err != nil {
+			for _, skipped := range c.Nodes[i+1:] {
+				s.warn("skipped %s, because %s failed", name(skipped), name(node))
+			}
 			return s.meant(err, node, names)
 		}
 		if body.Warning != "" && slices.Contains(s.unknownWriters(), node) {
