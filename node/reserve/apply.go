@@ -262,6 +262,8 @@ func (r *Reservations) adjustEnded(l *limiter.Limit, rec *reservation, more int6
 	case previous != nil && r.isCounted(previous, key, rec.source()):
 		if rec.made() < previous.Start().Unix() || !r.adjustExactly(previous, rec, more) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(key), more, time.Unix(rec.made(), 0))
+		} else if rec.Void && more < 0 { // a reset may have cleared the take already
+			r.checkPastSurplus(previous, bucketName{rec.Limit, rec.Key})
 		}
 	case l.Steps() && more < 0 && r.isCounted(l, key, rec.source()):
 		r.refundOvershoot(l, key, -more)

@@ -5,6 +5,8 @@ import (
 	"math"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -41,7 +43,7 @@ func (r *Reservations) watchSurplus(name bucketName) {
 func (r *Reservations) checkWatched(now int64) {
 	kept, seen := 0, 0
 	for name, w := range r.watched {
-		isKept, unexplained := r.readSurplus(name)
+		isKept, unexplained := r.readSurplus(r.Takes.Find(name.limit), name)
 		w.surplusSince = cmp.Or(w.surplusSince, now)
 		if !unexplained {
 			w.surplusSince = 0
@@ -67,17 +69,29 @@ func (r *Reservations) checkWatched(now int64) {
 // checkSurplus makes a bucket discard its surplus if the usage would stay negative after all pending changes. It reports whether the bucket has to be
 // checked again. Caller holds mu.
 func (r *Reservations) checkSurplus(name bucketName) bool {
-	isKept, unexplained := r.readSurplus(name)
-	if l := r.Takes.Find(name.limit); unexplained && l != nil {
+	l := r.Takes.Find(name.limit)
+	isKept, unexplained := r.readSurplus(l, name)
+	if unexplained {
 		limiter.NoteCredit(r.Takes, l, name.key)
 	}
 	return isKept
 }
 
-// readSurplus inspects a bucket. isKept reports whether the bucket currently keeps any surplus instead of discarding it. unexplained reports whether its
+// checkPastSurplus is checkSurplus for the previous window. No take will discard the surplus there, and it would cancel a late settlement.
+func (r *Reservations) checkPastSurplus(previous *limiter.Limit, name bucketName) {
+	if _, unexplained := r.readSurplus(previous, name); !unexplained {
+		return
+	}
+	b := private.Of(r.Takes).Store().Open(previous, name.key, store.Find)
+	defer b.Close()
+	if b.Bucket != nil {
+		b.Discard()
+	}
+}
+
+// readSurplus inspects a bucket of l. isKept reports whether the bucket currently keeps any surplus instead of discarding it. unexplained reports whether its
 // usage would still be negative after the pending changes of its records were applied.
-func (r *Reservations) readSurplus(name bucketName) (isKept, unexplained bool) {
-	l := r.Takes.Find(name.limit)
+func (r *Reservations) readSurplus(l *limiter.Limit, name bucketName) (isKept, unexplained bool) {
 	if l == nil || l.Window == crdt.NoWindow {
 		return false, false
 	}

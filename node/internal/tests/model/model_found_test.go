@@ -207,3 +207,19 @@ func TestBanCountsEachDenialOfABatchBeforeTheNextTake(t *testing.T) {
 		s.wantUsed(3)
 	})
 }
+
+func TestRefundOfAnInvoicedTakeCancelsNoLateSettlementOfThePreviousWindow(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 20, "day", "")}, func(s scenario) {
+		s.stopAll()
+		s.startAllAfter(untilNext(24*time.Hour) - 20*time.Second)
+		take := s.takeWithKey(s.call(1))
+		reset := s.call(0)
+		reset.Amounts = nil
+		s.expectCleared(reset.url("reset", s.newKeyParam()), s.model.ResetWithKey(reset.Request), false)
+		id := s.holdFor(15, 5*time.Second)
+		s.pause(30 * time.Second)
+		s.world.refund(take)
+		s.settle(id, 2)
+		auditAll(s.world, s.g)
+	})
+}
