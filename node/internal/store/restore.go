@@ -194,6 +194,9 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket
 	backup.Gen = live.Gen // a later generation would drop the live takes
 	next := live.Clone()
 	learnt, lacks := next.PNCounter.Join(&backup.PNCounter, math.MaxInt)
+	if !replaces && !learnt && lacks { // the backup is an earlier state, and has been refilled even for the time in which a credit had made this one full
+		return live
+	}
 	if !replaces && (!learnt || !lacks) { // one copy has all takes of the other
 		next.Join(backup)
 		return next

@@ -277,8 +277,12 @@ func (d *Decision) mayBeReplay() bool { return d.keyed && d.Outcome == ExceedsCa
 
 func (d *Decision) isStrict() bool {
 	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool {
+		own := v
+		if len(v.Shares) > 0 { // v has the capacity of the whole chain
+			own = v.Shares[0]
+		}
 		enforced := !v.Limit.Shadow && !v.Exempt
-		return v.Limit.Strict && enforced && v.Outcome != Invalid && v.Capacity != Unlimited
+		return v.Limit.Strict && enforced && v.Outcome != Invalid && own.Capacity != Unlimited
 	})
 }
 

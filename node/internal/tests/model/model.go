@@ -173,7 +173,9 @@ func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 
 func (m *Model) refill(b *Bucket, d time.Duration) {
 	rate := m.SizeOf(b).Rate
-	switch amount, margin := rate.Over(d), max(b.Margin, rate.Tolerance()); {
+	elapsed := m.Now.Sub(m.Now.Truncate(week))
+	amount := rate.Over(elapsed+d) - rate.Over(elapsed) // so that rounding errors do not add up
+	switch margin := max(b.Margin, rate.Tolerance()); {
 	case amount == 0:
 	case amount >= b.Used+margin:
 		if b.Used+b.Margin > 0 {

@@ -254,3 +254,36 @@ func TestPartitionAfterAnOverrideHasEndedAddsNoRefill(t *testing.T) {
 		})
 	}
 }
+
+func TestOwnBackupAddsNoRefillForTheTimeAfterARefund(t *testing.T) {
+	playFound(t, 1, []model.Limit{tokenBucket(100, perMinute(60))}, func(s scenario) {
+		id := s.hold(100)
+		before := s.backUp()
+		s.settle(id, 0)
+		s.pause(30 * time.Second)
+		s.take(50)
+		s.restore(s.g, before)
+		s.wantUsed(50)
+	})
+}
+
+func TestEstimateIsNotRefundedAndChargedAgainWhileItsLimitIsMissing(t *testing.T) {
+	playFound(t, 1, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
+		id := s.holdFor(15, 5*time.Second)
+		renamed := s
+		renamed.name = "b"
+		s.reload(func(l *model.Limit) { l.Name = "b" })
+		s.pause(10 * time.Second)
+		s.settle(id, 15)
+		renamed.reload(func(l *model.Limit) { l.Name = "a" })
+	})
+}
+
+func TestManyShortPausesRefillAsMuchAsALongOne(t *testing.T) {
+	playFound(t, 1, []model.Limit{tokenBucket(20, fivePer15m)}, func(s scenario) {
+		s.take(20)
+		for range 1000 {
+			s.sleep(20 * time.Millisecond)
+		}
+	})
+}

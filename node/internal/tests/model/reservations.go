@@ -117,7 +117,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 				within -= p.Estimate
 			}
 			m.adjustPrevious(p, within)
-		case res.Expired:
+		case res.Expired && !m.cancelDeferredRefund(p):
 			p.late = true
 			m.adjustPart(p, n)
 		default:
@@ -290,6 +290,17 @@ func (m *Model) eraseParts(id BucketID) {
 		}
 		m.Reservations[i].Parts = parts
 	}
+}
+
+// cancelDeferredRefund reports whether the refund of an expired part was still waiting for its limit to return, so that the estimate is still counted.
+func (m *Model) cancelDeferredRefund(p Part) bool {
+	i := slices.IndexFunc(m.deferred, func(d deferred) bool {
+		return d.Bucket == p.Bucket && d.Made.Equal(p.Made) && d.tokens == -p.Estimate
+	})
+	if i >= 0 {
+		m.deferred = slices.Concat(m.deferred[:i], m.deferred[i+1:])
+	}
+	return i >= 0
 }
 
 // expire gives back the estimates whose ttl has ended, and forgets the reservations that can no longer be settled.
