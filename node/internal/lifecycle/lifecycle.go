@@ -8,8 +8,8 @@
 //
 // Phases only advance. An unfinished start goes on during the stop, because only a node that has caught up may save the usage that it has counted.
 //
-// A node is ready from Serving until Leaving, as long as it has the majority that its limits need, can apply the cluster's limits, and has asked its JWT
-// issuer for the keys. Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
+// A node is ready from Serving until Leaving, as long as it has the majority that its limits need, can apply the cluster's limits, and has JWT keys
+// or has failed to fetch them. Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
 package lifecycle
 
 import "time"
