@@ -149,7 +149,7 @@ func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		first, dead, added := f.Machines[0], f.Machines[2], f.Add("r")
 		const keys = 500 // some are in every shard, and the rounds leave time to sweep all shards
-		for i := range 10 {
+		for i := range 13 {
 			app := f.startNonVoters(1)[0]
 			switch i {
 			case 1:
