@@ -18,6 +18,7 @@ import (
 //	{"do":"link","from":"eu","to":"us","mode":"both|there|back|flap|"}
 //	{"do":"node","name":"eu-1","act":"crash|start|restart|pause|resume"}
 //	{"do":"store","name":"kv|redis","fault":"429|500|hang|down|…|"}
+//	{"do":"unscraped","name":"eu","on":true}                    cuts Prometheus off from a region
 //	{"do":"slow","on":true}  {"do":"flood","on":true}  {"do":"load","times":2}  {"do":"repair"}
 type command struct {
 	Do    string  `json:"do"`
@@ -65,6 +66,8 @@ func (h *hub) do(c command) (done string, err error) {
 		done, err = h.doNode(c)
 	case "store":
 		done, err = h.doStore(c.Name, c.Fault)
+	case "unscraped":
+		done, err = h.doUnscraped(c)
 	case "slow":
 		done = "the WAN is slow and lossy: 3× latency and 10 % packet loss"
 		if !c.On {
@@ -90,7 +93,7 @@ func (h *hub) do(c command) (done string, err error) {
 	case "repair":
 		return h.healAll()
 	default:
-		return "", mistaken(`"do":%q is unknown; use region, link, node, store, slow, flood, load or repair`, c.Do)
+		return "", mistaken(`"do":%q is unknown; use region, link, node, store, slow, flood, load, unscraped or repair`, c.Do)
 	}
 	if err != nil {
 		return "", err
@@ -210,6 +213,7 @@ func (h *hub) cutOrMend() error {
 // but for the flood. What cannot be mended does not keep the rest from it.
 func (h *hub) healAll() (string, error) {
 	h.faults.clear()
+	h.unscraped.Clear()
 	errs := []error{h.cutOrMend()}
 	h.load.flooding = false
 	for _, name := range []string{"kv", "redis"} {

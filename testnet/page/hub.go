@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ type hub struct {
 	over     chan struct{} // closed when run has returned
 	newest   atomic.Pointer[frame]
 	alerts   http.Handler // nil: none; set before run
+
+	unscraped sync.Map // its keys are the regions that Prometheus is cut off from
 
 	faults    *faults
 	load      *load

@@ -51,7 +51,7 @@ func (h *hub) state(s *sight) *state {
 	}
 	for _, r := range s.regions {
 		word, tone := r.word()
-		st.Regions = append(st.Regions, regionState{r.name, r.cut.how, word, tone})
+		st.Regions = append(st.Regions, regionState{r.name, r.cut.how, word, tone, h.isUnscraped(r.name)})
 	}
 	for _, n := range s.nodes {
 		st.Nodes = append(st.Nodes, h.node(n))

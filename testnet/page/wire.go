@@ -49,6 +49,8 @@ type regionState struct {
 	Mode string `json:"mode"` // of its switch
 	Word string `json:"word"`
 	Tone string `json:"tone"`
+
+	IsUnscraped bool `json:"unscraped"`
 }
 
 type nodeState struct {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/goccy/go-yaml"
 )
 
 // The inbox keeps the newest incidents and messages, up to maxKept of each.
@@ -43,8 +45,21 @@ type pagerDutyEvent struct {
 	Action  string `json:"event_action"`
 	Payload struct {
 		Summary string
-		Details struct{ Alerts string } `json:"custom_details"`
+		Details struct{ Alerts detail } `json:"custom_details"`
 	}
+}
+
+// detail is the text of a PagerDuty detail. Since version 0.30, Alertmanager sends a text that is valid YAML as the value that it denotes.
+type detail string
+
+// UnmarshalJSON turns such a value back into YAML.
+func (d *detail) UnmarshalJSON(value []byte) error {
+	if json.Unmarshal(value, (*string)(d)) == nil {
+		return nil
+	}
+	text, err := yaml.JSONToYAML(value)
+	*d = detail(text)
+	return err
 }
 
 type slackPost struct {
@@ -73,7 +88,7 @@ func accept[T any](add func(T)) http.HandlerFunc {
 func (in *inbox) addEvent(e pagerDutyEvent) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	m := Message{time.Now(), e.Payload.Summary, e.Payload.Details.Alerts}
+	m := Message{time.Now(), e.Payload.Summary, string(e.Payload.Details.Alerts)}
 	open := slices.IndexFunc(in.incidents, func(i Incident) bool { return i.key == e.Key && !i.Resolved })
 	switch {
 	case open >= 0:

@@ -1,6 +1,8 @@
 package monitoring
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"strings"
@@ -56,5 +58,16 @@ func TestAGroupIsOneIncidentUntilItResolves(t *testing.T) {
 	}
 	if got := len(s.messages()); got != maxKept {
 		t.Errorf("%d messages are kept, want %d", got, maxKept)
+	}
+}
+
+func TestDetailsMayBeTextOrObjects(t *testing.T) {
+	for _, details := range []string{`"Resolved: eu is cut off\n"`, `{"Resolved": "eu is cut off"}`} {
+		var s Stack
+		event := `{"event_action": "trigger", "payload": {"custom_details": {"firing": [{}], "alerts": ` + details + `}}}`
+		s.inbox.handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pagerduty", strings.NewReader(event)))
+		if got := s.Incidents(); len(got) != 1 || got[0].First.Text != "Resolved: eu is cut off\n" {
+			t.Errorf("%s gives %+v", details, got)
+		}
 	}
 }

@@ -18,7 +18,7 @@ function fill(id, data, build) {
 
 // body is a notification's text, with links that can be followed.
 function body(text) {
-  const parts = text.trim().split(/(https:\/\/\S+)/);
+  const parts = text.trim().split(/(https:\/\/[^\s"]+)/);
   return h("p", { class: "body", tabindex: 0 }, ...parts.map((part, i) => (i % 2 ? link(part, part) : part)));
 }
 

@@ -42,7 +42,12 @@ export class Switches extends Board {
       this.group("Regions", hello.regions.map((r, i) => this.region(r, i))),
       this.group("Links", hello.links.map((l, i) => this.link(l, i))),
       this.group("Nodes", hello.nodes.map((n, i) => this.row(n.name, nodeSwitches(n.name, (s) => s.nodes[i])))),
-      this.group("Network", [this.row("WAN", [{ label: "slow and lossy", title: "3× latency and 10 % packet loss", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }])]),
+      this.group("Network", [
+        this.row("WAN", [{ label: "slow and lossy", title: "3× latency and 10 % packet loss", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }]),
+        this.row("scrapes", hello.regions.map((name, i) => ({
+          label: `fail in ${name}`, title: `cut Prometheus off from ${name}`, on: (s) => s.regions[i].unscraped, does: (on) => ({ do: "unscraped", name, on }),
+        }))),
+      ]),
       this.group("Stores", [
         this.store("KV", "kv", ["429", "500", "hang", "down"]),
         this.store("Redis", "redis", ["down", "hang"]),
