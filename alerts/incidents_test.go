@@ -6,54 +6,21 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/tier"
 )
 
 type labels = map[string]string
-
-// firedIn returns the alerts that each case of incidents_test.yml fires, by its name. TestRulesPassPromtool verifies them.
-func firedIn(t *testing.T) map[string][]labels {
-	var file struct {
-		Tests []struct {
-			Name    string
-			Queries []struct {
-				Samples []struct{ Labels string } `yaml:"exp_samples"`
-			} `yaml:"promql_expr_test"`
-		}
-	}
-	if err := yaml.Unmarshal([]byte(read(t, "tests/incidents_test.yml")), &file); err != nil {
-		t.Fatal(err)
-	}
-	fired := map[string][]labels{}
-	for _, c := range file.Tests {
-		for _, sample := range c.Queries[0].Samples {
-			alert := labels{}
-			for _, m := range regexp.MustCompile(`(\w+)="([^"]*)"`).FindAllStringSubmatch(sample.Labels, -1) {
-				alert[m[1]] = m[2]
-			}
-			fired[c.Name] = append(fired[c.Name], alert)
-		}
-	}
-	return fired
-}
-
-func withLabel(alerts []labels, name, value string) (changed []labels) {
-	for _, alert := range alerts {
-		alert = maps.Clone(alert)
-		alert[name] = value
-		changed = append(changed, alert)
-	}
-	return changed
-}
 
 // silentAlertmanager runs the shipped routes with receivers that send nothing, and returns its URL.
 func silentAlertmanager(t *testing.T) string {
@@ -80,85 +47,153 @@ func silentAlertmanager(t *testing.T) string {
 	return "http://" + p.Addr
 }
 
-func TestEachSituationOpensItsIncidents(t *testing.T) {
-	url, fired := silentAlertmanager(t), firedIn(t)
-	partition := fired["a region is cut off"]
-	during := func(alertname string) []labels {
-		return append(slices.Clone(partition), labels{"alertname": alertname, "severity": "critical", "edge_cluster": "a", "instance": "n1"})
-	}
-	for name, c := range map[string]struct {
-		alerts              []labels
-		incidents, warnings int
-	}{
-		"partition":    {partition, 1, 0},
-		"majority":     {fired["the majority is lost"], 1, 1},
-		"region":       {fired["a region is lost"], 1, 2},
-		"log":          {fired["a voter gets no log"], 0, 1},
-		"fallback":     {fired["the fallback is dead"], 0, 1},
-		"two clusters": {slices.Concat(partition, withLabel(partition, "edge_cluster", "b")), 2, 0},
-		"snapshots":    {during("OpenClawSnapshotTooOld"), 2, 0},
-		"journal":      {during("OpenClawJournalFailing"), 2, 0},
-		"escalation":   {slices.Concat(fired["a region is lost"], fired["the majority is lost"]), 2, 2},
-	} {
-		var posted []map[string]labels
-		for _, alert := range withLabel(c.alerts, "job", name) {
-			posted = append(posted, map[string]labels{"labels": alert})
-		}
-		body, _ := json.Marshal(posted)
-		response, err := http.Post(url+"/api/v2/alerts", "application/json", bytes.NewReader(body))
-		if err != nil || response.StatusCode != http.StatusOK {
-			t.Fatal(response, err)
-		}
-		response.Body.Close()
-
-		got := map[string]int{}
-		for range 100 { // until it has grouped all alerts
-			time.Sleep(100 * time.Millisecond)
-			got = countGroups(t, url, name)
-			if got["page"] == c.incidents && got["tell"] == c.warnings {
-				break
-			}
-		}
-		if got["page"] != c.incidents || got["tell"] != c.warnings {
-			t.Errorf("%s: the groups by receiver are %v, want %d incidents and %d warnings", name, got, c.incidents, c.warnings)
-		}
-	}
+// group is the alerts that one receiver gets together.
+type group struct {
+	Receiver struct{ Name string }
+	Labels   labels
+	Alerts   []alert
 }
 
-// countGroups returns how many notifications each receiver gets for a job.
-func countGroups(t *testing.T, url, job string) map[string]int {
-	var groups []struct {
-		Receiver struct{ Name string }
-		Labels   labels
-	}
-	if err := json.Unmarshal([]byte(get(t, url+"/api/v2/alerts/groups?inhibited=false")), &groups); err != nil {
-		t.Fatal(err)
-	}
-	counts := map[string]int{}
-	for _, g := range groups {
-		if g.Labels["job"] == job {
-			counts[g.Receiver.Name]++
+// route returns the groups of each moment. Alertmanager has no virtual time, so it gets all moments at once, as different jobs.
+func route(t *testing.T, firing [][]alert) [][]group {
+	var posted []alert
+	for i, alerts := range firing {
+		for _, a := range alerts {
+			a.Labels = maps.Clone(a.Labels)
+			a.Labels["job"] = strconv.Itoa(i)
+			posted = append(posted, a)
 		}
 	}
-	return counts
+	byMoment := make([][]group, len(firing))
+	if len(posted) == 0 {
+		return byMoment
+	}
+	// Alerts are processed in order, so all are grouped and inhibited once the second of these two inhibits the first.
+	for _, name := range []string{"OpenClawNodeDown", "OpenClawAbsent"} {
+		posted = append(posted, alert{Labels: labels{"alertname": name, "job": "last"}})
+	}
+	url := silentAlertmanager(t)
+	groups := func(filter string) (all []group) {
+		if err := json.Unmarshal([]byte(get(t, url+"/api/v2/alerts/groups?inhibited=false"+filter)), &all); err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	body, _ := json.Marshal(posted)
+	response, err := http.Post(url+"/api/v2/alerts", "application/json", bytes.NewReader(body))
+	if err != nil || response.StatusCode != http.StatusOK {
+		t.Fatal(response, err)
+	}
+	response.Body.Close()
+	nodetest.Eventually(t, "all alerts are routed", func() bool {
+		last := groups("&filter=job%3Dlast")
+		return len(last) == 1 && last[0].Labels["alertname"] == "OpenClawAbsent"
+	})
+	for _, g := range groups("") {
+		if i, err := strconv.Atoi(g.Labels["job"]); err == nil {
+			delete(g.Labels, "job")
+			byMoment[i] = append(byMoment[i], g)
+		}
+	}
+	return byMoment
+}
+
+// notification is a group from its first alert until it has none. For the receiver page, that is an incident.
+type notification struct {
+	receiver      string
+	sent, ended   time.Duration // since the fault began; ended is 0 while it is open
+	first, latest []alert
+}
+
+// groupWait returns the group_wait of the shipped route that has made a group.
+func groupWait(t *testing.T, g group) time.Duration {
+	type route struct {
+		Receiver string
+		By       []string `yaml:"group_by"`
+		Wait     string   `yaml:"group_wait"`
+		Routes   []route
+	}
+	var c struct{ Route route }
+	if err := yaml.Unmarshal([]byte(read(t, configFile)), &c); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range c.Route.Routes {
+		if r.Receiver == g.Receiver.Name && len(r.By) == 1+len(g.Labels) && r.Wait != "" {
+			return duration(t, r.Wait)
+		}
+	}
+	return duration(t, c.Route.Wait)
+}
+
+// notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two alerts.
+func notifications(t *testing.T, firing [][]alert) (all []*notification) {
+	open := map[string]*notification{}
+	for i, groups := range route(t, firing) {
+		now, ended := time.Duration(i)*recordEvery-faultAt, maps.Clone(open)
+		for _, g := range groups {
+			key := fmt.Sprint(g.Receiver, g.Labels)
+			delete(ended, key)
+			if open[key] == nil {
+				open[key] = &notification{receiver: g.Receiver.Name, sent: now + groupWait(t, g)}
+				all = append(all, open[key])
+			}
+			n := open[key]
+			n.latest = g.Alerts
+			if now < n.sent {
+				n.first = g.Alerts
+			}
+		}
+		for key, n := range ended {
+			n.ended = now
+			delete(open, key)
+		}
+	}
+	return all
+}
+
+// title renders the shipped template.
+func title(t *testing.T, status string, alerts []alert) string {
+	var all []any
+	for _, a := range alerts {
+		all = append(all, map[string]any{"status": status, "labels": a.Labels, "annotations": a.Annotations})
+	}
+	text, _ := json.Marshal(map[string]any{"status": status, "alerts": all})
+	data := filepath.Join(t.TempDir(), "data.json")
+	write(t, data, string(text))
+	out, err := exec.CommandContext(t.Context(), tier.Tool(t, "amtool"), "template", "render", "--template.glob=alertmanager/templates/*.tmpl",
+		"--template.data="+data, `--template.text={{ template "openclaw.title" . }}`).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(out)
+}
+
+func TestAnOpenPartitionHidesNoOtherIncident(t *testing.T) {
+	critical := func(name, cluster string) alert {
+		return alert{Labels: labels{"alertname": "OpenClaw" + name, "severity": "critical", "edge_cluster": cluster}}
+	}
+	alerts := []alert{critical("RegionCutOff", "a"), critical("RegionCutOff", "b"), critical("SnapshotTooOld", "a"), critical("JournalFailing", "a")}
+	groups := route(t, [][]alert{alerts})[0]
+	if len(groups) != len(alerts) || slices.ContainsFunc(groups, func(g group) bool { return g.Receiver.Name != "page" }) {
+		t.Errorf("want an incident for each alert, got %v", groups)
+	}
 }
 
 func TestATitleNamesTheCauseBeforeAnySymptom(t *testing.T) {
-	amtool, data := tier.Tool(t, "amtool"), filepath.Join(t.TempDir(), "data.json")
 	for want, c := range map[string]struct {
 		status string
 		names  []string
 	}{
-		"3 firing: RegionCutOff; RegionCutOff|": {"firing", []string{"ClusterSplit", "RegionCutOff", "RegionCutOff"}},
-		"Resolved: MajorityLost|":               {"resolved", []string{"ClusterSplit", "MajorityLost"}},
-		"2 firing: NotReady, and more|":         {"firing", []string{"NotReady", "StrictUnavailable"}},
+		"3 firing: RegionCutOff; RegionCutOff": {"firing", []string{"ClusterSplit", "RegionCutOff", "RegionCutOff"}},
+		"Resolved: MajorityLost":               {"resolved", []string{"ClusterSplit", "MajorityLost"}},
+		"2 firing: NotReady, and more":         {"firing", []string{"NotReady", "StrictUnavailable"}},
 	} {
-		var alerts []any
+		var alerts []alert
 		for _, name := range c.names {
-			alerts = append(alerts, map[string]any{"status": c.status, "labels": labels{"alertname": "OpenClaw" + name}, "annotations": labels{"summary": name}})
+			alerts = append(alerts, alert{labels{"alertname": "OpenClaw" + name}, labels{"summary": name}})
 		}
-		text, _ := json.Marshal(alerts)
-		write(t, data, fmt.Sprintf(`{"status": %q, "alerts": %s}`, c.status, text))
-		run(t, want, amtool, "template", "render", "--template.glob=alertmanager/templates/*.tmpl", "--template.data="+data, `--template.text={{ template "openclaw.title" . }}|`)
+		if got := title(t, c.status, alerts); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -52,10 +52,11 @@ func TestEveryMutationIsCaught(t *testing.T) {
 	promtool := tier.Tool(t, "promtool")
 	all, n := rules(t), 0
 	cases := testCases(t, all)
+	cases = append(cases, inNamespace(t, cases, all)...)
 	for _, r := range all {
 		for _, m := range mutate(r) {
 			// TestEveryAlertSaysWhatItIsAbout checks that every alert keeps the label of its cluster.
-			dropsCluster := strings.Contains(m.what, "node, region, edge_cluster is node, region (")
+			dropsCluster := strings.Contains(m.what, "edge_cluster is node, region (") || strings.Contains(m.what, " is node, region, namespace (")
 			if name := r.name() + ": " + m.what; survivor[name] == "" && !dropsCluster {
 				if n++; seeds.Long() || n%oneOf == 0 {
 					t.Run(name, func(t *testing.T) {
@@ -129,6 +130,9 @@ func mutate(r rule) []mutant {
 func slips(text string) []string {
 	if text == "0s" {
 		return []string{"1m"}
+	}
+	if text == "15s" { // any shorter wait also lasts one evaluation
+		return []string{"30s", "0s"}
 	}
 	d, _ := time.ParseDuration(strings.Replace(text, "1d", "24h", 1)) // rules_test.go has read it
 	half := d / 2

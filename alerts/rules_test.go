@@ -155,8 +155,9 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawDataDropped":                0,                // the same
 		"OpenClawHandlerPanics":              0,                // the same
 		"OpenClawJWTKeysStale":               16 * time.Minute, // its threshold, and a scrape
-		"OpenClawRegionCutOff":               time.Minute,      // the window of its recording rules
-		"OpenClawMajorityLost":               time.Minute,      // the same
+		"OpenClawRegionCutOff":               75 * time.Second, // the window of its recording rules
+		"OpenClawMajorityLost":               75 * time.Second, // the same
+		"OpenClawRegionLost":                 3 * time.Minute,  // the same
 		"OpenClawMajorityAtRisk":             time.Minute,      // the same
 		"OpenClawClusterSplit":               time.Minute,      // the same
 		"OpenClawStoreFallbackFailing":       7 * time.Minute,  // a reconciliation, its retry, and a scrape
@@ -203,7 +204,7 @@ func TestEveryAlertSaysWhatItIsAbout(t *testing.T) {
 				t.Errorf("%s: its description names no %s", r.Alert, label)
 			}
 		}
-		if strings.Contains(r.Expr, "group_left (node, region)") {
+		if strings.Contains(r.Expr, "group_left (node, region)") || strings.Contains(r.Expr, "group_left (node, region, namespace)") {
 			t.Errorf("%s: without edge_cluster, two clusters of one job share its notifications", r.Alert)
 		}
 		if strings.Contains(r.Expr, "job=") {

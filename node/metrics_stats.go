@@ -57,6 +57,7 @@ var (
 	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
 	descSpare    = desc("cluster_spare_voters", "How many more voters may fail before the majority is lost. Negative if this node has no majority, or no leader for its strict limits. Not exported by non-voting members.")
 	descImpaired = desc("cluster_impaired_voters", "Voters that are unreachable or lacking from gossip.voters, have a failing disk, or do not get the log of strict limits. One of two voters with a broken link counts too. Not exported by non-voting members.")
+	descRegion   = desc("cluster_region_unreachable", "1 if this node reaches no voter of the region, not even through other nodes, unless they have all stopped cleanly. Not exported by non-voting members.", "peer_region")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")
@@ -134,9 +135,13 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descMembers, float64(s.UnreachableMembers), "unreachable")
 	gauge(descExpected, float64(s.ExpectedMembers))
 	gauge(descNonVoter, truthValue(c.node.cfg.NoVote))
-	if impaired, spare, ok := findings.Voters(c.node.facts()); ok {
+	facts := c.node.facts()
+	if impaired, spare, ok := findings.Voters(facts); ok {
 		gauge(descSpare, float64(spare))
 		gauge(descImpaired, float64(impaired))
+		for region, isUnreachable := range findings.UnreachableRegions(facts) {
+			gauge(descRegion, truthValue(isUnreachable), region)
+		}
 	}
 	for p, speed := range s.Speed {
 		gauge(descSpeed, speed, crdt.Policy(p).String())

@@ -79,3 +79,8 @@ func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err e
 }
 
 func (p testParts) Handler() (http.Handler, error) { return newServer(p.n) }
+
+func (p testParts) Handlers() (api, metrics http.Handler, err error) {
+	api, _, metrics, _, err = p.FrontEnds()
+	return api, metrics, err
+}

@@ -58,9 +58,11 @@ route:
 
     # A partition or a lost majority is one incident for each cluster, together with its symptoms. Other critical
     # alerts, such as those about data, have their own, so that they cannot hide in one that is already open.
+    # So has OpenClawRegionLost, after which the loss of the majority must page again.
     - matchers: [alertname =~ "OpenClawRegionCutOff|OpenClawMajorityLost|OpenClawClusterSplit|OpenClawNotReady|OpenClawTokenBucketRefillLow|OpenClawStrictUnavailable|OpenClawStrictUndecided"]
       receiver: page
       group_by: [job, edge_cluster]
+      group_wait: 30s # with a long scrape interval, a symptom can fire just before its cause
 
     - matchers: [severity = critical]
       receiver: page
@@ -74,7 +76,7 @@ inhibit_rules:
   - source_matchers: [alertname = OpenClawNodeDown]
     target_matchers: [alertname = OpenClawMembersMissing]
     equal: [job, edge_cluster]
-  - source_matchers: [alertname =~ "OpenClawRegionCutOff|OpenClawMajorityLost"]
+  - source_matchers: [alertname =~ "OpenClawRegionCutOff|OpenClawRegionLost|OpenClawMajorityLost"]
     target_matchers: [alertname =~ "OpenClawMembersMissing|OpenClawLinkFailing"]
     equal: [job, edge_cluster]
   - source_matchers: [alertname = OpenClawClusterSplit]
@@ -96,7 +98,7 @@ inhibit_rules:
     target_matchers: [alertname = OpenClawConfigDrift]
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawSnapshotTooOld]
-    target_matchers: [alertname =~ "OpenClawStoreFallbackActive|OpenClawReconcileStale"]
+    target_matchers: [alertname =~ "OpenClawStoreFallbackActive|OpenClawStoreDegraded|OpenClawReconcileStale"]
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawStoreFallbackFailing]
     target_matchers: [alertname = OpenClawReconcileStale]

@@ -19,7 +19,7 @@ type query struct {
 
 // onNode keeps the chosen nodes, and names them.
 func onNode(expr string) string {
-	return "(" + expr + `) * on (job, instance) group_left (node, region) openclaw:node:info{job="$job",region=~"$region",node=~"$node"}`
+	return "(" + expr + `) * on (job, instance) group_left (node, region) openclaw:node:info_with_namespace{job="$job",region=~"$region",node=~"$node"}`
 }
 
 func storeLatency(store string) string {

@@ -11,7 +11,7 @@ groups:
           (
             avg_over_time(openclaw_token_bucket_refill_rate[1m])
               < 0.2 * avg_over_time(openclaw_token_bucket_config_refill_rate[1m])
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: critical
@@ -23,19 +23,23 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
 
       # Evaluated per instance, because a cluster-wide ratio would hide one failing node behind busy ones.
-      # The floor of 0.1 per second ignores a few denials during low traffic. Requests of banned clients do not count.
+      # The floor of 0.1 per second ignores a few denials during low traffic. Requests of banned clients count only
+      # if they are nearly all, as when the address of a CDN is banned.
       - alert: OpenClawTokenBucketRejectionSpike
         expr: |
           (
+            openclaw:node:ban_rate / openclaw:node:caller_request_rate > 0.9
+              and on (job) sum by (job) (openclaw:node:ban_rate) > 5
+              or
             (openclaw:node:caller_denial_rate - openclaw:node:ban_rate > 0.1)
               / (openclaw:node:caller_request_rate - openclaw:node:ban_rate) > 0.05
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are denied on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, (openclaw:bucket:denial_rate{job='%[1]s',instance='%[2]s'} or on (bucket) rate(openclaw_token_bucket_takes_total{job='%[1]s',instance='%[2]s',result='rejected'}[3m])) unless on (job, instance, bucket) openclaw_token_bucket_counted_total)\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ with . | first | label \"reason\" }} ({{ . }}){{ end }}{{ else }}unknown{{ end }}."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, (openclaw:bucket:denial_rate{job='%[1]s',instance='%[2]s'} or on (bucket) rate(openclaw_token_bucket_takes_total{job='%[1]s',instance='%[2]s',result='rejected'}[3m])) unless on (job, instance, bucket) (openclaw_token_bucket_counted_total unless on (job, instance) openclaw:node:ban_rate / openclaw:node:caller_request_rate > 0.9))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ with . | first | label \"reason\" }} ({{ . }}){{ end }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
@@ -59,8 +63,8 @@ groups:
             unless
             last_over_time(openclaw_token_bucket_capacity_tokens[2m]) == 0
             unless
-            openclaw_token_bucket_counted_total
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            last_over_time(openclaw_token_bucket_counted_total[2m])
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning
@@ -74,7 +78,7 @@ groups:
       - alert: OpenClawTokenBucketOverflowInUse
         expr: |
           (sum without (result) (rate(openclaw_token_bucket_takes_total{result="overflow"}[3m])) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 4m
         labels:
           severity: warning
@@ -87,7 +91,7 @@ groups:
       # Three refreshes in a row have failed, or the node has never had the keys. A restart with older keys ends within "for".
       - alert: OpenClawJWTKeysStale
         expr: |
-          (openclaw_jwt_keys_age_seconds > 900) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          (openclaw_jwt_keys_age_seconds > 900) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
@@ -103,7 +107,7 @@ groups:
         expr: |
           (
             rate(openclaw_jwt_foreign_tokens_total[3m]) > ignoring (result) rate(openclaw_jwt_tokens_total{result="valid"}[3m])
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 4m
         labels:
           severity: warning
@@ -121,7 +125,7 @@ groups:
             sum by (job, instance) (rate(openclaw_envoy_unlimited_requests_total{reason="no_rule"}[3m])) > 0
               unless on (job, instance)
             (rate(openclaw_envoy_descriptors_total[3m]) or rate(openclaw_envoy_unlimited_requests_total{reason="exempt"}[3m])) > 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
         for: 4m
         labels:
           severity: warning

@@ -24,7 +24,7 @@ groups:
       - alert: OpenClawNotReady
         expr: |
           (max_over_time(openclaw_ready[1m]) == 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: critical
@@ -37,10 +37,10 @@ groups:
       # Fires if no node is scraped at all, or none of a job that had nodes in the last 24 hours.
       - alert: OpenClawAbsent
         expr: |
-          absent_over_time(openclaw_build_info[1m])
-            or
-          group by (job) (last_over_time(openclaw:node:seen_seconds[1d]))
+          group by (job, namespace) (last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
             unless on (job) last_over_time(openclaw_build_info[1m])
+            or on ()
+          absent_over_time(openclaw_build_info[1m])
         for: 1m
         labels:
           severity: critical
@@ -53,7 +53,8 @@ groups:
       - alert: OpenClawMembersMissing
         expr: |
           (min without (state) (min_over_time(openclaw_cluster_members{state="unreachable"}[1m])) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:relayed
         for: 1m
         labels:
           severity: warning
@@ -67,7 +68,7 @@ groups:
       - alert: OpenClawMemberStopped
         expr: |
           (min_over_time(openclaw_cluster_member_stopped[1m]) == 1)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 4m
         labels:
           severity: warning
@@ -83,15 +84,25 @@ groups:
         expr: |
           (
             max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
-              * on (job, instance) group_left (node, region, cluster, edge_cluster) openclaw:node:info
+              * on (job, instance) group_left (node, region, cluster, edge_cluster) openclaw:node:info_with_namespace
           ) < on (job, cluster) group_left () openclaw:job:nodes_established
+
+      # The part of `openclaw:node:split` that is no partition, because another voter reaches all nodes and relays their changes.
+      # A node without a majority is never in it, because a rollout can make the other side look complete.
+      - record: openclaw:node:relayed
+        expr: |
+          openclaw:node:split and on (job, cluster) (
+            (min_over_time(openclaw_cluster_members{state="alive"}[1m]) unless on (job, instance) openclaw:node:non_voter)
+              * on (job, instance) group_left (cluster) openclaw:node:info_with_namespace
+              >= on (job, cluster) group_left () openclaw:job:nodes_established
+          ) unless on (job, instance) max_over_time(openclaw_cluster_spare_voters[1m]) < 0
 
       # Fires when a node reaches fewer nodes than are up. A crash or a rollout lowers both numbers, so it does not fire.
       # The exporter also detects partitions among nodes that this Prometheus does not scrape. It has another job, so it
       # stays silent about one that its nodes report, which would otherwise open a second incident.
       - alert: OpenClawClusterSplit
         expr: |
-          openclaw:node:split
+          openclaw:node:split unless openclaw:node:relayed
             or
           min_over_time(openclaw_exporter_split_groups[1m]) > 1
             unless on (job, instance) (openclaw_exporter_node_group and on (node) openclaw:node:split)
@@ -115,7 +126,7 @@ groups:
               rate(openclaw_gossip_frames_received_total[2m]) == 0
                 and on (job, instance, peer) last_over_time(openclaw_replication_lag_seconds[1m])
             ) unless on (job, peer) label_replace(openclaw:node:down, "peer", "$1", "node", "(.+)")
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -132,7 +143,7 @@ groups:
             sum by (job, instance, reason) (
               rate(openclaw_gossip_frames_dropped_total{reason!~"backlog|later|receipt|send|stale_writer|unknown"}[3m])
             ) > 0.1
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
@@ -148,9 +159,9 @@ groups:
         expr: |
           (
             abs(quantile by (job, instance) (
-              0.5, avg_over_time(openclaw_clock_skew_seconds[2m]) or 0 * openclaw:node:info
+              0.5, avg_over_time(openclaw_clock_skew_seconds[2m]) or 0 * openclaw:node:info_with_namespace
             )) > 0.5
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
         for: 3m
         labels:
           severity: warning
@@ -168,7 +179,7 @@ groups:
             max without (state) (changes(openclaw_cluster_members{state="unreachable"}[10m])) > 4
               or
             changes(process_start_time_seconds[10m]) > 3 # enabling encryption takes three restarts
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning
@@ -203,7 +214,7 @@ groups:
       - alert: OpenClawConfigDrift
         expr: |
           (min_over_time(openclaw_config_drift[5m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 5m
         labels:
           severity: warning
@@ -219,7 +230,7 @@ groups:
             max_over_time(openclaw_config_last_reload_successful[1m]) == 0
               or
             max_over_time(openclaw_tls_last_reload_successful[1m]) == 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -232,7 +243,7 @@ groups:
       - alert: OpenClawConfigMistake
         expr: |
           (min_over_time(openclaw_config_mistakes[1m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -247,7 +258,7 @@ groups:
       - alert: OpenClawCertificateExpiring
         expr: |
           (last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -265,7 +276,7 @@ groups:
             or
           increase(prometheus_rule_group_iterations_missed_total{rule_group=~".*;openclaw-.*"}[5m]) > 2
             or
-          group by (job) (last_over_time(openclaw_exporter_nodes[1d]))
+          group by (job, namespace) (last_over_time(openclaw_exporter_nodes[1d]))
             unless on (job) time() - max_over_time(openclaw_exporter_last_poll_timestamp_seconds[1m]) < 60
         for: 1m
         labels:

@@ -12,7 +12,7 @@ groups:
               or
             last_over_time(openclaw_data_dropped_total[1m]) > 0
               and on (job, instance) time() - last_over_time(process_start_time_seconds[1m]) < 600
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning
@@ -25,7 +25,7 @@ groups:
       - alert: OpenClawCustomerTableNearlyFull
         expr: |
           (min_over_time(openclaw_customer_entries[3m]) / min_over_time(openclaw_customer_entries_limit[3m]) > 0.9)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
@@ -42,7 +42,7 @@ groups:
             max without (bound) (predict_linear(openclaw_reservations_fill_ratio[1m], 120)) > 0.9
               or
             sum without (result) (rate(openclaw_reservations_total{result="full"}[3m])) > 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 30s
         labels:
           severity: warning
@@ -59,7 +59,7 @@ groups:
             max without (table) (predict_linear(openclaw_idempotency_keys_held[1m], 120) / last_over_time(openclaw_idempotency_keys_limit[1m])) > 0.9
               or
             rate(openclaw_idempotency_keys_ignored_total[3m]) > 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 30s
         labels:
           severity: warning
@@ -73,7 +73,7 @@ groups:
       - alert: OpenClawMemoryNearlyFull
         expr: |
           (min_over_time(process_resident_memory_bytes[1m]) / max_over_time(openclaw_memory_limit_bytes[1m]) > 0.8)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
@@ -86,7 +86,7 @@ groups:
       - alert: OpenClawHandlerPanics
         expr: |
           (increase(openclaw_handler_panics_total[10m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning
@@ -100,7 +100,7 @@ groups:
       - alert: OpenClawWebhookBacklog
         expr: |
           (min_over_time(openclaw_webhook_backlog[5m]) > 0 unless delta(openclaw_webhook_backlog[5m]) < 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 5m
         labels:
           severity: warning

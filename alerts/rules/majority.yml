@@ -1,6 +1,8 @@
-# Alerts about the majority of the voters. The first two name the cause of an outage, and so give its incident
-# its title. Their "for" is shorter than that of the alerts for its symptoms, which therefore arrive later.
+# Alerts about the majority of the voters. The first three name the cause of an outage, and so give its incident
+# its title. They fire before the alerts for its symptoms, and resolve after them. keep_firing_for also makes
+# a fault that returns within two minutes one incident. It must not be set on an alert that switches failover.
 # The recording rules are in this group, because another one would add up to an interval of delay.
+# A sum_over_time of one counts evaluations, of which there are four in a minute.
 groups:
   - name: openclaw-majority
     interval: 15s
@@ -9,7 +11,7 @@ groups:
       - record: openclaw:node:spare_voters
         expr: |
           max_over_time(openclaw_cluster_spare_voters[1m])
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
 
       # The part of `openclaw:node:spare_voters` for the nodes that have been missing a voter for the whole minute. They must
       # have run before that, or the starts of a rollout would add up to a partition.
@@ -26,39 +28,92 @@ groups:
           group by (job, edge_cluster) (openclaw:node:degraded == 0)
             unless on (job, edge_cluster) min_over_time(openclaw:node:degraded[2m]) < 0
 
+      # 1 if a node had no majority at its last scrape because it missed voters, otherwise 0.
+      - record: openclaw:node:minority
+        expr: |
+          (last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0) * (last_over_time(openclaw_cluster_impaired_voters[1m]) > bool 0)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+
+      # Present for each node that has had no majority for a minute, keeps losing it, or lacks it while its peers report a
+      # partition. Prometheus must have seen that over a minute ago, so that it has tried to scrape all other nodes since.
+      - record: openclaw:node:cut_off
+        expr: |
+          (
+            openclaw:node:degraded < 0
+              or openclaw:node:minority == 1 and sum_over_time(openclaw:node:minority[10m]) > 10
+              or openclaw:node:minority == 1 and on (job, edge_cluster) openclaw:node:split
+          ) and on (job, instance) min_over_time(openclaw_cluster_spare_voters[1m] offset 1m) < 0
+
+      # Present for each node that has a majority, and has not just regained it.
+      - record: openclaw:node:in_majority
+        expr: openclaw:node:spare_voters >= 0 unless sum_over_time(openclaw:node:minority[3m]) > 4
+
+      # 1 if a majority without a spare voter reaches no voter of a region, otherwise 0.
+      - record: openclaw:region:unreachable
+        expr: |
+          max by (job, namespace, edge_cluster, region) (label_replace(
+            last_over_time(openclaw_cluster_region_unreachable[1m])
+              * on (job, instance) group_left (edge_cluster) openclaw:node:info_with_namespace
+              * ignoring (peer_region, edge_cluster) group_left () (last_over_time(openclaw_cluster_spare_voters[1m]) == bool 0),
+            "region", "$1", "peer_region", "(.*)"
+          ))
+
+      # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes.
+      - record: openclaw:region:lost
+        expr: openclaw:region:unreachable == 1 and sum_over_time(openclaw:region:unreachable[10m]) > 10
+
+      # A node that has only just appeared is no proof that a majority has existed elsewhere.
       - alert: OpenClawRegionCutOff
         expr: |
-          count by (job, edge_cluster, region) (openclaw:node:degraded < 0)
-            and on (job, edge_cluster) openclaw:node:spare_voters >= 0
-        for: 30s
+          count by (job, namespace, edge_cluster, region) (openclaw:node:cut_off)
+            and on (job, edge_cluster) (openclaw:node:in_majority and openclaw:node:spare_voters offset 1m)
+        for: 15s
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
-          summary: "Network partition in region {{ $labels.region }}: {{ $value }} node(s) cut off from the majority"
-          description: "In region {{ $labels.region }}, these nodes of cluster {{ $labels.edge_cluster }} are running, but cannot reach its majority:{{ range printf \"openclaw:node:degraded{job='%s',edge_cluster='%s',region='%s'} < 0\" $labels.job $labels.edge_cluster $labels.region | query | sortByLabel \"node\" }} {{ .Labels.node }}{{ end }}. They do not refill quorum limits, and deny requests to strict limits. Repair the network, and do not restart them."
+          summary: "Network partition in region {{ $labels.region }}: nodes are cut off from the majority"
+          description: "In region {{ $labels.region }}, these nodes of cluster {{ $labels.edge_cluster }} are running, but cannot reach its majority:{{ range printf \"openclaw:node:cut_off{job='%s',edge_cluster='%s',region='%s'}\" $labels.job $labels.edge_cluster $labels.region | query | sortByLabel \"node\" }} {{ .Labels.node }}{{ end }}. They do not refill quorum limits, and deny requests to strict limits. Repair the network, and do not restart them."
           promised: 1m30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregioncutoff
 
       - alert: OpenClawMajorityLost
         expr: |
-          count by (job, edge_cluster) (openclaw:node:degraded < 0)
-            unless on (job, edge_cluster) openclaw:node:spare_voters >= 0
-        for: 30s
+          count by (job, namespace, edge_cluster) (openclaw:node:cut_off)
+            unless on (job, edge_cluster) openclaw:node:in_majority
+        for: 15s
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
-          summary: "Cluster {{ $labels.edge_cluster }} has lost its majority"
-          description: "No node of cluster {{ $labels.edge_cluster }} that Prometheus scrapes reaches a majority of working voters. The {{ $value }} that are running deny requests to strict limits, and may not refill quorum limits. Run openclaw-edge members on one of them."
+          summary: "Cluster {{ $labels.edge_cluster }} has lost its majority, or Prometheus is cut off from it"
+          description: "No node of cluster {{ $labels.edge_cluster }} that Prometheus scrapes reaches a majority of working voters. The {{ $value }} that it scrapes deny requests to strict limits, and may not refill quorum limits. Run openclaw-edge members on one of them, and in another region."
           promised: 1m30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmajoritylost
+
+      # The majority cannot tell a partition from a crash. If Prometheus sees the other side, OpenClawRegionCutOff says which it is.
+      - alert: OpenClawRegionLost
+        expr: |
+          openclaw:region:lost unless on (job, edge_cluster, region) (
+            sum_over_time(openclaw:node:minority[2m]) > 2 or ALERTS{alertname="OpenClawRegionCutOff"}
+          )
+        for: 0s
+        keep_firing_for: 4m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Region {{ $labels.region }} is cut off or down"
+          description: "Neither Prometheus nor the majority of cluster {{ $labels.edge_cluster }} reaches the voters in region {{ $labels.region }}. If they are running, they do not refill quorum limits, and deny requests to strict limits. One more failure would lose the majority, so do not stop another node."
+          promised: 3m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregionlost
 
       # A voter that has stopped cleanly may be restarting, and OpenClawMemberStopped covers it.
       - alert: OpenClawNoSpareVoter
         expr: |
-          openclaw:cluster:no_spare_voter and on (job, edge_cluster) (
+          group by (job, namespace, edge_cluster) (
             openclaw:node:degraded unless on (job, instance)
               last_over_time(openclaw_cluster_impaired_voters[1m]) <= sum without (peer) (max_over_time(openclaw_cluster_member_stopped[1m]))
-          )
+          ) and on (job, edge_cluster) openclaw:cluster:no_spare_voter
         for: 2m
         labels:
           severity: warning
@@ -69,7 +124,10 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnosparevoter
 
       - alert: OpenClawMajorityAtRisk
-        expr: openclaw:cluster:no_spare_voter
+        expr: |
+          group by (job, namespace, edge_cluster) (openclaw:node:degraded)
+            and on (job, edge_cluster) openclaw:cluster:no_spare_voter
+            unless on (job, edge_cluster) openclaw:region:lost
         for: 14m
         keep_firing_for: 2m # if the majority is lost next, that incident opens before this one resolves
         labels:

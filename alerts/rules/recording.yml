@@ -4,6 +4,9 @@
 # All windows tolerate a scrape interval of 30s with one failed scrape, except that of
 # OpenClawTokenBucketEmpty, which needs 15s. Each group sets its own interval, because a longer global
 # one would delay alerts beyond their "promised" annotation.
+#
+# A record with new labels needs a new name: after a restart of Prometheus, the old series stays visible
+# for five minutes, and a join on both fails.
 groups:
   - name: openclaw-recording
     interval: 15s
@@ -19,6 +22,18 @@ groups:
         expr: |
           label_replace(group by (job, instance, node, region, cluster) (
             topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds[1d]))
+          ), "edge_cluster", "$1", "cluster", "(.*)")
+
+      # Like `openclaw:node:seen_seconds`, with the target's namespace if it has one.
+      - record: openclaw:node:seen_seconds_with_namespace
+        expr: max by (job, namespace, instance, node, region, cluster) (timestamp(openclaw_build_info))
+
+      # Like `openclaw:node:info`, with the target's namespace. All rules join on this one. A node that has not been
+      # scraped since these rules were installed has no namespace.
+      - record: openclaw:node:info_with_namespace
+        expr: |
+          label_replace(group by (job, namespace, instance, node, region, cluster) (
+            topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds_with_namespace[1d]) or on (job, instance) openclaw:node:info)
           ), "edge_cluster", "$1", "cluster", "(.*)")
 
       # Always 1. Present for each target that had gossip.vote: false when it was last scraped. Its loss needs no action.
@@ -43,28 +58,28 @@ groups:
       - record: openclaw:node:down
         expr: |
           (
-            (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
               or on (job, instance)
-            (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info
+            (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info_with_namespace
           ) unless on (job, instance) openclaw:node:non_voter
 
       # Effective refill rate divided by the configured rate, per node and limit.
       - record: openclaw:bucket:refill_ratio
         expr: |
           openclaw_token_bucket_refill_rate / (openclaw_token_bucket_config_refill_rate > 0)
-            * on (job, instance) group_left (node, region) openclaw:node:info
+            * on (job, instance) group_left (node, region) openclaw:node:info_with_namespace
 
       # Refill rate of each limit as active on each node, labeled by cluster. Survives a failed scrape.
       - record: openclaw:bucket:configured_rate
         expr: |
           last_over_time(openclaw_token_bucket_config_refill_rate[1m])
-            * on (job, instance) group_left (node, region, cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, cluster) openclaw:node:info_with_namespace
 
       # Capacity of each limit as active on each node, labeled by cluster. Survives a failed scrape.
       - record: openclaw:bucket:configured_capacity
         expr: |
           last_over_time(openclaw_token_bucket_capacity_tokens[1m])
-            * on (job, instance) group_left (node, region, cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, cluster) openclaw:node:info_with_namespace
 
       # Takes, checks and reservations per second on each node, through HTTP, Envoy and Redis, over three minutes.
       # An embedded node has no front ends, so its decisions are counted instead.

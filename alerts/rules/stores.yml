@@ -7,7 +7,7 @@ groups:
       - alert: OpenClawStoreFallbackActive
         expr: |
           (min_over_time(openclaw_store_fallback_active[3m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
@@ -24,7 +24,7 @@ groups:
             max without (store) (max_over_time(openclaw_store_healthy{store="redis"}[1m])) == 0
               and on (job, instance) max_over_time(openclaw_store_healthy{store="kv"}[1m]) == 1
               and on (job, instance) changes(openclaw_reconcile_runs_total{result="failed"}[15m]) >= 2
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning
@@ -33,6 +33,27 @@ groups:
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) has failed to reach Redis in two reconciliations. Its primary store works, but snapshots would have nowhere to go if that failed too."
           promised: 7m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackfailing
+
+      # A node makes only a few calls a minute, so the shares need a long window. KV must have failed in both halves
+      # of it, or one short outage would fire the alert after its end.
+      - alert: OpenClawStoreDegraded
+        expr: |
+          (
+            sum without (op, result) (rate(openclaw_store_operations_total{store="kv",result!="ok"}[10m]))
+              / sum without (op, result) (rate(openclaw_store_operations_total[10m])) > 0.1
+              and ignoring (op, result) rate(openclaw_store_operations_total{result!="ok"}[5m]) > 0
+              and ignoring (op, result) rate(openclaw_store_operations_total{result!="ok"}[5m] offset 5m) > 0
+              or
+            histogram_quantile(0.5, sum without (op) (rate(openclaw_store_operation_duration_seconds_bucket{store="redis"}[10m]))) > 1
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ if eq $labels.store \"redis\" }}Redis is slow{{ else }}Calls to KV are failing{{ end }} on {{ $labels.node }}"
+          description: "In the last ten minutes, {{ if eq $labels.store \"redis\" }}the median call to Redis has taken {{ humanizeDuration $value }}{{ else }}{{ humanizePercentage $value }} of the calls to KV, or to the local backend, have failed{{ end }} on node {{ $labels.node }} ({{ $labels.instance }}). Snapshots and restores may be late."
+          promised: 13m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstoredegraded
 
       # Measures from the last success, or from process start if there was none (the metric is then 0).
       # With the default interval of 10s, the threshold is one minute.
@@ -43,7 +64,7 @@ groups:
               last_over_time(openclaw_snapshot_last_success_timestamp_seconds[1m]) > 0
                 or last_over_time(process_start_time_seconds[1m])
             ) > 6 * (last_over_time(openclaw_snapshot_interval_seconds[1m]) > 0)
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: critical
@@ -61,7 +82,7 @@ groups:
               last_over_time(openclaw_reconcile_last_success_timestamp_seconds[1m]) > 0
                 or last_over_time(process_start_time_seconds[1m])
             ) > 4 * (last_over_time(openclaw_reconcile_interval_seconds[1m]) > 0)
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 5m
         labels:
           severity: warning
@@ -75,7 +96,7 @@ groups:
       - alert: OpenClawDiskStalled
         expr: |
           (min_over_time(openclaw_disk_stalled_seconds[1m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -89,7 +110,7 @@ groups:
       - alert: OpenClawJournalFailing
         expr: |
           (max_over_time(openclaw_journal_healthy[1m]) == 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: critical

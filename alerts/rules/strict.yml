@@ -7,7 +7,7 @@ groups:
       - alert: OpenClawStrictUnavailable
         expr: |
           (max_over_time(openclaw_strict_available[1m]) == 0 unless min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: critical
@@ -21,7 +21,7 @@ groups:
       - alert: OpenClawStrictWaitingForData
         expr: |
           (min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: critical
@@ -37,8 +37,8 @@ groups:
           (
             sum by (job, instance) (rate(openclaw_strict_request_duration_seconds_count{result="undecided"}[1m]))
               / sum by (job, instance) (rate(openclaw_strict_request_duration_seconds_count[1m])) > 0.5
-                unless max_over_time(openclaw_strict_available[1m]) == 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+                unless on (job, instance) max_over_time(openclaw_strict_available[1m]) == 0
+          ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: critical
@@ -52,7 +52,7 @@ groups:
       - alert: OpenClawStrictDiskSlow
         expr: |
           (rate(openclaw_strict_sync_duration_seconds_sum[2m]) / rate(openclaw_strict_sync_duration_seconds_count[2m]) > 0.5)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 3m
         labels:
           severity: warning
@@ -70,7 +70,7 @@ groups:
             last_over_time(openclaw_token_bucket_live_keys[3m]) >= last_over_time(openclaw_strict_max_buckets[3m])
               or
             rate(openclaw_strict_no_room_total[3m]) > 0
-          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 4m
         labels:
           severity: critical
@@ -84,7 +84,7 @@ groups:
       - alert: OpenClawStrictCoordinatorUnstable
         expr: |
           (increase(openclaw_strict_takeovers_total[10m]) > 3.5)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s
         labels:
           severity: warning

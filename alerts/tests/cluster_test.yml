@@ -134,7 +134,6 @@ tests:
         exp_samples:
           - {labels: '{job="edge",severity="critical"}', value: 1}
           - {labels: '{job="old",severity="critical"}', value: 1}
-          - {labels: '{severity="critical"}', value: 1}
 
   # A target of the job that never answered, and one that died and came back under another name. The API of edge-7.
   - name: nodes are down

@@ -1,5 +1,5 @@
-# One case for each row of the table in the manual's page on monitoring. Trouble begins at 5m. In all but the last two cases, the first query lists every alert that
-# has fired, which TestEachSituationOpensItsIncidents gives to Alertmanager. Cluster b is healthy, and shares the job and the names of cluster a.
+# What TestRecordedSituations does not show: exact delays and texts, and several clusters in one job. Trouble begins at 5m.
+# Cluster b is healthy, and shares the job and the names of cluster a.
 rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
 group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
 evaluation_interval: 15s
@@ -24,10 +24,6 @@ tests:
       - {series: 'openclaw_cluster_members{job="edge",instance="n1",state="alive"}', values: '3x19 1x79 3x20'}
       - {series: 'openclaw_cluster_members{job="edge",instance="n2",state="alive"}', values: '3x19 2x79 3x20'}
       - {series: 'openclaw_cluster_members{job="edge",instance="n3",state="alive"}', values: '3x19 2x79 3x20'}
-      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '1x19 0x79 1x20'}
-      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x79 1x20'}
-      - {series: 'openclaw_token_bucket_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x19 0x79 10x20'}
-      - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x120'}
       - {series: 'openclaw_exporter_split_groups{job="exporter",instance="x"}', values: '1x19 2x79 1x20'}
       - {series: 'openclaw_exporter_node_group{job="exporter",instance="x",node="edge-1"}', values: '1x120'}
     promql_expr_test:
@@ -38,9 +34,6 @@ tests:
           - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n2",node="edge-2",region="us",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawClusterSplit",job="edge",edge_cluster="a",cluster="a",instance="n3",node="edge-3",region="ap",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawStrictUnavailable",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
       - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m5s}
       - {expr: 'count(ALERTS{alertname="OpenClawRegionCutOff",alertstate="firing"})', eval_time: 6m35s, exp_samples: [{labels: '{}', value: 1}]}
     alert_rule_test:
@@ -49,7 +42,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, edge_cluster: a, region: eu, severity: critical}
             exp_annotations:
-              summary: "Network partition in region eu: 1 node(s) cut off from the majority"
+              summary: "Network partition in region eu: nodes are cut off from the majority"
               description: "In region eu, these nodes of cluster a are running, but cannot reach its majority: edge-1. They do not refill quorum limits, and deny requests to strict limits. Repair the network, and do not restart them."
               promised: 1m30s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregioncutoff
@@ -71,24 +64,17 @@ tests:
       - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n3"}', values: '0x19 stale'}
       - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x100'}
       - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x100'}
-      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '1x19 0x100'}
-      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x100'}
-      - {series: 'openclaw_token_bucket_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x19 0x100'}
-      - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="api"}', values: '10x120'}
     promql_expr_test:
       - expr: *ever
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="OpenClawMajorityLost",job="edge",edge_cluster="a",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawStrictUnavailable",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}
-          - {labels: '{alertname="OpenClawTokenBucketRefillLow",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",bucket="api",failover="backup",severity="critical"}', value: 1}
           - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n2",node="edge-2",region="us",severity="warning"}', value: 1}
           - {labels: '{alertname="OpenClawNodeDown",job="edge",edge_cluster="a",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
       - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m5s}
       - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m35s, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: a region is lost
+  - name: a voter is down, and its peers are too old to name its region
     interval: 15s
     input_series:
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
@@ -167,25 +153,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing",alertstate="firing"})', eval_time: 6m50s}
       - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing",alertstate="firing"})', eval_time: 7m5s, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: a scanner is banned
-    interval: 15s
-    input_series:
-      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
-      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="200"}', values: '0+90x120'}
-      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+900x120'}
-      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+900x120'}
-      - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '2x120'}
-    promql_expr_test:
-      - expr: *ever
-        eval_time: 10m
-
   - name: a banned scanner hides no spike
     interval: 15s
     input_series:
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
       - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="200"}', values: '0+90x120'}
-      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+910x120'}
-      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+900x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+460x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+450x120'}
       - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '2x120'}
       - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="api",reason="rate_limited"}', values: '0+10x120'}
     promql_expr_test:
@@ -229,3 +203,118 @@ tests:
       - expr: 'min(min_over_time((count(ALERTS{alertname=~"OpenClawMajorityAtRisk|OpenClawMajorityLost",alertstate="firing"}) or vector(0))[8m:15s]))'
         eval_time: 29m
         exp_samples: [{labels: '{}', value: 1}]
+
+  - name: a partition returns
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x50'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x11 1x8 -1x9'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x11 0x8 2x9'}
+    promql_expr_test:
+      - {expr: 'count(openclaw:node:cut_off)', eval_time: 10m20s}
+      - {expr: 'count(openclaw:node:cut_off)', eval_time: 11m20s, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a link is broken
+    interval: 15s
+    input_series:
+      # n3 relays between n1 and n2. Another job has a target of the same name, whose peers have crashed.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n1",state="alive"}', values: '3x19 2x20'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n2",state="alive"}', values: '3x19 2x20'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n3",state="alive"}', values: '3x40'}
+      - {series: 'openclaw_cluster_members{job="edge",instance="n1",state="unreachable"}', values: '0x19 1x20'}
+      - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_members{job="other",instance="n1",state="unreachable"}', values: '0x19 2x20'}
+      - {series: 'openclaw_cluster_spare_voters{job="other",instance="n1"}', values: '1x19 -1x20'}
+      - {series: 'openclaw_cluster_impaired_voters{job="other",instance="n1"}', values: '0x19 2x20'}
+    promql_expr_test:
+      - expr: 'group by (alertname, job) (ALERTS{alertname=~"OpenClawClusterSplit|OpenClawMembersMissing|OpenClawMajorityLost"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OpenClawMembersMissing",job="other"}', value: 1}
+          - {labels: '{alertname="OpenClawMajorityLost",job="other"}', value: 1}
+
+  - name: a CDN is banned
+    interval: 15s
+    input_series:
+      # Bans deny six requests a second in one job, and four in the other.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x20'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/check",status="429"}', values: '0+90x20'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+90x20'}
+      - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '2x20'}
+      - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x20'}
+      - {series: 'openclaw_http_requests_total{job="other",instance="n1",route="/v1/check",status="429"}', values: '0+60x20'}
+      - {series: 'openclaw_denials_total{job="other",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+60x20'}
+      - {series: 'openclaw_token_bucket_counted_total{job="other",instance="n1",bucket="trap"}', values: '2x20'}
+    promql_expr_test:
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawTokenBucketRejectionSpike"})', eval_time: 5m, exp_samples: [{labels: '{job="edge"}', value: 1}]}
+
+  - name: KV fails after the fallback
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x30'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n1",store="kv"}', values: '1x19 0x10'}
+      - {series: 'openclaw_store_healthy{job="edge",instance="n1",store="redis"}', values: '0x30'}
+      - {series: 'openclaw_reconcile_runs_total{job="edge",instance="n1",result="failed"}', values: '0 1 2x28'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing"})', eval_time: 5m35s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing"})', eval_time: 6m5s}
+
+  - name: a region is lost
+    interval: 15s
+    input_series:
+      # Cluster b can spare another voter.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x80'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 0x19 1x40'}
+      - {series: 'openclaw_cluster_region_unreachable{job="edge",instance="n1",peer_region="ap"}', values: '0x19 1x19 0x40'}
+      - {series: 'openclaw_cluster_region_unreachable{job="edge",instance="n1",peer_region="us"}', values: '0x80'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x80'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="m1"}', values: '2x19 1x60'}
+      - {series: 'openclaw_cluster_region_unreachable{job="edge",instance="m1",peer_region="ap"}', values: '0x19 1x60'}
+    promql_expr_test:
+      - {expr: &lost 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawRegionLost",alertstate="firing"})', eval_time: 7m20s}
+      - {expr: *lost, eval_time: 7m35s, exp_samples: &ap [{labels: '{job="edge",edge_cluster="a",region="ap",severity="critical"}', value: 1}]}
+      - {expr: *lost, eval_time: 13m50s, exp_samples: *ap}
+      - {expr: *lost, eval_time: 14m20s}
+
+  - name: stores are degraded
+    interval: 15s
+    input_series:
+      # n1 is just above both thresholds, and n2 just below. The KV of n3 had one outage of two minutes.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x80'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x80'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",cluster="a"}', values: '1x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n1",store="kv",op="put",result="ok"}', values: '0+8x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n1",store="kv",op="put",result="failed"}', values: '0+1x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n2",store="kv",op="put",result="ok"}', values: '0+10x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n2",store="kv",op="put",result="failed"}', values: '0+1x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n3",store="kv",op="put",result="ok"}', values: '0+8x80'}
+      - {series: 'openclaw_store_operations_total{job="edge",instance="n3",store="kv",op="put",result="failed"}', values: '0x19 0+8x8 64x51'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n1",store="redis",op="put",le="1"}', values: '0+4x80'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n1",store="redis",op="put",le="2"}', values: '0+10x80'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n1",store="redis",op="put",le="+Inf"}', values: '0+10x80'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n2",store="redis",op="put",le="1"}', values: '0+6x80'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n2",store="redis",op="put",le="2"}', values: '0+10x80'}
+      - {series: 'openclaw_store_operation_duration_seconds_bucket{job="edge",instance="n2",store="redis",op="put",le="+Inf"}', values: '0+10x80'}
+    promql_expr_test:
+      - {expr: &degraded 'group without (alertname, alertstate) (last_over_time(ALERTS{alertname="OpenClawStoreDegraded",alertstate="firing"}[1h]))', eval_time: 3m5s}
+      - expr: *degraded
+        eval_time: 3m20s
+        exp_samples: [&redis {labels: '{job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",store="redis",severity="warning"}', value: 1}]
+      - expr: *degraded
+        eval_time: 20m
+        exp_samples: [*redis, {labels: '{job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",store="kv",severity="warning"}', value: 1}]
+
+  - name: Prometheus restarts with new rules
+    interval: 15s
+    input_series:
+      # What the rules of db8ef44 recorded last. It stays visible for five minutes.
+      - {series: 'openclaw:node:info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1'}
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '_ 1x12'}
+      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '_ 0x12'}
+    promql_expr_test:
+      - expr: *ever
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="OpenClawNotReady",job="edge",edge_cluster="a",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]

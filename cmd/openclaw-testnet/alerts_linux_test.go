@@ -46,6 +46,19 @@ func TestAPersonRehearsesAPartition(t *testing.T) {
 	b.Quiet()
 }
 
+func TestAPartitionThatCutsPrometheusOffPagesWithItsRegion(t *testing.T) {
+	b := chromium.Open(t)
+	r := rehearse(t, "--nodes=1")
+	b.Do(chromedp.EmulateViewport(1280, 946), chromedp.Navigate(r.url))
+	b.Do(chromedp.Click(`button[aria-label="fail in eu, scrapes"]`))
+	b.Until("the node seems down", chromium.Says("#messages", "#openclawnodedown"))
+	b.Do(chromedp.Click(`#map [data-region="eu"]`))
+	b.Until("the notification names the region", chromium.Says("#incidents .bad .title", "Region eu is cut off or down"))
+	b.Do(chromedp.Click("#repair"))
+	b.Until("the node is scraped again", `!document.querySelector("#alerts").textContent.includes("OpenClawNodeDown")`)
+	b.Quiet()
+}
+
 func TestNoSignalLeavesPrometheusOrAlertmanagerBehind(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(signal.String(), func(t *testing.T) {

@@ -75,6 +75,13 @@ func Handler(n Node) (http.Handler, error) {
 	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()
 }
 
+// Handlers is like Handler, and also returns the handler of /metrics, which counts the requests to that API.
+func Handlers(n Node) (api, metrics http.Handler, err error) {
+	return testhook.Parts(n).(interface {
+		Handlers() (api, metrics http.Handler, err error)
+	}).Handlers()
+}
+
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.
 func Run[N Node](c config.Config, create func(config.Config) (N, error)) (n N, at config.Addresses, stop func() error, err error) {
 	bound := make(chan config.Addresses, 1)

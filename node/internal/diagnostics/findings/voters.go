@@ -112,3 +112,16 @@ func (s *State) outage() finding {
 	f.problem = "this node denies all requests to strict limits, because " + f.problem
 	return f
 }
+
+// UnreachableRegions reports for each region with voters whether they are all gone, and at least one without a clean stop. A voter that is reached
+// through another node is not gone.
+func UnreachableRegions(s *State) map[string]bool {
+	unreachable, reached := map[string]bool{}, map[string]bool{}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Voter {
+			reached[m.Region] = reached[m.Region] || m.Linked
+			unreachable[m.Region] = (unreachable[m.Region] || !m.Stopped) && !reached[m.Region]
+		}
+	}
+	return unreachable
+}
