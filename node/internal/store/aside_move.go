@@ -51,8 +51,8 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 	return row{}
 }
 
-// movedLock converts a lockout to the refill clock of another limit. The parameter left is the time until the lockout has ended and its escalation steps
-// are forgotten.
+// movedLock converts a lockout and its announced retry time to the refill clock of another limit. The parameter left is the time until the lockout has
+// ended and its escalation steps are forgotten.
 func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
 	r := to.Reading()
 	moved := crdt.NewBucket(r)
@@ -62,6 +62,14 @@ func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
 	}
 	if steps > 0 {
 		moved.SetSteps(r, steps, left)
+	}
+	retry, waiting := old.Retry()
+	sinceMark := max(remembered, old.LockedFor(&to.Definition, old.Mark)) - left
+	if wait := time.Duration(retry-old.Mark) - sinceMark; retry != 0 && wait > 0 {
+		moved.NoteRetry(&to.Definition, r, wait)
+		if !waiting {
+			moved.EndWait()
+		}
 	}
 	return moved
 }

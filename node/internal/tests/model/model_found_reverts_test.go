@@ -1,0 +1,30 @@
+package model_test
+
+// These histories are like those of model_found_test.go, and follow lockouts, estimates and usage through edits and their reverts.
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/model"
+)
+
+func (s scenario) wantLocked(want bool) {
+	if got := s.view().LockedForMS > 0; got != want {
+		s.failf("%s is locked: %t, want %t", s.name, got, want)
+	}
+}
+
+func TestEarlyRetryStartsNoLockoutAfterAnEditOfOnPartition(t *testing.T) {
+	for _, more := range [][]time.Duration{nil, {time.Minute}} {
+		l := quota("a", 5, "hour", "")
+		l.Lockout, l.LockoutMore = 2*time.Second, more
+		playFound(t, 1, []model.Limit{l}, func(s scenario) {
+			s.take(5, 1)
+			s.pause(5 * time.Second)
+			s.reload(func(l *model.Limit) { l.OnPartition = "share" })
+			s.wantDenied(1)
+			s.wantLocked(false)
+		})
+	}
+}
