@@ -148,8 +148,9 @@ func (s *Store) prepareEdit(e *edit, b row) {
 // or gives it to a shorter window. It loses the note once an active limit keeps its buckets for at least as long as the note would.
 func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
+	isUpcoming := isQuota(was) && !was.IsPresent() && s.now().Before(was.Start()) // a revert needs nothing from a window that has not begun
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
-		if was != nil && (l == nil || keptUntil(was) > keptUntil(l)) {
+		if was != nil && !isUpcoming && (l == nil || keptUntil(was) > keptUntil(l)) {
 			in.note = note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was}
 			if in.isQuota() {
 				in.note.until = max(in.note.until, keptUntil(was))

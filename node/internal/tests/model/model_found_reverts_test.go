@@ -28,3 +28,22 @@ func TestEarlyRetryStartsNoLockoutAfterAnEditOfOnPartition(t *testing.T) {
 		})
 	}
 }
+
+func TestEditKeepsNothingForAWindowThatHasNotBegun(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		playFound(t, 1, []model.Limit{quota("a", 20, "90s", "")}, func(s scenario) {
+			s.pause(140 * time.Second)
+			s.reload(func(l *model.Limit) { l.Window = "minute" })
+			s.pause(untilNext(time.Minute) + time.Second) // both windows start at 12:03
+			s.take(1)
+			revert := func(l *model.Limit) { l.Window = "90s" }
+			if stopped {
+				s.editWhileStopped(time.Minute, revert)
+			} else {
+				s.pause(time.Minute)
+				s.reload(revert)
+			}
+			s.wantUsed(0)
+		})
+	}
+}
