@@ -146,7 +146,7 @@ func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now i
 		return
 	}
 	var carried int64
-	if r.isInShadowBucket(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
+	if r.isHeldWithoutDebt(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
 		carried = r.carryOver(*rest)
 	}
 	fitted, overflowed := private.Of(r.Takes).Charge(l, head.Key, rest.tokens-carried)
@@ -179,12 +179,13 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 	return true
 }
 
-// isInShadowBucket reports whether a token bucket in shadow mode holds an estimate. Both arguments may be nil.
-func (r *Reservations) isInShadowBucket(l *limiter.Limit, rec *reservation) bool {
-	if l == nil || rec == nil || !l.Shadow || l.Window != crdt.NoWindow {
+// isHeldWithoutDebt reports whether a ban, or a token bucket in shadow mode, holds an estimate. Both arguments may be nil.
+func (r *Reservations) isHeldWithoutDebt(l *limiter.Limit, rec *reservation) bool {
+	if l == nil || rec == nil {
 		return false
 	}
-	return rec.made() >= l.Start().Unix() && r.isCounted(l, rec.Key, rec.source())
+	hasNoDebt := l.CountWhen != nil || l.Shadow && l.Window == crdt.NoWindow
+	return hasNoDebt && r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) && r.isCounted(l, rec.Key, rec.source())
 }
 
 // carryOver subtracts a remainder from what its old record has paid, without crediting the bucket, so that the new record can take those tokens over.

@@ -47,3 +47,15 @@ func TestEditKeepsNothingForAWindowThatHasNotBegun(t *testing.T) {
 		})
 	}
 }
+
+func TestRenewalKeepsTheEstimateInALimitThatHasBecomeABan(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 12, "week", "")}, func(s scenario) {
+		s.take(6)
+		id := s.hold(6)
+		s.reload(func(l *model.Limit) { l.CountWhen = &model.CountWhen{Statuses: []string{"404"}} })
+		s.renew(id, 1, 5*time.Second)
+		s.wantUsed(12)
+		s.pause(15 * time.Second)
+		s.wantUsed(7)
+	})
+}

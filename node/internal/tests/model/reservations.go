@@ -139,7 +139,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		}
 		l := m.Config.Limit(p.Limit.Name)
 		aside := m.staysAside(p)
-		hasNoDebt := m.isHeldInShadow(p) || p.Bucket.Overflow && !m.WindowEnded(p)
+		hasNoDebt := m.isHeldWithoutDebt(p) || p.Bucket.Overflow && !m.WindowEnded(p)
 		switch {
 		case aside && old.Expired:
 			if !p.cleared {
@@ -167,13 +167,14 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	m.Settle(i, used)
 }
 
-// isHeldInShadow reports whether a part's estimate still counts in a shadow limit that refills. Such a limit records no debt.
-func (m *Model) isHeldInShadow(p Part) bool {
+// isHeldWithoutDebt reports whether a part's estimate still counts in a ban, or in a shadow limit that refills. Such a limit records no debt.
+func (m *Model) isHeldWithoutDebt(p Part) bool {
 	l := m.Config.Limit(p.Limit.Name)
-	if l == nil || !l.Shadow || !l.UsesRefillClock() {
+	if l == nil {
 		return false
 	}
-	return !p.cleared && !m.WindowEnded(p)
+	hasNoDebt := l.IsBan() || l.Shadow && l.UsesRefillClock()
+	return hasNoDebt && !p.cleared && !m.WindowEnded(p)
 }
 
 // staysAside reports whether an edit of its limit, and not the end of a window, has taken a part out of the current bucket.
