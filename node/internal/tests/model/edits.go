@@ -109,7 +109,7 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	m.takeOver()
 	for _, l := range cfg.Limits {
 		if slices.Contains(edited, l.Name) {
-			m.bringLocksBack(l)
+			m.bringLocksBack(l, m.Now.Add(down))
 			m.applyDeferred(l)
 		}
 		was := before.Limit(l.Name)
@@ -184,11 +184,11 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	}
 	for id, a := range m.aside {
 		if id.Limit == was.Name && was.shows(id.location, m.Now) && (!next.shows(id.location, m.Now) || next.endsBefore(id.location, a, m.Now)) {
-			a.expires = m.Now.Add(keptAsideFor)
+			a.expires = editedAt.Add(keptAsideFor)
 			m.aside[id] = a
 		}
 	}
-	if next != nil && next.locationAt(m.Now).byMinute() == was.locationAt(m.Now).byMinute() && next.Sized == was.Sized {
+	if next != nil && next.locationAt(editedAt).byMinute() == was.locationAt(editedAt).byMinute() && next.Sized == was.Sized {
 		return // the new definition takes over the usage, so it keeps the lockouts too
 	}
 	for id, lock := range m.locks {
@@ -267,7 +267,7 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 // under another key setting, or if its own window has ended and l has a longer window with the same start.
 func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 	ended := !a.ends.IsZero() && !m.Now.Before(a.ends) && l.counting() != a.limit.counting()
-	return (ended || m.Now.Sub(a.since) > keptAsideFor) && m.granted(id.BucketID, id.location) == 0
+	return (ended || m.Now.Sub(latest(a.since, a.editedAt)) > keptAsideFor) && m.granted(id.BucketID, id.location) == 0
 }
 
 // refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If its size or its clock has changed meanwhile, the
@@ -306,9 +306,9 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 
 // bringLocksBack restores the lockouts that started when the limit had the same kind and window. If the limit takes over the usage of a different
 // definition, the model accepts both that a lockout of that definition returns and that it does not.
-func (m *Model) bringLocksBack(l Limit) {
+func (m *Model) bringLocksBack(l Limit, editedAt time.Time) {
 	for id, a := range m.asideLocks {
-		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.locationAt(m.Now).byMinute() != l.locationAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
+		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.locationAt(editedAt).byMinute() != l.locationAt(editedAt).byMinute() || !m.Tolerates(EditedLock)) {
 			continue
 		}
 		lock := m.locks[id.BucketID]

@@ -59,3 +59,27 @@ func TestRenewalKeepsTheEstimateInALimitThatHasBecomeABan(t *testing.T) {
 		s.wantUsed(7)
 	})
 }
+
+func TestWindowsAtTheStartDecideWhetherAnEditKeepsALockout(t *testing.T) {
+	for before, kept := range map[time.Duration]bool{time.Minute: false, 14*time.Minute + 30*time.Second: true} {
+		l := quota("a", 5, "90s", "")
+		l.Lockout = 30 * time.Minute
+		playFound(t, 1, []model.Limit{l}, func(s scenario) {
+			s.pause(before)
+			s.take(5, 1)
+			s.editWhileStopped(time.Minute, func(l *model.Limit) { l.Window = "15m" })
+			s.wantLocked(kept)
+		})
+	}
+}
+
+func TestUsageIsKeptFor30DaysFromTheStartThatAppliesAnEdit(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 8, "lifetime", "")}, func(s scenario) {
+		s.take(3)
+		s.editWhileStopped(5*24*time.Hour, func(l *model.Limit) { l.Name = "b" })
+		s.stopAll()
+		s.startAllAfter(29 * 24 * time.Hour)
+		s.of("b").reload(func(l *model.Limit) { l.Name = "a" })
+		s.wantUsed(3)
+	})
+}
