@@ -156,6 +156,10 @@ func (m *Model) count(b *Bucket, tokens int64, as Feature) (surely, possibly boo
 	m.noteWrite(b, tokens)
 	if v.locks() {
 		m.locks[b.BucketID] = Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
+	} else if l.Lockout > 0 { // the wait ends, but a running lockout applies again once the ban is enforced
+		lock = m.LockOf(b)
+		lock.Waiting, lock.RetryFrom = false, time.Time{}
+		m.locks[b.BucketID] = lock
 	}
 	return true, true
 }

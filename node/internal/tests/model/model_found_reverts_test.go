@@ -83,3 +83,21 @@ func TestUsageIsKeptFor30DaysFromTheStartThatAppliesAnEdit(t *testing.T) {
 		s.wantUsed(3)
 	})
 }
+
+func TestBanLocksAgainAfterCountingWhileUnlimited(t *testing.T) {
+	l := quota("a", 2, "hour", "")
+	l.Lockout = 5 * time.Second
+	l.CountWhen = &model.CountWhen{Statuses: []string{"404"}}
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		s.charge(2)
+		s.wantDenied(1)
+		s.pause(10 * time.Second)
+		s.reload(func(l *model.Limit) { l.Capacity = model.Unlimited })
+		s.take(1)
+		s.charge(1)
+		s.reload(func(l *model.Limit) { l.Capacity = 2 })
+		s.wantDenied(1)
+		s.wantLocked(true)
+		auditAll(s.world, s.g)
+	})
+}
