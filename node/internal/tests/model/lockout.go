@@ -23,10 +23,11 @@ type Lock struct {
 func (m *Model) Reset(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
-		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
 		if m.keepsPurchase(r, l) {
+			m.EndLockout(Request{Target: l.Name, Keys: r.Keys})
 			continue
 		}
+		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {

@@ -101,3 +101,19 @@ func TestBanLocksAgainAfterCountingWhileUnlimited(t *testing.T) {
 		auditAll(s.world, s.g)
 	})
 }
+
+func TestResetOfAGroupKeepsTheLockoutStepOfAPrepaidBalance(t *testing.T) {
+	l := quota("a", 0, "lifetime", "")
+	l.Lockout, l.LockoutMore = time.Minute, []time.Duration{time.Hour}
+	playFound(t, 1, []model.Limit{l, quota("b", 12, "day", "")}, func(s scenario) {
+		s.edit(func(c *model.Config, _ *model.Limit) { c.Groups = map[string][]string{"api": {"a", "b"}} })
+		s.buy(5)
+		s.take(5, 1)
+		s.of("api").clear()
+		s.wantLocked(false)
+		if step := s.view().LockoutStep; step != 1 {
+			s.failf("the key is at lockout step %d, want 1", step)
+		}
+		auditAll(s.world, s.g)
+	})
+}
