@@ -436,7 +436,14 @@ func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 		m.deferred = append(slices.Clip(m.deferred), deferred{Part: p, tokens: tokens})
 		return
 	}
-	m.adjustAside(asideID{p.Bucket, l.locationAt(at)}, p, tokens)
+	id := asideID{p.Bucket, l.locationAt(at)}
+	before := m.aside[id].Used
+	m.adjustAside(id, p, tokens)
+	if a, ok := m.aside[id]; ok && l.IsBan() && at.Equal(m.Now) { // a ban has no debt
+		capacity := a.size.Capacity + m.granted(p.Bucket, id.location)
+		a.Used = min(a.Used, max(before, capacity*Token))
+		m.aside[id] = a
+	}
 }
 
 // adjustAside charges or refunds a part in usage that is set aside, if there is any.

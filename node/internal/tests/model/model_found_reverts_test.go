@@ -117,3 +117,17 @@ func TestResetOfAGroupKeepsTheLockoutStepOfAPrepaidBalance(t *testing.T) {
 		auditAll(s.world, s.g)
 	})
 }
+
+func TestSettlementUnderAFormerKeyGivesABanNoDebt(t *testing.T) {
+	l := quota("a", 12, "day", "")
+	l.CountWhen = &model.CountWhen{Statuses: []string{"404"}}
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		s.buy(5)
+		id := s.hold(1)
+		s.reload(func(l *model.Limit) { l.Key = nil })
+		s.settle(id, 25)
+		s.reload(func(l *model.Limit) { l.Key = []string{"org"} })
+		s.wantUsed(17)
+		auditAll(s.world, s.g)
+	})
+}
