@@ -386,10 +386,23 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 	})
 }
 
-// deferred is a charge or a refund for a reservation whose limit was removed from the config. It is applied if the limit returns.
+// deferred is a charge or a refund for a reservation whose limit was removed from the config. It is applied if the limit returns in time.
 type deferred struct {
 	Part
 	tokens int64
+}
+
+// expireDeferred ends the wait for a missing limit a minute before the reservation is forgotten, and changes the usage that is set aside instead.
+func (m *Model) expireDeferred() {
+	all := m.deferred
+	m.deferred = nil
+	for _, d := range all {
+		if m.Now.Sub(d.expires) < settleWithin-time.Minute {
+			m.deferred = append(m.deferred, d)
+		} else {
+			m.adjustAside(asideID{d.Bucket, d.counted}, d.Part, d.tokens)
+		}
+	}
 }
 
 func (m *Model) applyDeferred(l Limit) {

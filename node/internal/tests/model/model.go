@@ -161,6 +161,7 @@ func (m *Model) advance(now time.Time) {
 	}
 	m.takeOver()
 	m.expire()
+	m.expireDeferred()
 	m.expireBlocks()
 	m.expireAside()
 }

@@ -131,3 +131,27 @@ func TestSettlementUnderAFormerKeyGivesABanNoDebt(t *testing.T) {
 		auditAll(s.world, s.g)
 	})
 }
+
+func TestSettlementStopsWaitingForAMissingLimit(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 20, "5m", "")}, func(s scenario) {
+		id := s.holdFor(1, 5*time.Second)
+		s.reload(func(l *model.Limit) { l.Name = "b" })
+		s.settle(id, 15)
+		s.pause(6 * time.Minute)
+		s.of("b").reload(func(l *model.Limit) { l.Name = "a" })
+		s.take(1)
+		s.wantUsed(1)
+	})
+}
+
+func TestLateRenewalChargesNothingAgainWhileItsLimitIsMissing(t *testing.T) {
+	playFound(t, 1, []model.Limit{slidingWindow(20, time.Second)}, func(s scenario) {
+		id := s.holdFor(5, 5*time.Second)
+		s.reload(func(l *model.Limit) { l.Name = "b" })
+		s.pause(10 * time.Second)
+		s.renew(id, 0, time.Minute)
+		s.of("b").reload(func(l *model.Limit) { l.Name = "a" })
+		s.wantUsed(0)
+		auditAll(s.world, s.g)
+	})
+}

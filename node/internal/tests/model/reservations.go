@@ -39,7 +39,8 @@ type Part struct {
 
 	unsure  Limitation // the limitation because of which the field taken is only a guess, or ""
 	keys    Keys
-	counted location // the kind of counter and the window from which the estimate was taken
+	expires time.Time // the ExpiredBy of its reservation
+	counted location  // the kind of counter and the window from which the estimate was taken
 
 	followers int // how many of the following parts are later quotas of the same chain
 }
@@ -71,6 +72,7 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 			quotas := ByQuota([]Verdict{v})
 			for i, q := range quotas {
 				p := m.partOf(q)
+				p.expires = res.ExpiredBy
 				p.followers = len(quotas) - 1 - i
 				res.Parts = append(res.Parts, p)
 			}
@@ -147,6 +149,9 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			}
 		case aside, l == nil && !old.Expired, !old.Expired && hasNoDebt:
 			old.Parts[j].Estimate -= p.Estimate // leave the renewed amount in its bucket, which is unreachable or cannot count it twice
+		case l == nil && m.cancelDeferredRefund(old.Parts[j]): // the renewed amount is still in its bucket
+			old.Parts[j].Estimate -= p.Estimate
+			m.adjustPart(old.Parts[j], -old.Parts[j].Estimate)
 		case l == nil:
 			if !p.cleared {
 				late := p
@@ -161,6 +166,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			p.counted = l.locationAt(m.Now)
 			p.cleared = false
 		}
+		p.expires = next.ExpiredBy
 		next.Parts = append(next.Parts, p)
 	}
 	m.Reservations = append(m.Reservations, next) // first, because the rest is an estimate, and must not decide which quota pays
