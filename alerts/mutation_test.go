@@ -3,6 +3,7 @@ package alerts
 import (
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -18,7 +19,7 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// Without OPENCLAW_LONG one of so many mutations is tried, always the same.
+// Without OPENCLAW_LONG one of so many mutations is tried. Its name decides, so an edit of one rule does not change the sample of the others.
 const oneOf = 60
 
 // survivor names the mutations that change nothing, and says why.
@@ -58,7 +59,7 @@ func TestEveryMutationIsCaught(t *testing.T) {
 			// TestEveryAlertSaysWhatItIsAbout checks that every alert keeps the label of its cluster.
 			dropsCluster := strings.Contains(m.what, "edge_cluster is node, region (") || strings.Contains(m.what, " is node, region, namespace (")
 			if name := r.name() + ": " + m.what; survivor[name] == "" && !dropsCluster {
-				if n++; seeds.Long() || n%oneOf == 0 {
+				if n++; seeds.Long() || crc32.ChecksumIEEE([]byte(name))%oneOf == 0 {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
 						if !slices.ContainsFunc(cases, func(c testCase) bool { return c.catches(t, promtool, m, all) }) {

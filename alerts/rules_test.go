@@ -161,6 +161,7 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawMajorityAtRisk":             time.Minute,      // the same
 		"OpenClawClusterSplit":               time.Minute,      // the same
 		"OpenClawStoreFallbackFailing":       7 * time.Minute,  // a reconciliation, its retry, and a scrape
+		"OpenClawNodeDown":                   time.Minute,      // the longer window only counts failed scrapes
 		"OpenClawTokenBucketEmpty":           30 * time.Second,
 		"OpenClawTokenBucketRejectionSpike":  3 * time.Minute, // the window of its recording rules
 	}

@@ -72,6 +72,29 @@ var situations = map[string]situation{
 		},
 		incidents: partitionPages(150*time.Second, 6*minute, majorityLost), resolves: true,
 	},
+	"a region is cut off again for a moment": {
+		fault: func(s *stage) {
+			s.partition(5 * minute)
+			s.pass(6 * minute)
+			s.partition(20 * time.Second)
+			s.pass(2 * minute)
+		},
+		incidents: pages(message{cutOff, minute, 150 * time.Second}), resolves: true,
+	},
+	"a region crashes after another has returned": {
+		fault: func(s *stage) {
+			s.must(s.Crash(s.Machines[eu]))
+			s.pass(5 * minute)
+			s.start(eu)
+			s.pass(30 * time.Second)
+			s.must(s.Crash(s.Machines[us]))
+			s.pass(4 * minute)
+			s.start(us)
+			s.pass(6 * minute)
+		},
+		resolves:  true,
+		incidents: pages(message{regionLost, 2 * minute, 4 * minute}, message{"^Region us is cut off or down$", 7 * minute, 10 * minute}),
+	},
 	"the majority crashes": {
 		fault: func(s *stage) {
 			s.must(s.Crash(s.Machines[us]))

@@ -58,11 +58,15 @@ route:
 
     # A partition or a lost majority is one incident for each cluster, together with its symptoms. Other critical
     # alerts, such as those about data, have their own, so that they cannot hide in one that is already open.
-    # So has OpenClawRegionLost, after which the loss of the majority must page again.
     - matchers: [alertname =~ "OpenClawRegionCutOff|OpenClawMajorityLost|OpenClawClusterSplit|OpenClawNotReady|OpenClawTokenBucketRefillLow|OpenClawStrictUnavailable|OpenClawStrictUndecided"]
       receiver: page
       group_by: [job, edge_cluster]
       group_wait: 30s # with a long scrape interval, a symptom can fire just before its cause
+
+    # After a lost region, the loss of another one or of the majority must page again.
+    - matchers: [alertname = OpenClawRegionLost]
+      receiver: page
+      group_by: [alertname, job, edge_cluster, region]
 
     - matchers: [severity = critical]
       receiver: page

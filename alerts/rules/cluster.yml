@@ -4,10 +4,10 @@ groups:
     interval: 15s
     rules:
       # A crashed node exports no metrics, so no other rule covers it. The exporter also detects a node whose
-      # API is unreachable while scrapes succeed.
+      # API is unreachable while scrapes succeed. One failed scrape can be a restart, even if it is the only one in a minute.
       - alert: OpenClawNodeDown
         expr: |
-          openclaw:node:down
+          openclaw:node:down unless on (job, instance) (sum_over_time(up[3m]) > 0) == count_over_time(up[3m]) - 1
             or
           max_over_time(openclaw_exporter_node_answering[1m]) == 0
             unless on (node) openclaw:node:down

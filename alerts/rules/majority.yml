@@ -58,9 +58,13 @@ groups:
             "region", "$1", "peer_region", "(.*)"
           ))
 
-      # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes.
+      # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes. It must also
+      # have been for over one of the last three, or a brief pause after a repaired partition would page again.
       - record: openclaw:region:lost
-        expr: openclaw:region:unreachable == 1 and sum_over_time(openclaw:region:unreachable[10m]) > 10
+        expr: |
+          openclaw:region:unreachable == 1
+            and sum_over_time(openclaw:region:unreachable[10m]) > 10
+            and sum_over_time(openclaw:region:unreachable[3m]) > 4
 
       # A node that has only just appeared is no proof that a majority has existed elsewhere.
       - alert: OpenClawRegionCutOff

@@ -211,6 +211,7 @@ tests:
       - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x11 1x8 -1x9'}
       - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x11 0x8 2x9'}
     promql_expr_test:
+      - {expr: 'sum(openclaw:node:minority)', eval_time: 10m20s, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 10m20s}
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 11m20s, exp_samples: [{labels: '{}', value: 1}]}
 
