@@ -2,9 +2,12 @@ package reserve
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
@@ -18,19 +21,23 @@ import (
 const (
 	// maxGrace is the longest time, in seconds, for which the horizon stands still after an outage, so that gossip and callers can catch up.
 	maxGrace = 60
+	// lateRetention is how much longer it stands still, in seconds, if a voter starts with an overdue record that has yet to be applied. A snapshot
+	// can save that record before the leader applies it, and a restore trusts such a copy for this long: see storedRecords.isObsolete.
+	lateRetention = int64(reservations.Kept / time.Second)
 	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable member, which may hold usage that the leader has yet
 	// to charge.
 	maxAbsence = 24 * 60 * 60
 )
 
-// horizon is this node's view of the horizon. Its times are Unix seconds. grace and overdue are guarded by Reservations.mu.
+// horizon is this node's view of the horizon. Its times are Unix seconds. grace, retention and overdue are guarded by Reservations.mu.
 type horizon struct {
-	at      atomic.Int64 // the current horizon; 0 if this node has started without data
-	next    atomic.Int64 // the horizon that this node would propose as the leader
-	isDue   atomic.Bool  // a record is overdue
-	checked atomic.Int64 // when followClock last ran
-	grace   int64        // seconds of normal operation that must pass before horizon.next advances again
-	overdue []uint32     // indexes in Reservations.places of the records that only the horizon keeps
+	at        atomic.Int64 // the current horizon; 0 if this node has started without data
+	next      atomic.Int64 // the horizon that this node would propose as the leader
+	isDue     atomic.Bool  // a record is overdue
+	checked   atomic.Int64 // when followClock last ran
+	grace     int64        // seconds of normal operation that must pass before horizon.next advances again
+	retention int64        // further such seconds, unless the table is half full: see lateRetention
+	overdue   []uint32     // indexes in Reservations.places of the records that only the horizon keeps
 }
 
 // Horizon returns the time before which this node may have forgotten records of strict limits.
@@ -104,9 +111,18 @@ func (r *Reservations) followClock(now int64) {
 		h.next.Store((now - maxAbsence) / maxGrace * maxGrace)
 	case h.grace > 0:
 		h.grace--
+	case h.retention > 0 && !r.isHalfFull() && !r.isNonVoter():
+		h.retention--
 	default:
+		h.retention = 0
 		h.next.Store(now)
 	}
+}
+
+// isNonVoter reports whether this node never votes. Such a node does not get the leader's horizon, and shows usage that the leader has dropped until
+// its own horizon advances.
+func (r *Reservations) isNonVoter() bool {
+	return slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Node == r.Node && m.NonVoter })
 }
 
 // isHalfFull reports whether reservations or idempotency keys use half of their memory budget. For idempotency keys, it compares with what callers
