@@ -591,18 +591,18 @@ components:
         findings:
           description: What is wrong, as this node sees it, the most severe first. The wording of problem and action may change.
           type: array
-          items: {$ref: "#/components/schemas/Finding"}
-    Finding:
-      type: object
-      properties:
-        id: {type: string, description: "The kind of finding, such as no_majority."}
-        severity: {type: string, enum: [critical, warning, info]}
-        problem: *string
-        action: *string
-        nodes: {type: array, items: *string}
-        regions: {type: array, items: *string}
-        alert: {type: string, description: The alert under which the runbook says more.}
-        age_ms: {type: integer, description: How long it has lasted.}
+          items: &finding # inline, because a reference would rename the type in generated clients
+            type: object
+            properties:
+              id: {type: string, description: "The kind of finding, such as no_majority."}
+              severity: {type: string, enum: [critical, warning, info]}
+              problem: *string
+              action: *string
+              nodes: {type: array, items: *string}
+              regions: {type: array, items: *string}
+              alert: {type: string, description: The alert under which the runbook says more.}
+              age_ms: {type: integer, description: How long it has lasted.}
+    Finding: *finding
     TopKey:
       type: object
       properties:
