@@ -102,7 +102,7 @@ var layers = map[string][]string{
 	"node/internal/tests":               {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
-	"alerts":  {"node/...", "alerts/internal/monitoring"},
+	"alerts":  {"persist/...", "node/...", "alerts/internal/monitoring"},
 	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/...", "persist/datafile"},
 
 	"alerts/internal/monitoring": {"node/api", "testnet/program"},

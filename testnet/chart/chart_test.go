@@ -77,7 +77,7 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	examples := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
+	examples := regexp.MustCompile("(?ms)^```yaml\n(# values.*?)^```$").FindAllStringSubmatch(string(page), -1)
 	if len(examples) == 0 {
 		t.Fatal("the manual has no example values")
 	}
