@@ -20,7 +20,7 @@ func TestDeletingADeltaTooEarlyFailsAHistory(t *testing.T) {
 		t.Run(family, func(t *testing.T) {
 			var deleted atomic.Int64
 			hasFailed := false
-			for seed := uint64(1); seed <= 40 && !hasFailed; seed++ {
+			for seed := uint64(1); seed <= 400 && !hasFailed; seed++ { // few histories depend on one delta, and a seed does not determine which
 				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 					s := newHistory(t, net, seed)
 					if s.lag() == 0 {
