@@ -73,6 +73,28 @@ func anchor(heading string) string {
 	return strings.ReplaceAll(heading, " ", "-")
 }
 
+func hasHeading(text, id string) bool {
+	headings := regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(withoutBlocks(text), -1)
+	return slices.ContainsFunc(headings, func(h []string) bool { return anchor(h[1]) == id })
+}
+
+// Released files cannot be edited, so a section that moves leaves its anchor behind, next to a link.
+func TestLinksOfReleasesStillArrive(t *testing.T) {
+	links, err := os.ReadFile("testdata/released-links.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := documents(t)
+	for link := range strings.FieldsSeq(string(links)) {
+		page, id, _ := strings.Cut(link, "#")
+		text, exists := all[manual+page]
+		hasAnchor := id == "" || hasHeading(text, id) || strings.Contains(text, `<a id="`+id+`">`)
+		if !exists || !hasAnchor {
+			t.Errorf("a release links to %s, which is gone", link)
+		}
+	}
+}
+
 // Links lead to a file of the repository, and to a heading of it.
 func TestLinksOfTheDocumentsWork(t *testing.T) {
 	all := documents(t)
@@ -94,8 +116,7 @@ func TestLinksOfTheDocumentsWork(t *testing.T) {
 			if heading == "" {
 				continue
 			}
-			headings := regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(withoutBlocks(all[to]), -1)
-			if !slices.ContainsFunc(headings, func(h []string) bool { return anchor(h[1]) == heading }) {
+			if !hasHeading(all[to], heading) {
 				t.Errorf("%s: %s has no heading #%s", name, to, heading)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 const slowDown = "Please slow down"
 
 func (w *proxiedAPI) manualBlocks(language string) []string {
-	manual, err := os.ReadFile("../docs/integrations/proxies.md")
+	manual, err := os.ReadFile("../docs/integrations/proxies/" + w.program + ".md")
 	if err != nil {
 		w.Fatal(err)
 	}

@@ -268,7 +268,7 @@ func (w *proxiedAPI) call(c *http.Client, method, path, body string, headers ...
 // The manual's recipe, with its config and its edit of nginx.conf, gives each API key its own bucket.
 func TestNginxLimitsByAPIKey(t *testing.T) {
 	binary := tier.Tool(t, "nginx")
-	page, err := os.ReadFile("../docs/integrations/proxies.md")
+	page, err := os.ReadFile("../docs/integrations/proxies/nginx.md")
 	if err != nil {
 		t.Fatal(err)
 	}

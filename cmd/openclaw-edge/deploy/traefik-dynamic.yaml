@@ -3,7 +3,7 @@
 #   traefik --entrypoints.web.address=:8000 --providers.file.filename=traefik-dynamic.yaml
 # Do not name it traefik.yaml: Traefik would read it as static configuration and fail to
 # start. Tested with Traefik 3.7.
-# Documentation: cmd/openclaw-edge/docs/integrations/proxies.md
+# Documentation: cmd/openclaw-edge/docs/integrations/proxies/traefik.md
 #
 # Behind a load balancer or CDN, list its networks in this flag and in the node's trusted_proxies:
 #   --entrypoints.web.forwardedHeaders.trustedIPs=192.0.2.0/24

@@ -25,7 +25,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// frontEnds sends the same take to one node in every way. Each method checks the encoding that http-api.md documents for its front end, and decodes
+// frontEnds sends the same take to one node in every way. Each method checks the encoding that http-decisions.md documents for its front end, and decodes
 // the outcome.
 type frontEnds struct {
 	harness.Running

@@ -50,7 +50,7 @@ type frontEndWay struct {
 	send func(sameTake) outcome
 }
 
-// Every front end produces the same outcome, usage and metrics. They differ only in the encodings that http-api.md documents. The methods of
+// Every front end produces the same outcome, usage and metrics. They differ only in the encodings that http-decisions.md documents. The methods of
 // frontEnds check those, and a case's except field lists the ones that change the outcome.
 func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	yaml := matrixLimits

@@ -42,7 +42,7 @@ const (
 )
 
 // Citations has the ID under which the documents describe each limitation. It is in the manual's caveats.md or
-// reference/http-api.md, or under "Limits" in a DESIGN.md. An ID with L is inherent. One with D is a defect:
+// reference/http-*.md, or under "Limits" in a DESIGN.md. An ID with L is inherent. One with D is a defect:
 // fixing it removes the tolerance.
 var Citations = map[Limitation]string{
 	RefillTicks:        "L5",

@@ -108,7 +108,10 @@ func TestTolerancesCiteTheManual(t *testing.T) {
 		return string(text)
 	}
 	caveats := read("cmd/openclaw-edge/docs/caveats.md")
-	entries := caveats + read("cmd/openclaw-edge/docs/reference/http-api.md")
+	entries := caveats
+	for _, page := range []string{"decisions", "accounts", "reservations", "queues", "ratings"} {
+		entries += read("cmd/openclaw-edge/docs/reference/http-" + page + ".md")
+	}
 	// The rare cases are in the sections that the caveats link to.
 	for _, link := range regexp.MustCompile(`\(\.\./\.\./\.\./([\w/]+/DESIGN\.md)#limits\)`).FindAllStringSubmatch(caveats, -1) {
 		_, section, _ := strings.Cut(read(link[1]), "\n## Limits\n")
@@ -120,7 +123,7 @@ func TestTolerancesCiteTheManual(t *testing.T) {
 		rows := strings.Count(entries, "\n| "+id+" |")
 		anchors := strings.Count(entries, `<a id="`+strings.ToLower(id)+`">`)
 		if n := items + rows + anchors; n != 1 {
-			t.Errorf("%d entries with the ID %s in http-api.md, caveats.md and the sections that it links to; if that is fixed, remove the tolerance %s", n, id, name)
+			t.Errorf("%d entries with the ID %s in http-*.md, caveats.md and the sections that it links to; if that is fixed, remove the tolerance %s", n, id, name)
 		}
 	}
 }
