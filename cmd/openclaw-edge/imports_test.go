@@ -48,7 +48,7 @@ var layers = map[string][]string{
 	"node/internal/lifecycle":            {"node/api"},
 	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
-	"node/middleware": {"node/api", "node/internal/request/forwarded", "node/internal/support/guarded"},
+	"node/middleware": {"node/api", "node/internal/support/fallback", "node/internal/request/forwarded", "node/internal/support/guarded"},
 
 	"node/internal/decision":            {"node/internal/diagnostics/audit", "node/internal/diagnostics/denials", "node/internal/request/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/request/match", "node/internal/support/private", "node/internal/settings/ratetext", "node/internal/support/startup", "node/internal/settings/compat"},
 	"node/internal/store":               {"node/internal/delta", "node/internal/store/counter", "crdt", "crdt/reservations", "gossip", "node/agreement", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/internal/peerapi"},
@@ -75,6 +75,7 @@ var layers = map[string][]string{
 	"node/internal/store/history":       {"node/internal/store/counter", "crdt", "node/internal/settings/datachange", "persist/datafile"},
 	"node/internal/durable/backup":      {"crdt"},
 	"node/internal/request/key":         {},
+	"node/internal/support/fallback":    {},
 	"node/internal/support/guarded":     {},
 	"node/internal/request/forwarded":   {"node/internal/request/key"},
 	"node/internal/account/plancsv":     {"crdt", "node/api"},

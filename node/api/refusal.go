@@ -80,6 +80,8 @@ type Problem struct {
 	Finding           *Finding `json:"finding,omitempty"`            // from /readyz: Detail in fields
 
 	Violated []string `json:"violated-policies,omitempty"` // as draft-ietf-httpapi-ratelimit-headers has it
+
+	Degraded bool `json:"-"` // no node responded, and the middleware's fallback denied the request
 }
 
 // Write answers with the problem. Its type and title follow from the status.

@@ -75,6 +75,9 @@ type guard struct {
 }
 
 func (c *Client) newGuard(cfg middleware.Config) *guard {
+	if cfg.Fallback != (middleware.FallbackLimit{}) { // c.guard has the client's buckets
+		return &guard{client: c, Guard: c.guard.With(c.withDefaults(cfg))}
+	}
 	return &guard{client: c, Guard: &middleware.Guard{Config: c.withDefaults(cfg), EmptyKeys: true}}
 }
 

@@ -18,7 +18,7 @@ type Decision struct {
 	Allowed bool
 	Headers map[string]string // the rate limit headers of the response, by their names in lower case
 	Problem api.Problem       // the response to a request that is not allowed
-	Err     error             // why nothing was decided, as in an outage
+	Err     error             // why no node decided, as in an outage
 
 	guard   *Guard
 	request *http.Request
@@ -132,6 +132,8 @@ func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) D
 	case ended != nil: // the client may still be connected, and must not get an empty 200
 		d.Refund()
 		d = Decision{Problem: unavailable, Err: ended}
+	case err != nil && g.fallsBack(err):
+		d = g.decideLocally(header, g.fallbackKey(r, key, keys), err)
 	case err != nil:
 		d = g.decisionFor(err, keys)
 	case taken.DeniedBy != "":

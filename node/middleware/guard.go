@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/support/fallback"
 	"github.com/openclaw/edge/node/internal/support/guarded"
 )
 
@@ -24,10 +25,12 @@ type Guard struct {
 	said       atomic.Int64 // when complain last logged, in Unix nanoseconds
 	saidRefund atomic.Int64
 	warned     sync.Map // the set of warnings that were logged
-	parent     *Guard   // if not nil, the parent's said, saidRefund and warned are used instead
+	buckets    fallback.Buckets
+	parent     *Guard // if not nil, the parent's said, saidRefund, warned and buckets are used instead
 }
 
-// With returns a Guard with another Config, which does not repeat the log messages of g or of other such Guards.
+// With returns a Guard with another Config, which does not repeat the log messages of g or of other such Guards. They all share the buckets of
+// Config.Fallback.
 func (g *Guard) With(cfg Config) *Guard {
 	return &Guard{Config: cfg, EmptyKeys: g.EmptyKeys, parent: cmp.Or(g.parent, g)}
 }

@@ -88,6 +88,10 @@ type Config struct {
 	// ClientAddressHeader names the header in which a hosting platform or a CDN sends the client's address, such as Fly-Client-IP. It requires
 	// TrustedProxies, and is read only from those. Unless it has exactly one address, X-Forwarded-For applies. The platform must overwrite the header.
 	ClientAddressHeader string
+
+	// Fallback limits requests in this process during an outage, instead of admitting them all. Each request takes one token from a bucket for
+	// its Key or Keys, or else for the client's address. It cannot be combined with FailClosed. The zero value means no fallback.
+	Fallback FallbackLimit
 }
 
 const headerNameBytes = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -153,6 +157,11 @@ func (c *Config) Check() error {
 		return errors.New("Config.ClientAddressHeader must be the name of a header, such as Fly-Client-IP")
 	case c.ClientAddressHeader != "" && len(c.TrustedProxies) == 0:
 		return errors.New("Config.ClientAddressHeader requires TrustedProxies")
+	case c.hasFallback() && c.OnFailure == FailClosed:
+		return errors.New("Config.Fallback cannot be combined with FailClosed, because it allows requests that no node has decided")
+	case c.hasFallback():
+		_, err := c.fallbackSize()
+		return err
 	}
 	return nil
 }

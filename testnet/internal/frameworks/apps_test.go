@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
@@ -44,6 +45,10 @@ type rule struct {
 	RefillRate float64  `json:"refill_rate,omitempty"`
 	Trusted    []string `json:"trusted_proxies,omitempty"` // nil: 127.0.0.1
 	Header     string   `json:"client_address_header,omitempty"`
+	Fallback   struct {
+		Capacity   int64  `json:"capacity"`
+		RefillRate string `json:"refill_rate"`
+	} `json:"fallback,omitzero"`
 }
 
 func (o rule) networks() (trusted []netip.Prefix) {
@@ -133,7 +138,13 @@ func (a *app) run(t *testing.T, cmd *exec.Cmd, listeners ...interface{ File() (*
 }
 
 func (a *app) goRoutes(t *testing.T, flavor, nodeURL string, routes map[string][]rule) http.Handler {
-	remote, err := client.New(client.Config{Nodes: []string{nodeURL}, Token: token, OnFailure: client.FailClosed, Timeout: patience})
+	cfg := client.Config{Nodes: []string{nodeURL}, Token: token, OnFailure: client.FailClosed, Timeout: patience}
+	for _, rules := range routes {
+		if rules[0].Fallback.Capacity > 0 {
+			cfg.OnFailure, cfg.Timeout = client.FailOpenOnOutage, time.Second
+		}
+	}
+	remote, err := client.New(cfg)
 	must(t, err)
 	limit := remote.MiddlewareFor
 	if flavor == "embedded" {
@@ -143,7 +154,9 @@ func (a *app) goRoutes(t *testing.T, flavor, nodeURL string, routes map[string][
 	for name, rules := range routes {
 		var h http.Handler = http.HandlerFunc(hello)
 		for i := range rules {
-			h = limit(rules[len(rules)-1-i].config(slog.New(slog.NewTextHandler(&a.log, nil))))(h)
+			options := rules[len(rules)-1-i].config(slog.New(slog.NewTextHandler(&a.log, nil)))
+			options.OnFailure = middleware.Fallback(cfg.OnFailure)
+			h = limit(options)(h)
 		}
 		mux.Handle("/"+name+"/", http.StripPrefix("/"+name, h))
 	}
@@ -168,7 +181,7 @@ func hello(w http.ResponseWriter, r *http.Request) {
 func (o rule) config(log *slog.Logger) middleware.Config {
 	cfg := middleware.Config{
 		Limit: o.Limit, OnFailure: middleware.FailClosed, Logger: log, ConfiguredKeys: o.Key == "config",
-		TrustedProxies: o.networks(), ClientAddressHeader: o.Header,
+		TrustedProxies: o.networks(), ClientAddressHeader: o.Header, Fallback: middleware.FallbackLimit(o.Fallback),
 		Count: map[string]func(int) bool{"failed": middleware.Failed, "successful": middleware.Successful}[o.Count],
 		Skip:  func(r *http.Request) bool { return o.Skip && r.Header.Get("X-Skip") != "" },
 	}

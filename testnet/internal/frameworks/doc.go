@@ -14,6 +14,8 @@
 //	skip: true      skip requests with the header X-Skip
 //	on_denied: true respond with 418, and the reason as plain text
 //
+// If any route has a fallback, as in fallback.json, the client fails open after one second. Otherwise it fails closed.
+//
 // The router responds to every path with the status in the query parameter status, by default 200. For status=throw, its handler fails.
 //
 // TestServedSpellingsAreCounted has applications of its own, with ordinary routes, and sends them generated spellings of those routes.

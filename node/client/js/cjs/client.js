@@ -6,6 +6,7 @@ const cluster_js_1 = require("./cluster.js");
 const decision_js_1 = require("./decision.js");
 const drain_js_1 = require("./drain.js");
 const errors_js_1 = require("./errors.js");
+const fallback_js_1 = require("./fallback.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
 const observe_js_1 = require("./observe.js");
@@ -47,6 +48,8 @@ class Client {
         this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, symbols_js_1.connectWith));
         this.#scheduler = new scheduler_js_1.Scheduler(maxWaits);
         this.#open = onFailure === "open";
+        if (this.#open)
+            Reflect.set(this, symbols_js_1.fallbackBuckets, new fallback_js_1.Buckets());
         this.#onError = (error) => {
             new Promise((resolve) => resolve(onError((error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
         };

@@ -5,6 +5,7 @@ exports.decider = decider;
 const address_js_1 = require("./address.js");
 const describe_js_1 = require("./describe.js");
 const errors_js_1 = require("./errors.js");
+const fallback_js_1 = require("./fallback.js");
 const options_js_1 = require("./options.js");
 const platform_js_1 = require("./platform.js");
 const request_js_1 = require("./request.js");
@@ -12,9 +13,9 @@ const symbols_js_1 = require("./symbols.js");
 const unlisted_js_1 = require("./unlisted.js");
 const maxAttempts = 3;
 const keyed = "idempotency_key";
-exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader"];
+exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader", "fallback"];
 function decider(options, { client, limit, learned, trust, refunds }) {
-    const { keys, cost, amounts, capacity, refillRate } = options;
+    const { keys, cost, amounts, capacity, refillRate, fallback = null } = options;
     const prefix = (0, request_js_1.prefixOf)("take", limit);
     const configured = options.key === "config";
     const key = options.key === "config" ? undefined : options.key;
@@ -27,6 +28,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
     if ((capacity === undefined) !== (refillRate === undefined))
         (0, options_js_1.warnOnce)("capacity and refillRate are ignored unless both are set");
     const sized = capacity !== undefined && refillRate !== undefined;
+    const decideLocally = fallback === null ? undefined : (0, fallback_js_1.localDecider)(fallback, { client, limit, trust });
     const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
     async function take({ who, price, incoming, preflight }) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
@@ -87,6 +89,10 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             const needs = learned.get(subject)?.some((name) => name !== keyed);
             if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
                 return unidentified();
+            if (result.degraded && decideLocally && !(preflight && incomplete)) {
+                const local = decideLocally(custom && who, incoming);
+                return { ...verdictOf(local.result), refund: local.refund };
+            }
             if (!custom && !result.degraded)
                 checkAddress(incoming, result, !configured && !needs);
             const verdict = verdictOf(result);
@@ -123,7 +129,7 @@ function verdictOf(result) {
     const { allowed, degraded, reason, headers } = result;
     if (allowed)
         return { headers, result };
-    if (degraded)
+    if (degraded && !reason)
         return refuse(503, "the rate limiter is unavailable; try again in a second", result);
     if (reason === "blocked")
         return refuse(403, "your requests are blocked", result);

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.detectProxy = detectProxy;
+exports.isUnlistedProxy = isUnlistedProxy;
 const address_js_1 = require("./address.js");
 const options_js_1 = require("./options.js");
 const manyVisitors = 20;
@@ -12,7 +13,7 @@ function detectProxy({ client, peer, header }, denied, trust) {
     const address = (0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(client || peer));
     if (!denied && !(0, address_js_1.isPrivate)(address))
         return;
-    const visitor = behind(address, [...(0, address_js_1.hopsOf)(header("x-forwarded-for")), peer].map(address_js_1.plainAddress));
+    const visitor = behind(address, { peer, header });
     if (!visitor)
         return;
     if (!(0, address_js_1.isPrivate)(address)) {
@@ -27,7 +28,14 @@ function detectProxy({ client, peer, header }, denied, trust) {
         (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket or exemption; set ${trust}`);
     }
 }
-const behind = (address, chain) => chain.slice(0, chain.lastIndexOf(address) + 1).findLast((hop) => hop !== address);
+function isUnlistedProxy(incoming) {
+    const address = (0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(incoming.client || incoming.peer));
+    return (0, address_js_1.isPrivate)(address) && behind(address, incoming) !== undefined;
+}
+function behind(address, { peer, header }) {
+    const chain = [...(0, address_js_1.hopsOf)(header("x-forwarded-for")), peer].map(address_js_1.plainAddress);
+    return chain.slice(0, chain.lastIndexOf(address) + 1).findLast((hop) => hop !== address);
+}
 function reachesMany(suspect, visitor) {
     if (Date.now() < quietUntil)
         return false;

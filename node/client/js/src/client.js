@@ -3,6 +3,7 @@ import { Cluster } from "./cluster.js";
 import { decideRequest } from "./decision.js";
 import { OpenStreams } from "./drain.js";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { Buckets } from "./fallback.js";
 import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { Observer } from "./observe.js";
@@ -13,7 +14,7 @@ import { release, releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { Scheduler } from "./scheduler.js";
-import { connectWith, takeDescribed } from "./symbols.js";
+import { connectWith, fallbackBuckets, takeDescribed } from "./symbols.js";
 import { UnreadResponses } from "./unread.js";
 import { claimOf, deadlineOf, repeat, repeatInLine } from "./waiting.js";
 
@@ -66,6 +67,7 @@ export class Client {
     this.#cluster = new Cluster(nodes.map(nodeURL), options, Reflect.get(config, connectWith));
     this.#scheduler = new Scheduler(maxWaits);
     this.#open = onFailure === "open";
+    if (this.#open) Reflect.set(this, fallbackBuckets, new Buckets());
     this.#onError = (/** @type {unknown} */ error) => { // a failure must not prevent a decision or a settlement
       new Promise((resolve) => resolve(onError(/** @type {Error} */ (error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
     };

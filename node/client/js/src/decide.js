@@ -3,6 +3,7 @@
 import { addressKey, withoutPort } from "./address.js";
 import { describe, isPreflight, maxDescribed, maxDescription } from "./describe.js";
 import { RequestError, noDetail } from "./errors.js";
+import { localDecider } from "./fallback.js";
 import { optionalFunction, warnOnce } from "./options.js";
 import { headerReader } from "./platform.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
@@ -26,6 +27,8 @@ import { detectProxy } from "./unlisted.js";
  * @property {boolean} [skipPreflight]  A CORS preflight skips the limits whose keys it lacks.
  * @property {string} [clientAddressHeader]  The header in which a hosting platform sends the client's address, such as "Fly-Client-IP". It is read
  *   only from trusted proxies. Unless it has exactly one address, X-Forwarded-For applies.
+ * @property {{capacity: number, refillRate: Rate}} [fallback]  Limits requests in this process while no node responds. Each takes one token from a
+ *   bucket for its `key` or `keys`, or else for the client's address. It requires `onFailure: "open"`.
  */
 
 /**
@@ -45,7 +48,7 @@ import { detectProxy } from "./unlisted.js";
 
 const maxAttempts = 3; // the config may change while the middleware learns what the limits need
 const keyed = "idempotency_key"; // among the needs, it says that a refund requires one
-export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader"];
+export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader", "fallback"];
 
 /**
  * @template Request, Response
@@ -58,7 +61,7 @@ export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refil
  * @param {"likely" | "possible"} [context.refunds]  If they are only possible, a take gets an idempotency key only where a refund requires it.
  */
 export function decider(options, { client, limit, learned, trust, refunds }) {
-  const { keys, cost, amounts, capacity, refillRate } = options;
+  const { keys, cost, amounts, capacity, refillRate, fallback = null } = options;
   const prefix = prefixOf("take", limit);
   const configured = options.key === "config";
   const key = options.key === "config" ? undefined : options.key;
@@ -70,6 +73,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   const readClient = headerReader(options.clientAddressHeader, trust);
   if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
   const sized = capacity !== undefined && refillRate !== undefined;
+  const decideLocally = fallback === null ? undefined : localDecider(fallback, { client, limit, trust });
   const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
 
   /** @param {Take} request */
@@ -131,6 +135,10 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       const needs = learned.get(subject)?.some((name) => name !== keyed);
       // Unless a node has reported conditions, every key is required, even during an outage.
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
+      if (result.degraded && decideLocally && !(preflight && incomplete)) {
+        const local = decideLocally(custom && who, incoming);
+        return { ...verdictOf(local.result), refund: local.refund };
+      }
       if (!custom && !result.degraded) checkAddress(incoming, result, !configured && !needs);
       const verdict = verdictOf(result);
       if (observe) verdict.observe = observe;
@@ -174,7 +182,7 @@ const validKeys = (keys) => Object.fromEntries(Object.entries(keys ?? {}).map(([
 function verdictOf(result) {
   const { allowed, degraded, reason, headers } = result;
   if (allowed) return { headers, result };
-  if (degraded) return refuse(503, "the rate limiter is unavailable; try again in a second", result);
+  if (degraded && !reason) return refuse(503, "the rate limiter is unavailable; try again in a second", result);
   if (reason === "blocked") return refuse(403, "your requests are blocked", result); // the node's detail is for operators
   if (reason === "exceeds_capacity") return refuse(429, "the request costs more than your limit allows; retrying will not help", result);
   const advice = headers["retry-after"] ? `try again in ${headers["retry-after"]} s` : "retrying will not help";

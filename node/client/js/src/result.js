@@ -3,8 +3,8 @@ import { denialOf } from "./protocol.js";
 /**
  * @typedef {object} Result  The decision on a take or a reservation.
  * @property {boolean} allowed
- * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node denied the request.
- * @property {boolean} degraded  No node answered, so `onFailure` decided.
+ * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node or the fallback denied the request.
+ * @property {boolean} degraded  No node answered, so `onFailure` or `fallback` decided.
  * @property {boolean} [again]  An earlier request with the same idempotency key was allowed, so this one consumed nothing.
  * @property {Record<string, number>} [spent]  What each quota of a spending chain has paid.
  * @property {number} retryAfterMs  0 if allowed, and Infinity if waiting does not help.

@@ -6,3 +6,5 @@ export const takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
 export const connectWith = Symbol.for("openclaw-edge.connectWith");
 /** The key of a property that is true for a fake. It does not know which keys the limits need. */
 export const isFake = Symbol.for("openclaw-edge.isFake");
+/** The key of a client's buckets for the option fallback. A client that fails closed has none. */
+export const fallbackBuckets = Symbol.for("openclaw-edge.fallbackBuckets");

@@ -18,7 +18,7 @@ let quietUntil = 0;
 export function detectProxy({ client, peer, header }, denied, trust) {
   const address = plainAddress(withoutPort(client || peer));
   if (!denied && !isPrivate(address)) return;
-  const visitor = behind(address, [...hopsOf(header("x-forwarded-for")), peer].map(plainAddress));
+  const visitor = behind(address, { peer, header });
   if (!visitor) return;
   if (!isPrivate(address)) {
     if (!reachesMany(address, visitor)) return;
@@ -30,8 +30,20 @@ export function detectProxy({ client, peer, header }, denied, trust) {
   }
 }
 
-/** Returns the entry for which an address has itself forwarded the request, if any. @param {string} address @param {string[]} chain */
-const behind = (address, chain) => chain.slice(0, chain.lastIndexOf(address) + 1).findLast((hop) => hop !== address);
+/** Reports whether the client is a private address that has forwarded the request. @param {import("./describe.js").Incoming} incoming */
+export function isUnlistedProxy(incoming) {
+  const address = plainAddress(withoutPort(incoming.client || incoming.peer));
+  return isPrivate(address) && behind(address, incoming) !== undefined;
+}
+
+/**
+ * Returns the entry for which an address has itself forwarded the request, if any.
+ * @param {string} address @param {Pick<import("./describe.js").Incoming, "peer" | "header">} incoming
+ */
+function behind(address, { peer, header }) {
+  const chain = [...hopsOf(header("x-forwarded-for")), peer].map(plainAddress);
+  return chain.slice(0, chain.lastIndexOf(address) + 1).findLast((hop) => hop !== address);
+}
 
 /** Records a visitor behind a denied address, and reports whether to warn. @param {string} suspect @param {string} visitor */
 function reachesMany(suspect, visitor) {

@@ -11,12 +11,14 @@ import * as forFastify from "openclaw-edge/fastify";
 import * as forHono from "openclaw-edge/hono";
 
 const [framework, node, routes] = process.argv.slice(2);
-const client = new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 });
+const open = Object.values(JSON.parse(routes)).some(([rule]) => rule.fallback);
+const client = new Client({ nodes: [node], onFailure: open ? "open" : "closed", timeout: open ? 1000 : 60_000 });
 
-function optionsOf({ limit, key, skip, on_denied, count, capacity, refill_rate, client_address_header }, header, onDenied) {
+function optionsOf({ limit, key, skip, on_denied, count, capacity, refill_rate, client_address_header, fallback }, header, onDenied) {
   return {
     client, limit, count, capacity,
     refillRate: refill_rate,
+    fallback: fallback && { capacity: fallback.capacity, refillRate: fallback.refill_rate },
     clientAddressHeader: client_address_header,
     key: key === "number" ? (request) => Number(header(request, "x-user")) : key,
     skip: skip && (async (request) => header(request, "x-skip")),

@@ -39,6 +39,14 @@ export type Rule<Request, Response = void> = {
      * only from trusted proxies. Unless it has exactly one address, X-Forwarded-For applies.
      */
     clientAddressHeader?: string;
+    /**
+     * Limits requests in this process while no node responds. Each takes one token from a
+     * bucket for its `key` or `keys`, or else for the client's address. It requires `onFailure: "open"`.
+     */
+    fallback?: {
+        capacity: number;
+        refillRate: Rate;
+    };
 };
 export type Identity = unknown;
 export type Rate = number | string;

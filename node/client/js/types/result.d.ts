@@ -1,11 +1,11 @@
 export type Result = {
     allowed: boolean;
     /**
-     * Why a node denied the request.
+     * Why a node or the fallback denied the request.
      */
     reason: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined;
     /**
-     * No node answered, so `onFailure` decided.
+     * No node answered, so `onFailure` or `fallback` decided.
      */
     degraded: boolean;
     /**

@@ -15,6 +15,8 @@ import openclaw_edge as edge
 
 FLAVOR, NODE = sys.argv[1:3]
 ROUTES = json.loads(sys.argv[3])
+OPEN = any("fallback" in rules[0] for rules in ROUTES.values())
+CLIENT = {"on_failure": "open", "timeout": 1} if OPEN else {"on_failure": "closed", "timeout": 60}
 LISTENERS = (3, 4)
 urlpatterns = []
 
@@ -49,7 +51,7 @@ def serve_asgi():
     async def hello(status="200"):
         return "hello" if status == "200" else PlainTextResponse("hello", int(status))
 
-    client, app = edge.AsyncClient(NODE, on_failure="closed", timeout=60), FastAPI()
+    client, app = edge.AsyncClient(NODE, **CLIENT), FastAPI()
     for name, rules in ROUTES.items():
         if FLAVOR == "fastapi":
             usable = [rule for rule in rules if "count" not in rule]
@@ -86,7 +88,7 @@ def serve_wsgi():
 
     settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test", USE_X_FORWARDED_HOST=True, LOGGING_CONFIG=None)
     logging.getLogger("django").setLevel(logging.CRITICAL)
-    client, django, mounts = edge.Client(NODE, on_failure="closed", timeout=60), get_wsgi_application(), {}
+    client, django, mounts = edge.Client(NODE, **CLIENT), get_wsgi_application(), {}
     for name, rules in ROUTES.items():
         view, mounts[name] = hello, django
         for rule in reversed(rules):

@@ -10,7 +10,7 @@ from ._middleware import ASGIMiddleware, WSGIMiddleware
 from ._ratings import Ranking, Rating, VoteResult
 from ._request import Request
 from ._sync import Client, Reservation
-from ._types import Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError, Usage
+from ._types import Error, Fallback, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError, Usage
 
 __all__ = [
     "ASGIMiddleware",
@@ -21,6 +21,7 @@ __all__ = [
     "Decision",
     "Denial",
     "Error",
+    "Fallback",
     "Key",
     "OutcomeUnknownError",
     "Queue",

@@ -24,7 +24,7 @@ from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import LazyPools, cork, run_unpooled
-from ._types import Amounts, Key, Queue, Result, Usage
+from ._types import Amounts, Fallback, Key, Queue, Result, Usage
 from ._wakeup import Hold
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
@@ -189,12 +189,15 @@ class AsyncClient:
         trusted_proxies: str | Sequence[str] | None = None,
         client_address_header: str | None = None,
         skip_preflight: bool = False,
+        fallback: Fallback | None = None,
     ) -> AsyncDecision:
         """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
 
         Given an ASGI scope or a WSGI environ, the functions get a Request. Given the request of a framework, they get that.
         """
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight)
+        rule = Rule(
+            limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight, fallback
+        )
         guard = Guard(self._cluster, rule, refundable=True)
         return AsyncDecision(guard, await self._run(guard.check(*Request._of(request))), self._run)
 

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 from ._backlog import REMEMBERED_SECONDS, Backlog
+from ._fallback import Buckets
 from ._liveness import Liveness
 from ._local import Locals
 from ._observe import Observer
@@ -266,6 +267,7 @@ class Cluster:
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
         self.warned: set[str] = set()
         self.suspects = Suspects()
+        self.fallback = Buckets()
         self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
 
     def later(self, operation: Callable[[], Steps[None]], seconds: float = REMEMBERED_SECONDS) -> None:

@@ -13,11 +13,12 @@ from uuid import UUID
 from . import _address, _calls
 from ._backlog import REMEMBERED_SECONDS
 from ._failover import Call, Cluster, Response, Steps, generate_key
+from ._fallback import Bucket, Size, parse_size
 from ._observe import has_status
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
-from ._proxies import Proxies, is_replaced
+from ._proxies import Proxies, is_replaced, is_unlisted_proxy
 from ._request import Request
-from ._types import Amounts, Error, Key, Result, UnavailableError
+from ._types import Amounts, Error, Fallback, Key, Result, UnavailableError
 
 MAX_DESCRIPTION = 8000  # what nodes of every release and common proxies accept
 MAX_DESCRIBED = 28_000  # of a take's URL and description together; it leaves room for a JWT of 16 KiB
@@ -45,6 +46,7 @@ class Rule:
     trusted_proxies: str | Sequence[str] | None
     client_address_header: str | None
     skip_preflight: bool
+    fallback: Fallback | None
 
 
 @dataclass(frozen=True)
@@ -52,7 +54,7 @@ class Pass:
     """A request that may go on to the application."""
 
     result: Result
-    takes: list[Call] = field(default_factory=list)  # the take, until a refund removes it with the atomic list.pop
+    takes: list[Call | Bucket] = field(default_factory=list)  # the take or the fallback's bucket, until a refund's atomic list.pop
     taken: float = 0
     watched: list[Call] | None = None  # likewise until it is observed; None if no status counts
 
@@ -70,6 +72,9 @@ class Guard:
             raise ValueError('count must be "failed", "successful" or a function of the status')
         if (rule.capacity is None) != (rule.refill_rate is None):
             raise ValueError("set both capacity and refill_rate, or neither")
+        self._fallback = None if rule.fallback is None else parse_size(rule.fallback)
+        if self._fallback and not cluster.fail_open:
+            raise ValueError('fallback requires on_failure="open", because it allows requests that no node has decided')
         self._cluster, self._rule = cluster, rule
         self._key = rule.key if callable(rule.key) else None
         self.counts = COUNTED[rule.count] if isinstance(rule.count, str) else rule.count
@@ -116,6 +121,10 @@ class Guard:
         except UnavailableError as error:
             if incomplete and not (preflight or self._reads_request):  # no node has reported conditions, so every key is required
                 return UNIDENTIFIED
+            if self._fallback:
+                self._cluster.complain(f"requests are left to the fallback: {error}")
+                local_key = None if preflight and incomplete else self._fallback_key(request, key, client or peer)
+                return self._decide_locally(local_key, self._fallback)
             result = _calls.degraded(self._cluster, rule.limit, error)
             return Pass(result) if result.allowed else denial(result)
 
@@ -130,6 +139,27 @@ class Guard:
             return denial(result)
         refundable = response.status == 200 and not result.body.get("backup")
         return Pass(result, [call] if refundable else [], time.monotonic(), [call] if result.body.get("observe") else None)
+
+    def _decide_locally(self, key: str | None, size: Size) -> Pass | Problem:
+        if key is None:
+            return Pass(Result(True, degraded=True, limit=self._rule.limit))
+        result, bucket = self._cluster.fallback.take(self._rule.limit, key, size)
+        return Pass(result, [bucket]) if result.allowed else denial(result)
+
+    def _fallback_key(self, request: Request, key: Key, client: _address.Address | None) -> str | None:
+        """Returns the application's own key, or else that of the client's address. It returns None if all visitors would share that."""
+        if isinstance(key, Mapping):
+            if any(value != "" for value in key.values()):
+                return repr(sorted((name, _calls.key_text(value)) for name, value in key.items()))
+        elif self._key:
+            return _calls.key_text(key)
+        if is_unlisted_proxy(request, client or _address.LOOPBACK):
+            self._cluster.warn_once(
+                "the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; "
+                "list it in trusted_proxies"
+            )
+            return None
+        return _address.key_of(client) if client else request.peer or str(_address.LOOPBACK)
 
     def _take(self, path: str, describe: Callable[[list[str]], str]) -> Steps[tuple[Call, Response]]:
         """Repeats a take while the node asks for more of the request."""
@@ -169,6 +199,9 @@ class Guard:
         try:
             take = passed.takes.pop()
         except IndexError:
+            return
+        if isinstance(take, Bucket):
+            self._cluster.fallback.refund(take)
             return
         age = time.monotonic() - passed.taken
         recorded = "again" in passed.result.body and age < REMEMBERED_SECONDS

@@ -9,7 +9,7 @@ from ._guard import Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import Problem, merge_headers
 from ._request import Request
 from ._sync import Client
-from ._types import Amounts
+from ._types import Amounts, Fallback
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -38,6 +38,8 @@ class ASGIMiddleware:
     client_address_header: the header in which a hosting platform sends the client's address, such as "Fly-Client-IP". It is read only
         from trusted_proxies. Unless it has exactly one address, X-Forwarded-For applies.
     skip_preflight: lets a CORS preflight skip the limits whose keys it lacks.
+    fallback: limits requests in this process while no node responds, such as {"capacity": 20, "refill_rate": "600/m"}. Each takes one
+        token from a bucket for the result of `key`, or else for the client's address. It requires on_failure="open".
     """
 
     def __init__(
@@ -57,11 +59,14 @@ class ASGIMiddleware:
         trusted_proxies: str | Sequence[str] | None = None,
         client_address_header: str | None = None,
         skip_preflight: bool = False,
+        fallback: Fallback | None = None,
     ) -> None:
         if not isinstance(client, AsyncClient):
             raise TypeError("ASGIMiddleware requires an AsyncClient")
         self.app, self._client, self._on_denied = app, client, on_denied
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
+        rule = Rule(
+            limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight, fallback
+        )
         self._guard = Guard(client._cluster, rule)
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
@@ -159,11 +164,14 @@ class WSGIMiddleware:
         trusted_proxies: str | Sequence[str] | None = None,
         client_address_header: str | None = None,
         skip_preflight: bool = False,
+        fallback: Fallback | None = None,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGIMiddleware requires a Client")
         self.app, self._client, self._on_denied = app, client, on_denied
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
+        rule = Rule(
+            limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight, fallback
+        )
         self._guard = Guard(client._cluster, rule)
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:

@@ -28,7 +28,7 @@ class Problem:
     detail: str
     headers: Mapping[str, str]
     extra: Mapping[str, Any]
-    result: Result | None = None  # of a denial by a node
+    result: Result | None = None  # of a denial by a node or the fallback
 
     @property
     def title(self) -> str:
@@ -55,7 +55,7 @@ UNAVAILABLE = _problem(503, "the rate limiter is unavailable; try again in a sec
 
 def denial(result: Result) -> Problem:
     """Returns the response to a request that is not allowed."""
-    return UNAVAILABLE if result.degraded else replace(_denial(result), result=result)
+    return UNAVAILABLE if result.degraded and not result.reason else replace(_denial(result), result=result)
 
 
 def _denial(result: Result) -> Problem:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any, cast
 
 from . import _address
@@ -78,6 +79,16 @@ class Proxies:
         if hops[0] != peer or peer in hops[1:]:
             return False
         return any(hop and not is_in(hop, self._trusted or PRIVATE) for hop in map(_address.parse, hops[1:][-_address.MAX_HOPS :]))
+
+
+def is_unlisted_proxy(request: Request, client: Address) -> bool:
+    """Reports whether the client is a private address that has forwarded the request, even for a hop such as "unknown"."""
+    if not is_in(client, PRIVATE):
+        return False
+    chain = [_address.parse(hop) for hop in _hops(request)[-_address.MAX_HOPS :]]
+    if not is_replaced(request):
+        chain.append(_address.parse(request.peer) or LOOPBACK)
+    return any(hop == client and sender != client for sender, hop in pairwise(chain))
 
 
 def is_replaced(request: Request) -> bool:

@@ -28,7 +28,7 @@ from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._socket import DeadlineResponse, connect
 from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
-from ._types import Amounts, Key, Queue, Result, UnavailableError, Usage
+from ._types import Amounts, Fallback, Key, Queue, Result, UnavailableError, Usage
 from ._wakeup import Hold
 
 MAX_IDLE_CONNECTIONS = 128
@@ -223,12 +223,15 @@ class Client:
         trusted_proxies: str | Sequence[str] | None = None,
         client_address_header: str | None = None,
         skip_preflight: bool = False,
+        fallback: Fallback | None = None,
     ) -> Decision:
         """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
 
         Given an ASGI scope or a WSGI environ, the functions get a Request. Given the request of a framework, they get that.
         """
-        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight)
+        rule = Rule(
+            limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight, fallback
+        )
         guard = Guard(self._cluster, rule, refundable=True)
         return Decision(guard, self._run(guard.check(*Request._of(request))), self._run)
 

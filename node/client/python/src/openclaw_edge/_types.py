@@ -11,6 +11,14 @@ Key = str | int | UUID | Mapping[str, str | int | UUID]
 Amounts = Mapping[str, int]
 
 
+class Fallback(TypedDict):
+    """The size of the token buckets with which middleware limits requests while no node responds."""
+
+    capacity: int
+    refill_rate: float | str
+    """Tokens per second, or a rate such as "600/m"."""
+
+
 class Queue(TypedDict, total=False):
     """How a request waits in its bucket's queue. An empty Queue has the defaults."""
 
@@ -29,7 +37,7 @@ class Result:
     reason: str | None = None
     """Why the request was denied: rate_limited, undecided, blocked or exceeds_capacity."""
     degraded: bool = False
-    """No node decided, so `allowed` follows the client's on_failure. A queued request is then never allowed."""
+    """No node decided, so `allowed` follows the client's on_failure, or the fallback. A queued request is then never allowed."""
     limit: str = ""
     remaining: int | None = None
     capacity: float | None = None

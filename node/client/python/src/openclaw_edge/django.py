@@ -13,7 +13,7 @@ from ._guard import Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import merge_headers
 from ._request import _request_of
 from ._sync import Client
-from ._types import Amounts
+from ._types import Amounts, Fallback
 
 __all__ = ["rate_limit"]
 
@@ -37,6 +37,7 @@ def rate_limit(
     trusted_proxies: str | Sequence[str] | None = None,
     client_address_header: str | None = None,
     skip_preflight: bool = False,
+    fallback: Fallback | None = None,
 ) -> Callable[[View], View]:
     """Returns a decorator for a view, which finds the Result in request.rate_limit.
 
@@ -45,7 +46,9 @@ def rate_limit(
     """
     if not isinstance(client, Client):
         raise TypeError("rate_limit requires a Client, also for async views")
-    rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight)
+    rule = Rule(
+        limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight, fallback
+    )
     guard = Guard(client._cluster, rule)
 
     def before(request: HttpRequest) -> Pass | HttpResponse:

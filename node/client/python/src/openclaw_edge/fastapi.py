@@ -13,7 +13,7 @@ from ._async import AsyncClient
 from ._guard import Guard, Pass, RequestKey, Rule
 from ._middleware import RESPONSE_STARTS, ASGIApplication, Message, Receive, Send, status_and_headers
 from ._problem import LEGACY, LISTS, Problem, merge_headers
-from ._types import Amounts, Result
+from ._types import Amounts, Fallback, Result
 
 __all__ = ["Rejected", "problem_handler", "rate_limit"]
 
@@ -98,6 +98,7 @@ def rate_limit(
     trusted_proxies: str | Sequence[str] | None = None,
     client_address_header: str | None = None,
     skip_preflight: bool = False,
+    fallback: Fallback | None = None,
 ) -> Callable[[HTTPConnection, Response], Awaitable[Result]]:
     """Returns a dependency whose value is the Result, which is also request.state.rate_limit.
 
@@ -106,7 +107,9 @@ def rate_limit(
     """
     if not isinstance(client, AsyncClient):
         raise TypeError("rate_limit requires an AsyncClient")
-    rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight)
+    rule = Rule(
+        limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, client_address_header, skip_preflight, fallback
+    )
     guard = Guard(client._cluster, rule)
 
     async def dependency(request: HTTPConnection, response: Response) -> Result:

@@ -1,0 +1,147 @@
+// Package fallback has the token buckets with which middleware limits requests in its own process while no node responds.
+package fallback
+
+import (
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	maxKeys = 50_000
+
+	// The bounds of a node's config.
+	maxCapacity    int64 = 1e12
+	maxRate              = 1_000_000
+	maxFillSeconds       = 50 * 365 * 86_400
+)
+
+// Buckets keeps the most recently used buckets in two generations, and drops the older one when the newer is full. A denial counts as a use, so a
+// flood of new keys does not free a key that keeps sending. The zero value is ready to use.
+type Buckets struct {
+	mu           sync.Mutex // guards the maps and their buckets
+	newer, older map[uint64]*bucket
+}
+
+type bucket struct {
+	used float64
+	at   time.Time // has a monotonic reading
+}
+
+var seed = maphash.MakeSeed()
+
+// Take takes one token, and returns a function that refunds it once. If the bucket is empty, it returns nil and the time until the next token.
+func (s *Buckets) Take(limit, key string, size Size) (refund func(), wait time.Duration) {
+	id := maphash.Comparable(seed, [2]string{limit, key})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.getOrCreate(id)
+	now := time.Now()
+	b.used = max(0, b.used-now.Sub(b.at).Seconds()*size.PerSecond)
+	b.at = now
+	if missing := b.used + 1 - size.Capacity; missing > 0 {
+		return nil, time.Duration(min(missing/size.PerSecond, maxFillSeconds) * float64(time.Second))
+	}
+	b.used++
+	return sync.OnceFunc(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		b.used = max(0, b.used-1)
+	}), 0
+}
+
+func (s *Buckets) getOrCreate(id uint64) *bucket {
+	if b := s.newer[id]; b != nil {
+		return b
+	}
+	b := cmp.Or(s.older[id], new(bucket))
+	if s.newer == nil || len(s.newer) == maxKeys/2 {
+		s.older, s.newer = s.newer, map[uint64]*bucket{}
+	}
+	s.newer[id] = b
+	return b
+}
+
+// Size is the capacity and the refill rate of a bucket.
+type Size struct{ Capacity, PerSecond float64 }
+
+// ParseSize validates the fields of middleware.Config.Fallback.
+func ParseSize(capacity int64, refillRate string) (Size, error) {
+	size := Size{float64(capacity), cachedRate(refillRate)}
+	switch {
+	case capacity < 1 || capacity > maxCapacity:
+		return Size{}, fmt.Errorf("Config.Fallback.Capacity must be from 1 to %d", maxCapacity)
+	case size.PerSecond == 0 || size.PerSecond > maxRate:
+		return Size{}, fmt.Errorf(`Config.Fallback.RefillRate must be a rate such as "10" or "600/m", above 0 and at most %d per second`, maxRate)
+	case size.Capacity/size.PerSecond > maxFillSeconds:
+		return Size{}, fmt.Errorf("Config.Fallback.RefillRate must fill the capacity of %d within 50 years", capacity)
+	}
+	return size, nil
+}
+
+// DecideRequest validates its options with each call, so rates are cached by their text.
+var (
+	rates       sync.Map
+	ratesParsed atomic.Int64
+)
+
+func cachedRate(text string) float64 {
+	const maxCached = 256
+	if rate, ok := rates.Load(text); ok {
+		return rate.(float64)
+	}
+	if ratesParsed.Add(1)%maxCached == 0 {
+		rates.Clear()
+	}
+	rate := parseRate(text)
+	rates.Store(text, rate)
+	return rate
+}
+
+const decimal = `\d{1,12}(?:\.\d{1,9})?`
+
+var (
+	rateText     = regexp.MustCompile(`^(` + decimal + `|\d{1,20}(?:\.\d{0,20})?[eE][+-]?\d{1,3})(?:(?: ?r?/ ?| per )([\da-z][\da-z. ]{0,63}))?$`)
+	durationTerm = regexp.MustCompile(`^(` + decimal + `) *([a-z]+) *`)
+	unitMillis   = map[string]float64{
+		"ms": 1, "s": 1e3, "sec": 1e3, "secs": 1e3, "second": 1e3, "seconds": 1e3,
+		"m": 60e3, "min": 60e3, "mins": 60e3, "minute": 60e3, "minutes": 60e3,
+		"h": 3600e3, "hr": 3600e3, "hrs": 3600e3, "hour": 3600e3, "hours": 3600e3,
+		"d": 86_400e3, "day": 86_400e3, "days": 86_400e3, "w": 604_800e3, "week": 604_800e3, "weeks": 604_800e3,
+	}
+)
+
+// parseRate returns tokens per second, or 0 if the text is invalid. It follows ratetext.Parse, whose imports would add a module to the client.
+func parseRate(text string) float64 {
+	parts := rateText.FindStringSubmatch(strings.TrimSpace(text))
+	if parts == nil {
+		return 0
+	}
+	bareUnit := cmp.Or(strings.TrimSuffix(parts[2], "s"), "s")
+	period := cmp.Or(unitMillis[bareUnit], parseMillis(parts[2]))
+	if period == 0 {
+		return 0
+	}
+	tokens, _ := strconv.ParseFloat(parts[1], 64) // an overflow is infinite, and so above maxRate
+	return tokens * 1000 / period
+}
+
+// parseMillis reads a duration such as 1h30m, and returns 0 if it is invalid.
+func parseMillis(text string) (sum float64) {
+	for text != "" {
+		term := durationTerm.FindStringSubmatch(text)
+		if term == nil || unitMillis[term[2]] == 0 {
+			return 0
+		}
+		n, _ := strconv.ParseFloat(term[1], 64) // the pattern matches only valid numbers
+		sum += n * unitMillis[term[2]]
+		text = text[len(term[0]):]
+	}
+	return sum
+}
