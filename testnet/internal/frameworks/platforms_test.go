@@ -16,21 +16,22 @@ import (
 
 // platform imitates the front of a hosting platform.
 type platform struct {
-	peer          string // the address from which it connects
+	peers         string // the addresses from which it connects
 	hops          string // X-Forwarded-For, in which SENT is the visitor's own header
 	header, value string // a header that it overwrites
 }
 
 var platforms = map[string]platform{
-	"Fly.io":                      {"172.16.3.2", "SENT, CLIENT, 192.0.2.10", "Fly-Client-IP", "CLIENT"},
-	"Heroku":                      {peer: "10.1.2.3", hops: "SENT, CLIENT"},
-	"Render":                      {"10.1.2.3", "SENT, CLIENT, 192.0.2.20, 10.4.5.6", "True-Client-IP", "CLIENT"},
-	"Railway":                     {"100.64.0.7", "CLIENT, 192.0.2.30", "X-Real-IP", "CLIENT"},
-	"Cloud Run":                   {peer: "169.254.1.1", hops: "SENT,CLIENT"},
-	"Google Cloud Load Balancing": {peer: "35.191.3.4", hops: "SENT,CLIENT,192.0.2.10"},
-	"Vercel":                      {"127.0.0.1", "CLIENT", "X-Real-IP", "CLIENT"},
-	"Cloudflare Tunnel":           {"172.18.0.3", "SENT,CLIENT", "CF-Connecting-IP", "CLIENT"},
-	"CloudFront before an ALB":    {"10.0.1.5", "SENT, CLIENT, 192.0.2.40", "CloudFront-Viewer-Address", "CLIENT:4433"},
+	"Fly.io":                              {"172.16.3.2", "SENT, CLIENT, 192.0.2.10", "Fly-Client-IP", "CLIENT"},
+	"Heroku":                              {peers: "10.1.2.3", hops: "SENT, CLIENT"},
+	"Render":                              {"10.1.2.3", "SENT, CLIENT, 192.0.2.20, 10.4.5.6", "True-Client-IP", "CLIENT"},
+	"Railway":                             {"100.64.0.7", "CLIENT, 192.0.2.30", "X-Real-IP", "CLIENT"},
+	"Cloud Run":                           {peers: "169.254.1.1", hops: "SENT,CLIENT"},
+	"Google Cloud regional load balancer": {peers: "10.129.0.5", hops: "SENT,CLIENT,192.0.2.10"},
+	"Google Cloud global load balancer":   {peers: "35.191.3.4 2600:2d00:1:1::7", hops: "SENT,CLIENT,192.0.2.10"},
+	"Vercel":                              {"127.0.0.1", "CLIENT", "X-Real-IP", "CLIENT"},
+	"Cloudflare Tunnel":                   {"172.18.0.3 127.0.0.1 ::1", "SENT,CLIENT", "CF-Connecting-IP", "CLIENT"},
+	"CloudFront before an ALB":            {"10.0.1.5", "SENT, CLIENT, 192.0.2.40", "CloudFront-Viewer-Address", "CLIENT:4433"},
 }
 
 // forward returns the headers that an application gets from a client that has put the address forged, if any, into the headers of all platforms.
@@ -45,7 +46,7 @@ func (p platform) forward(client, forged string) map[string]string {
 	return headers
 }
 
-// readPlatformTable returns the manual's settings. Tests connect from loopback, so that is trusted if the row covers the platform's peer.
+// readPlatformTable returns the manual's settings. Tests connect from loopback, so that is trusted if the row covers the platform's peers.
 func readPlatformTable(t *testing.T) map[string]rule {
 	page, err := os.ReadFile("../../../cmd/openclaw-edge/docs/integrations/platforms.md")
 	must(t, err)
@@ -55,16 +56,17 @@ func readPlatformTable(t *testing.T) map[string]rule {
 	for line := range strings.Lines(table) {
 		cells := strings.Split(line, "|")
 		name := strings.Trim(cells[1], " †")
-		peer, err := netip.ParseAddr(platforms[name].peer)
-		if err != nil {
+		if platforms[name].peers == "" {
 			t.Fatalf("%s is not imitated", name)
 		}
 		row := rule{Header: strings.Trim(cells[3], " `")}
 		for _, code := range regexp.MustCompile("`(.*?)`").FindAllStringSubmatch(cells[2], -1) {
 			row.Trusted = append(row.Trusted, code[1])
 		}
-		if !slices.ContainsFunc(row.networks(), func(n netip.Prefix) bool { return n.Contains(peer) }) {
-			t.Fatalf("the row of %s does not trust %s", name, peer)
+		for peer := range strings.FieldsSeq(platforms[name].peers) {
+			if !slices.ContainsFunc(row.networks(), func(n netip.Prefix) bool { return n.Contains(netip.MustParseAddr(peer)) }) {
+				t.Fatalf("the row of %s does not trust %s", name, peer)
+			}
 		}
 		row.Trusted = append(row.Trusted, "127.0.0.1/32")
 		rows[name] = row

@@ -23,8 +23,6 @@ function rateLimit(options) {
         const address = await peer(c);
         const unix = !address && !options.peer && raw?.socket && (0, incoming_js_1.isUnix)(raw.socket);
         const unconnected = !address && !options.peer && !raw?.socket;
-        if (unconnected && needsAddress)
-            (0, options_js_1.warnOnce)("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
         const incoming = (0, incoming_js_1.fromFetch)(c.req.raw, address || (unix || unconnected ? address_js_1.loopback : ""), raw?.rawHeaders);
         const { target } = incoming;
         incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
@@ -38,6 +36,9 @@ function rateLimit(options) {
             c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
         incoming.client = c.get("rateLimitClient") ?? (unconnected ? address_js_1.loopback : undefined);
         const verdict = await decide(c, undefined, incoming);
+        if (unconnected && needsAddress && incoming.client === address_js_1.loopback) {
+            (0, options_js_1.warnOnce)("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+        }
         const { result, refusal, finish, observe } = verdict;
         const status = (refusal?.status);
         if (refusal && !(result?.reason && onDenied))

@@ -33,8 +33,7 @@ export function rateLimit(options) {
     const raw = c.env?.incoming; // set by @hono/node-server
     const address = await peer(c);
     const unix = !address && !options.peer && raw?.socket && isUnix(raw.socket);
-    const unconnected = !address && !options.peer && !raw?.socket; // as with app.request
-    if (unconnected && needsAddress) warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+    const unconnected = !address && !options.peer && !raw?.socket; // as with app.request, and on Vercel
     const incoming = fromFetch(c.req.raw, address || (unix || unconnected ? loopback : ""), raw?.rawHeaders);
     const { target } = incoming;
     incoming.unkeyed = !address || (!options.peer && !raw && !onWorkers()); // on Bun and Deno too, as in earlier versions
@@ -45,6 +44,9 @@ export function rateLimit(options) {
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
     const verdict = await decide(c, undefined, incoming);
+    if (unconnected && needsAddress && incoming.client === loopback) {
+      warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+    }
     const { result, refusal, finish, observe } = verdict;
     const status = /** @type {429} */ (refusal?.status);
     if (refusal && !(result?.reason && onDenied)) return c.body(refusal.body, status, verdict.headers);

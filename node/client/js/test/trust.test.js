@@ -99,3 +99,19 @@ test("clientAddressHeader needs a name and trusted proxies", async (t) => {
     warn.mock.resetCalls();
   }
 });
+
+test("hono: a request without a connection, as on Vercel, gets a warning only if it counts as loopback", async (t) => {
+  const options = { nodes: [await fakeNode(t)], onFailure: "closed", timeout: 60_000, limit: "l" };
+  const warn = t.mock.method(console, "warn", () => {});
+  const trustedProxies = ["127.0.0.1/32"];
+  for (const [settings, headers, warns] of [
+    [{ trustedProxies }, { "x-forwarded-for": "203.0.113.7" }, false],
+    [{ trustedProxies, clientAddressHeader: "X-Real-IP" }, { "x-real-ip": "203.0.113.7" }, false],
+    [{ trustedProxies }, {}, true],
+    [{}, { "x-forwarded-for": "203.0.113.7" }, true],
+  ]) {
+    warn.mock.resetCalls();
+    await new Hono().use(rateLimit("hono", { ...options, ...settings })).request("/", { headers });
+    assert.equal(warn.mock.calls.some((call) => call.arguments[0].includes("has no connection")), warns, JSON.stringify([settings, headers]));
+  }
+});
