@@ -52,7 +52,10 @@ type flags struct {
 
 func (*flags) Help() string {
 	return `Without a command, openclaw-edge runs a node, configured by the flags below. Most other commands are clients: they send
-a request to the node at --addr, which is http://127.0.0.1:8080 by default.`
+a request to the node at --addr, which is http://127.0.0.1:8080 by default.
+
+The manual is at https://github.com/openclaw/edge/tree/main/cmd/openclaw-edge/docs and, if you have installed a package, starts at
+/usr/share/doc/openclaw-edge/cmd/openclaw-edge/docs/README.md`
 }
 
 func (*flags) Examples() string {

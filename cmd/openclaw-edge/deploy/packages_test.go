@@ -29,7 +29,7 @@ func TestThePackages(t *testing.T) {
 	bash(t, dir, `COMMIT=0123456789abcdef bash "$OLDPWD/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
 		only, strconv.Itoa(3*len(machines)))
 	for arch, machine := range machines {
-		bash(t, dir, "tar -xf openclaw-edge_1.2.3_"+arch+".tar.gz")
+		bash(t, dir, `tar -xf "$1" && diff -r "$OLDPWD/../docs" manual/cmd/openclaw-edge/docs && rm -r manual`, "openclaw-edge_1.2.3_"+arch+".tar.gz")
 		program, err := elf.Open(filepath.Join(dir, "openclaw-edge"))
 		if err != nil {
 			t.Fatal(err)
@@ -41,7 +41,7 @@ func TestThePackages(t *testing.T) {
 		}
 		wantNotices(t, filepath.Join(dir, "openclaw-edge"), filepath.Join(dir, filepath.Base(noticesFile)))
 	}
-	bash(t, dir, `for rpm in *.rpm; do grep -q "$1" "$rpm"; done`, filepath.Base(noticesFile)) // an rpm's list of files is not compressed
+	bash(t, dir, `for rpm in *.rpm; do grep -q "$1" "$rpm"; grep -q caveats.md "$rpm"; done`, filepath.Base(noticesFile)) // an rpm's list of files is not compressed
 
 	if os.Getuid() != 0 {
 		tier.Missing(t, "it needs root, to install the deb")
@@ -72,7 +72,8 @@ test -z "$(find "$new/above" -name '*openclaw*')"
 `
 
 const installs = `
-dpkg -i new.deb
+dpkg -i --path-include='/usr/share/doc/*' new.deb
+runuser -u nobody -- grep -q "OpenClaw Edge manual" "$(openclaw-edge --help | grep -o '/usr/share/doc/.*md')"
 runuser -u nobody -- grep -q "Mozilla Public License" ` + noticesFile + `
 test "$(openclaw-edge version)" = "openclaw-edge v1.2.3+0123456789ab"
 runuser -u openclaw-edge -- openclaw-edge check /etc/openclaw-edge/edge.yaml

@@ -10,6 +10,7 @@ contents:
   - {src: openclaw-edge, dst: /usr/bin/openclaw-edge}
   - {src: openclaw-edge.service, dst: /usr/lib/systemd/system/openclaw-edge.service}
   - {src: openclaw-edge-observe@.service, dst: /usr/lib/systemd/system/openclaw-edge-observe@.service}
+  - {src: manual, dst: /usr/share/doc/openclaw-edge, type: tree}
   # Not in /usr/share/doc, which minimal systems leave out.
   - {dst: /usr/share/licenses/openclaw-edge, type: dir}
   - {src: THIRD_PARTY_NOTICES.txt, dst: /usr/share/licenses/openclaw-edge/THIRD_PARTY_NOTICES.txt, file_info: {mode: 0644}}
