@@ -161,7 +161,10 @@ func renderMetrics(t *testing.T) string {
 		t.Errorf("%q is explained, but no such metric and label is declared", key)
 	}
 
-	page.WriteString("\n## Recording rules\n\nPrometheus computes these series with the [shipped rules](../../../../alerts/rules).\n\n| Series | Description |\n| --- | --- |\n")
+	page.WriteString("\n## Recording rules\n\nPrometheus computes these series with the [shipped rules](../../../../alerts/rules). " +
+		"The dashboard and the runbook use those below. Comments in the rules describe the others, which only alerts read.\n\n| Series | Description |\n| --- | --- |\n")
+	queried := regexp.MustCompile(`openclaw:\w+:\w+`).FindAllString(read(t, "RUNBOOK.md")+read(t, "grafana/openclaw-edge.json"), -1)
+	queried = append(queried, "openclaw:node:request_rate") // the description of another refers to it
 	var text string
 	for _, file := range glob(t, "rules/*.yml") {
 		text += read(t, file)
@@ -173,6 +176,9 @@ func renderMetrics(t *testing.T) string {
 		m := regexp.MustCompile(`((?: +# .*\n)+) +- record: ` + r.Record + `\n`).FindStringSubmatch(text)
 		if m == nil {
 			t.Fatalf("%s needs a comment that describes it", r.Record)
+		}
+		if !slices.Contains(queried, r.Record) {
+			continue
 		}
 		fmt.Fprintf(&page, "| `%s` | %s |\n", r.Record, strings.Join(strings.Fields(strings.ReplaceAll(m[1], "# ", "")), " "))
 	}
