@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 // Spreadsheets often have a boolean or an account status in the column "blocked". Any text that is not in these lists blocks the customer
@@ -21,8 +22,6 @@ var (
 	// unclearWords are rejected as ambiguous: "active" may mean that the customer is active, or that the block is.
 	unclearWords = wordSet(`active enabled open current unknown aktiv actif activo attivo ativo actief`)
 	trueWords    = wordSet(`yes y x true t on wahr ja vrai oui verdadero vero waar`)
-	// missingWords are what databases and data frames write for an empty cell.
-	missingWords = wordSet(`nan nat na n/a n.a n/d none null nil undefined blank empty \n`)
 
 	notBlocked = regexp.MustCompile(`^(?:(?:is |currently )?(?:not|no|non|never|no longer|isn['’]t|nicht|niet|pas|não)[ _-]*(?:yet |currently )?` +
 		`(?:blocked|banned|suspended|locked|disabled|gesperrt|blockiert|geblokkeerd|bloquée?|bloquead[oa]|bloccat[oa])|` +
@@ -45,15 +44,10 @@ func plainWords(cell string) string {
 	return strings.Trim(strings.Join(strings.Fields(strings.ToLower(cell)), " "), ` .!()[]<>'"=`)
 }
 
-// isDash reports whether a cell consists of hyphens, dashes or minus signs.
-func isDash(cell string) bool {
-	return cell != "" && strings.TrimFunc(cell, func(r rune) bool { return r == '-' || r == '−' || r == ' ' || unicode.Is(unicode.Pd, r) }) == ""
-}
-
 // blockNote interprets a cell of the column "blocked". It returns the note of the block, or "" if the cell lifts the block.
 func blockNote(cell string) (string, error) {
 	words := plainWords(cell)
-	if falseWords[words] || goodStanding[words] || missingWords[words] || isDash(words) { // fast path for most rows
+	if falseWords[words] || goodStanding[words] || sheet.IsMissing(words) || sheet.IsDash(words) { // fast path for most rows
 		return "", nil
 	}
 	number, notNumber := strconv.ParseFloat(strings.Replace(strings.Trim(words, "%$€£ "), ",", ".", 1), 64)
@@ -64,7 +58,7 @@ func blockNote(cell string) (string, error) {
 		return "", nil
 	case trueWords[words] || notNumber == nil && number == 1:
 		return "blocked", nil
-	case formulaError.MatchString(cell):
+	case sheet.IsError(cell):
 		return "", fmt.Errorf("blocked: %.64s is a spreadsheet formula error; enter a reason, or leave the cell empty", cell)
 	case unclearWords[words] || negation != "" || isCommentedNo || !strings.ContainsFunc(cell, isLetterOrDigit):
 		return "", fmt.Errorf("blocked: %.64q does not say whether the customer is blocked; enter TRUE, FALSE or a reason", api.Redact(cell))
@@ -82,7 +76,7 @@ func isNote(text string) bool {
 
 // expiry returns a pointer to cell, or nil if the cell says that the block never expires.
 func expiry(cell string) *string {
-	if words := plainWords(cell); isDash(cell) || words == "never" || missingWords[words] {
+	if words := plainWords(cell); sheet.IsDash(cell) || words == "never" || sheet.IsMissing(words) {
 		return nil
 	}
 	return &cell

@@ -19,7 +19,7 @@ var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|e
 func (h *header) warnOfExpiryColumns() {
 	hasOverrides := slices.ContainsFunc(h.columns, func(c column) bool { return c.role == capacityColumn || c.role == rateColumn })
 	if i := slices.IndexFunc(h.ignored, expiryColumn.MatchString); i >= 0 && hasOverrides {
-		h.warn(h.line, `the column %.64q sets no expiry; an override is permanent unless its own cell has one, as in "250000 until 2030-01-31"`, h.ignored[i])
+		h.Warn(h.HeaderLine, `the column %.64q sets no expiry; an override is permanent unless its own cell has one, as in "250000 until 2030-01-31"`, h.ignored[i])
 	}
 }
 
@@ -45,7 +45,7 @@ func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
 		}
 		duration, until = "", end
 		if zoneAssumed {
-			h.warn(line, "the expiry %.64q has no time zone, and was read as UTC", m[3])
+			h.Warn(line, "the expiry %.64q has no time zone, and was read as UTC", m[3])
 		}
 	}
 	if o.For+o.Until != "" && (o.For != duration || o.Until != until) {
@@ -64,7 +64,7 @@ func (h *header) skipEnded(row *Row) {
 		end, err := time.Parse(time.RFC3339, o.Until)
 		ended := err == nil && !end.After(h.Now)
 		if ended {
-			h.warn(row.Line, "the override of %s ended at %s, and was not imported", o.Limit, end.UTC().Format(time.RFC3339))
+			h.Warn(row.Line, "the override of %s ended at %s, and was not imported", o.Limit, end.UTC().Format(time.RFC3339))
 		}
 		return ended
 	})
@@ -79,7 +79,7 @@ func (h *header) skipEndedBlock(row *Row) {
 		return
 	}
 	if end, err := time.Parse(time.RFC3339, *row.Until); err == nil && !end.After(h.Now) {
-		h.warn(row.Line, "the block ended at %s, and was not imported", end.UTC().Format(time.RFC3339))
+		h.Warn(row.Line, "the block ended at %s, and was not imported", end.UTC().Format(time.RFC3339))
 		row.Blocked, row.Until = nil, nil
 	}
 }

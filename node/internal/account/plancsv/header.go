@@ -1,16 +1,13 @@
 package plancsv
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 // role is what a column holds.
@@ -39,68 +36,27 @@ func (c column) isChange() bool   { return c.role >= planColumn }
 // header is the row that names the columns.
 type header struct {
 	Schema
-	line      int
-	delimiter rune
-	columns   []column
-	ignored   []string
-	warnings  []string
-	doubts    int // the number of warnings, including those beyond maxWarnings
+	*sheet.Reader
+	columns []column
+	ignored []string
 }
 
-// maxTitleLines is how many lines may precede the header.
-const maxTitleLines = 50
-
-// separatorLine matches a first line such as "sep=;", which declares the delimiter to Excel.
-var separatorLine = regexp.MustCompile(`(?i)^"?sep=([^"\r\n])`)
-
-// maxColumns is the largest number of columns that a spreadsheet supports.
-const maxColumns = 1 << 14
-
-// findHeader reads lines until it finds the header: the first line that, split at one of the supported delimiters, has a customer column and
-// a column with something to import.
-func findHeader(text *textReader, schema Schema) (*header, error) {
-	delimiters, empty := ",;\t|", true
-	var closest error
-	for number := 1; number <= maxTitleLines+1; number++ {
-		line, err := text.readLine()
-		if errors.Is(err, io.EOF) {
-			if empty {
-				return nil, errors.New("the file is empty")
-			}
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		text.rowSize, empty = 0, empty && len(bytes.TrimSpace(line)) == 0
-		if m := separatorLine.FindSubmatch(line); number == 1 && m != nil {
-			delimiters = string(m[1]) + delimiters
-		}
-		for _, delimiter := range delimiters {
-			if bytes.Count(line, []byte(string(delimiter))) >= maxColumns {
-				closest = cmp.Or(closest, fmt.Errorf("line %d: more than %d columns", number, maxColumns))
-				continue
-			}
-			cells, _ := newReader(bytes.NewReader(line), delimiter).Read() // a title need not be valid CSV
-			h := &header{Schema: schema, line: number, delimiter: delimiter}
-			for _, cell := range cells {
-				h.columns = append(h.columns, schema.column(cell))
-			}
-			customer, change := slices.ContainsFunc(h.columns, column.isCustomer), slices.ContainsFunc(h.columns, column.isChange)
-			switch {
-			case customer && change:
-				if err := h.check(cells); err != nil {
-					return nil, fmt.Errorf("line %d: %w", number, err)
-				}
-				return h, nil
-			case customer:
-				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column to import; add a column named plan, blocked, or one of the limits: %s", number, list(schema.Limits)))
-			case change:
-				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no customer column; add a column named customer, or one of the keys: %s", number, list(schema.Keys)))
-			}
-		}
+// read reports whether cells are the header: they have a customer column, and a column with something to import. See sheet.Open.
+func (h *header) read(cells []string) (found bool, err error) {
+	h.columns = nil
+	for _, cell := range cells {
+		h.columns = append(h.columns, h.column(cell))
 	}
-	return nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: customer,plan"))
+	customer, change := slices.ContainsFunc(h.columns, column.isCustomer), slices.ContainsFunc(h.columns, column.isChange)
+	switch {
+	case customer && change:
+		return true, h.check(cells)
+	case customer:
+		return false, fmt.Errorf("the header has no column to import; add a column named plan, blocked, or one of the limits: %s", list(h.Limits))
+	case change:
+		return false, fmt.Errorf("the header has no customer column; add a column named customer, or one of the keys: %s", list(h.Keys))
+	}
+	return false, nil
 }
 
 // limitField matches column names such as LIMIT.capacity and LIMIT.refill_rate.

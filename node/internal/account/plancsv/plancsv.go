@@ -1,9 +1,7 @@
 // Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it, and writes them.
 //
 //	plancsv.go    rows
-//	text.go       encodings, line endings and the size of a row
-//	header.go     the header row, the delimiter and the meaning of each column
-//	customers.go  IDs that a spreadsheet has changed, and literals
+//	header.go     the meaning of each column
 //	blocks.go     truth values, notes and dates
 //	expiry.go     the expiry of an override
 //	cells.go      numbers
@@ -12,7 +10,6 @@ package plancsv
 
 import (
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -23,6 +20,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 // Schema has the names that the config defines.
@@ -78,34 +76,23 @@ const remove = "-"
 // maxOverrides is how many overrides a file may have. Each takes far more memory than the two bytes of its cell.
 const maxOverrides = 4 * MaxRows
 
-// maxWarnings is the number of warnings that are listed for a file. Further warnings are only counted.
-const maxWarnings = 10
-
 // Read parses a file. It stops at the first invalid line, and returns an error with that line's number. While reading, it keeps in memory
 // only the rows that change something.
-func Read(in io.Reader, schema Schema) (*File, error) {
-	text, err := newTextReader(in)
-	if err != nil {
-		return nil, err
-	}
-	h, err := findHeader(text, schema)
+func Read(in io.Reader, schema Schema) (_ *File, err error) {
+	h := &header{Schema: schema}
+	h.Reader, err = sheet.Open(in, "customer,plan", h.read)
 	if err != nil {
 		return nil, err
 	}
 	h.warnOfExpiryColumns()
-	rows, badLine := h.rows(text)
+	rows, badLine := h.rows()
 	file := &File{Ignored: h.ignored}
 	file.Rows, err = h.withoutRepeats(rows) // this error takes precedence over badLine, because these rows come earlier in the file
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
 		return nil, err
 	}
-	if row := roundedID(file.Rows); row != nil {
-		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", h.shown(row.Key, row.Value), exactDigits)
-	}
-	file.Warnings = h.warnings
-	if h.doubts > maxWarnings {
-		file.Warnings = append(file.Warnings, fmt.Sprintf("and %d more", h.doubts-maxWarnings))
-	}
+	h.warnOfRounding(file.Rows)
+	file.Warnings = h.Warnings()
 	return file, nil
 }
 
@@ -117,32 +104,30 @@ func (h *header) shown(key, cell string) string {
 	return api.Redact(cell)
 }
 
-func (h *header) warn(line int, format string, args ...any) {
-	h.doubts++
-	if h.doubts <= maxWarnings {
-		h.warnings = append(h.warnings, fmt.Sprintf("line %d: %s", line, fmt.Sprintf(format, args...)))
+func (h *header) warnOfRounding(rows []Row) {
+	var rounding sheet.Rounding
+	for i := range rows {
+		rounding.Add(rows[i].Value, rows[i].Line)
+	}
+	if id, line, ok := rounding.Found(); ok {
+		i := slices.IndexFunc(rows, func(row Row) bool { return row.Line == line })
+		h.Warn(line, "the customer %.64q %s", h.shown(rows[i].Key, id), sheet.Rounded)
 	}
 }
 
 // rows returns the rows that change something, up to the first bad line.
-func (h *header) rows(text *textReader) (rows []Row, _ error) {
-	in, overrides := newReader(text, h.delimiter), 0
+func (h *header) rows() (rows []Row, _ error) {
+	overrides := 0
 	for {
-		text.rowSize = 0
-		cells, err := in.Read()
-		switch syntax, isSyntax := errors.AsType[*csv.ParseError](err); {
-		case errors.Is(err, io.EOF):
+		cells, line, err := h.Next()
+		if errors.Is(err, io.EOF) {
 			return rows, nil
-		case isSyntax:
-			return rows, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, h.line+syntax.StartLine, syntax.Err)
-		case err != nil:
-			return rows, err
-		case !slices.ContainsFunc(cells, notBlank):
-			continue
 		}
-		line, _ := in.FieldPos(0)
-		rows = append(rows, Row{Line: h.line + line})
-		row, long := &rows[len(rows)-1], text.rowSize > longRow
+		if err != nil {
+			return rows, err
+		}
+		rows = append(rows, Row{Line: line})
+		row, long := &rows[len(rows)-1], h.RowSize() > longRow
 		err = h.readRow(row, cells, long)
 		switch overrides += len(row.Overrides); {
 		case err != nil:
@@ -171,17 +156,6 @@ func (r *Row) hasChange() bool {
 	changesBlock := r.Blocked != nil || r.For != nil || r.Until != nil
 	return r.Plan != nil || changesBlock || r.Overrides != nil
 }
-
-func newReader(text io.Reader, delimiter rune) *csv.Reader {
-	in := csv.NewReader(text)
-	in.Comma = delimiter
-	in.FieldsPerRecord = -1
-	in.ReuseRecord = true
-	in.TrimLeadingSpace = delimiter != '\t' // it would swallow empty cells between tabs
-	return in
-}
-
-func notBlank(cell string) bool { return strings.TrimSpace(cell) != "" }
 
 var seed = maphash.MakeSeed()
 
@@ -214,7 +188,7 @@ func (f *File) checkLastRow() error {
 	if len(f.Rows) < 2 {
 		return nil
 	}
-	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && !last.literal && totalLabel.MatchString(last.Value) {
+	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && !last.literal && sheet.IsTotal(last.Value) {
 		return fmt.Errorf("line %d: %q looks like a totals row; delete it, or move it up if it is a customer", last.Line, last.Value)
 	}
 	return nil
@@ -228,7 +202,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 			continue
 		}
 		if i >= len(h.columns) {
-			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.delimiter)
+			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.Delimiter)
 		}
 		if long && h.columns[i].role != ignoredColumn { // copy the cell, or it would keep its whole long line in memory
 			cell = strings.Clone(cell)
@@ -241,7 +215,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 		case planColumn:
 			row.Plan = new(h.plan(cell))
 		case blockedColumn:
-			note, literal := unquote(cell, isNote)
+			note, literal := sheet.Unquote(cell, isNote)
 			if !literal {
 				note, err = blockNote(cell)
 			}
@@ -275,14 +249,17 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 }
 
 func (h *header) readID(row *Row) error {
-	if row.Value, row.literal = unquote(row.Value, isPlainID); row.literal {
+	if row.Value, row.literal = sheet.Unquote(row.Value, sheet.IsPlainID); row.literal {
 		return nil
 	}
-	doubt, err := inspectID(row.Value)
-	if doubt != "" {
-		h.warn(row.Line, "the customer %q %s", h.shown(row.Key, row.Value), doubt)
+	doubt, err := sheet.InspectID(row.Value)
+	if err != nil {
+		return fmt.Errorf("the customer %w", err)
 	}
-	return err
+	if doubt != "" {
+		h.Warn(row.Line, "the customer %q %s", h.shown(row.Key, row.Value), doubt)
+	}
+	return nil
 }
 
 func (h *header) readUntil(row *Row) error {
@@ -291,7 +268,7 @@ func (h *header) readUntil(row *Row) error {
 	}
 	end, zoneAssumed, err := endTime("blocked_until", *row.Until)
 	if zoneAssumed {
-		h.warn(row.Line, "blocked_until %.64q has no time zone, and was read as UTC", *row.Until)
+		h.Warn(row.Line, "blocked_until %.64q has no time zone, and was read as UTC", *row.Until)
 	}
 	row.Until = &end
 	return err
@@ -333,9 +310,9 @@ func (h *header) readOverride(r *Row, c column, cell string) error {
 	case err != nil:
 	case cell == remove || strings.EqualFold(cell, "none"):
 	case c.role == rateColumn:
-		o.Rate, err = refillRate(cell, h.delimiter)
+		o.Rate, err = refillRate(cell, h.Delimiter)
 	default:
-		o.Capacity, err = capacity(cell, h.delimiter)
+		o.Capacity, err = h.capacity(cell)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)

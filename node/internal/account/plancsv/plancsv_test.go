@@ -206,7 +206,7 @@ func TestAWrongFileIsRejectedEarly(t *testing.T) {
 		{"", "\x00", "line 1: the text is neither"},
 		{"", "{}\n", "no header"},
 		{"", "x", "line 1: the row is longer"},
-		{strings.Repeat(",", maxColumns), "\n", "line 1: more than 16384 columns"},
+		{strings.Repeat(",", 16384), "\n", "line 1: more than 16384 columns"},
 		{start, ",", "line 152: the row is longer"},
 		{start + "\n\"", "b,pro\n", "line 153: the row is longer"},
 		{"org,plan\n", "a,pro\na,free\n", "line 3: org=a already appears"},
@@ -219,7 +219,7 @@ func TestAWrongFileIsRejectedEarly(t *testing.T) {
 			t.Errorf("%.20q: got %v with %d bytes left, want %q", c.repeated, err, rest.Len(), c.want)
 		}
 	}
-	if got := describe("org,plan\n"+strings.Repeat("\r\n", maxRowSize)+"a,pro", schema); got != "org=a plan:pro" {
+	if got := describe("org,plan\n"+strings.Repeat("\r\n", 256<<10)+"a,pro", schema); got != "org=a plan:pro" {
 		t.Errorf("after many empty lines: %s", got)
 	}
 }

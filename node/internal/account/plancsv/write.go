@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 // Write writes customers as CSV in a form from which Read recovers their plans, blocks and overrides. Values that are not set become empty cells.
@@ -41,9 +42,9 @@ func Write(w io.Writer, customers []api.Customer) error {
 			value = "sha256:" + value
 		}
 		clear(row)
-		row[0] = key + "=" + quote(value, isPlainID)
+		row[0] = key + "=" + sheet.Quote(value, sheet.IsPlainID)
 		row[1] = c.Plan
-		row[2] = quote(c.Blocked, isNote)
+		row[2] = sheet.Quote(c.Blocked, isNote)
 		if c.BlockedUntil != nil {
 			row[3] = c.BlockedUntil.UTC().Format(time.RFC3339Nano)
 		}
@@ -77,7 +78,7 @@ func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 // it as a number.
 func rateCell(perSecond float64) string {
 	number, unit, _ := strings.Cut(exactRate(perSecond), "/")
-	if oneSeparator.MatchString(number) {
+	if sheet.IsAmbiguous(number) {
 		number += "0"
 	}
 	return number + "/" + cmp.Or(unit, "s")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 func FuzzWrittenCustomersAreReadBack(f *testing.F) {
@@ -28,7 +29,10 @@ func FuzzWrittenCustomersAreReadBack(f *testing.F) {
 			t.Fatal(err)
 		}
 		want := "user=" + id + " plan:pro blocked:" + note + " until:2030-01-31T18:00:00.005Z | org=" + id + " burst:0,1.1250/s daily:unlimited,"
-		if got := describe(file.String(), schema); got != want && roundedID([]Row{{Value: id}}) == nil {
+		var rounding sheet.Rounding
+		rounding.Add(id, 1)
+		_, _, rounded := rounding.Found()
+		if got := describe(file.String(), schema); got != want && !rounded {
 			t.Errorf("%s\ngot  %q\nwant %q", &file, got, want)
 		}
 	})

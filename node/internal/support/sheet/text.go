@@ -1,4 +1,4 @@
-package plancsv
+package sheet
 
 import (
 	"bufio"
@@ -16,7 +16,7 @@ import (
 const maxRowSize = 256 << 10
 
 // textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF. Legacy code pages are rejected: nothing says which
-// one a file uses, and a wrong guess would give a plan to another customer.
+// one a file uses, and a wrong guess would change the IDs in it.
 type textReader struct {
 	in      *bufio.Reader
 	utf16   bool
