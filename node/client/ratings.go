@@ -54,7 +54,7 @@ type VoteResult struct {
 type RankingQuery struct {
 	Top    int    // the size of the page, up to 1,000; 0 means 10
 	Prefix string // only subjects that start with it
-	Order  string // "best" or "worst"; "" means best
+	Order  string // "best", "worst" or "disliked"; "" means best
 	After  string // the Next of the previous page
 }
 

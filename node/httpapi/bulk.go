@@ -25,6 +25,15 @@ type transfer struct {
 	until time.Time
 }
 
+func newTransfer(w http.ResponseWriter, r *http.Request) *transfer {
+	t := &transfer{w: w, r: r, conn: http.NewResponseController(w), until: time.Now().Add(bulkTimeout)}
+	// The errors are ignored: they only mean that the writer does not support deadlines. The read deadline is extended too, because its expiry would
+	// cancel the request's context.
+	_ = t.conn.SetReadDeadline(t.until)
+	_ = t.conn.SetWriteDeadline(t.until)
+	return t
+}
+
 // bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all data in memory.
 func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
@@ -38,12 +47,7 @@ func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 			return 0, &api.Refusal{Status: http.StatusConflict, Detail: "an import, backup or restore is running on this node; try again when it has finished", Again: true}
 		}
 		defer s.transferring.Store(false)
-		t := &transfer{w: w, r: r, conn: http.NewResponseController(w), until: time.Now().Add(bulkTimeout)}
-		// The errors are ignored: they only mean that the writer does not support deadlines. The read deadline is extended too, because its expiry would
-		// cancel the request's context.
-		_ = t.conn.SetReadDeadline(t.until)
-		_ = t.conn.SetWriteDeadline(t.until)
-		return serve(t)
+		return serve(newTransfer(w, r))
 	}
 }
 

@@ -1121,7 +1121,7 @@ paths:
       parameters:
         - {name: top, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 10}}
         - {name: prefix, in: query, schema: *string}
-        - {name: order, in: query, schema: {type: string, enum: [best, worst], default: best}}
+        - {name: order, in: query, schema: {type: string, enum: [best, worst, disliked], default: best}}
         - {name: after, in: query, schema: *string, description: The value of next from the previous page of the same order and prefix.}
       responses:
         "200":
@@ -1149,6 +1149,66 @@ paths:
       security: *operator
       parameters: [{name: prefix, in: query, required: true, schema: *string}]
       responses: *removed
+  /-/votes/{rater}:
+    parameters: [{name: rater, in: path, required: true, schema: *string}]
+    get:
+      operationId: listVotes
+      summary: List the votes of a rater that this node has received
+      tags: [ratings]
+      security: *operator
+      parameters: [{name: after, in: query, schema: *string, description: The value of next on the previous page.}]
+      responses:
+        "200":
+          description: Up to 10,000 votes, sorted by subject. The last page has no next.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [votes, covers]
+                properties:
+                  votes: {type: array, items: {type: object, required: [subject, vote], properties: {subject: *string, vote: *integer}}}
+                  next: *string
+                  covers: *string
+        default: *error
+    delete:
+      operationId: withdrawVotes
+      summary: Withdraw the votes of a rater that this node has received
+      tags: [ratings]
+      security: *operator
+      responses:
+        "200":
+          description: The number of votes that this request has withdrawn.
+          content: {application/json: {schema: {type: object, required: [withdrawn, covers], properties: {withdrawn: *integer, covers: *string}}}}
+        default: *error
+  /-/ratings:
+    get:
+      operationId: exportRatings
+      summary: Export the totals of all subjects as CSV
+      tags: [ratings]
+      security: *operator
+      responses: {"200": {description: "The columns subject, up and down, sorted by subject.", content: {text/csv: {}}}, default: *error}
+    post:
+      operationId: importRatings
+      summary: Import votes or totals from CSV
+      description: >-
+        All rows are applied or none. `openclaw-edge ratings --help` describes the file. Totals that conflict with the cluster's votes return 409,
+        a removed subject 410, and a lack of room 507. A node runs one import, export, backup or restore at a time, and returns 409 for a second one.
+      tags: [ratings]
+      security: *operator
+      parameters:
+        - {name: dry_run, in: query, schema: *boolean, description: "Check the file, and change nothing."}
+        - {name: add, in: query, schema: *boolean, description: Accept totals for subjects that have other votes.}
+      requestBody: {required: true, content: {text/csv: {schema: *string}}}
+      responses:
+        "200":
+          description: Each row is changed, unchanged, or superseded by a vote or withdrawal in the cluster. With stored, a snapshot has the result.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows, subjects, changed, unchanged, superseded, dry_run, stored]
+                properties: {rows: *integer, subjects: *integer, changed: *integer, unchanged: *integer, superseded: *integer, dry_run: *boolean, stored: *boolean, ignored_columns: *strings, warnings: *strings}
+        default: *error
   /-/plans/{customer}:
     parameters: &customer [{$ref: "#/components/parameters/customer"}]
     get:

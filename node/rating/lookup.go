@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/decision"
 )
 
 const maxLookup = 100
@@ -16,8 +15,7 @@ func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, vo
 	if len(subjects) > maxLookup {
 		return nil, nil, api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), maxLookup)
 	}
-	takes := decision.Service{Limiter: r.Takes}
-	l := takes.Limit(&decision.Request{Name: r.RatingsLimit()})
+	l := r.votingLimit()
 	for _, name := range subjects {
 		b := Ballot{Subject: name, Rater: rater, Vote: 1}
 		if err := b.Check(); err != nil {
@@ -42,10 +40,30 @@ func (r *Ratings) lookWithVote(name string, at registers) (Rating, int) {
 }
 
 func (sub *subject) voteIn(register uint64) int {
+	if vote, ok := sub.find(register); ok {
+		return vote.Value()
+	}
+	return 0
+}
+
+func (sub *subject) find(register uint64) (ratings.Vote, bool) {
 	votes := sub.page(register).Votes()
 	i := slices.IndexFunc(votes, func(v ratings.Vote) bool { return v.Rater == register })
 	if i < 0 {
-		return 0
+		return ratings.Vote{}, false
 	}
-	return votes[i].Value()
+	return votes[i], true
+}
+
+// stored returns a rater's vote, which may be withdrawn.
+func (sub *subject) stored(at registers) (ratings.Vote, bool) {
+	if vote, ok := sub.find(at.normal); ok {
+		return vote, true
+	}
+	return sub.find(at.spelled)
+}
+
+// holds reports whether a subject, which may be nil, has a register of the rater.
+func (sub *subject) holds(at registers) bool {
+	return sub != nil && (sub.page(at.normal).Has(at.normal) || sub.page(at.spelled).Has(at.spelled))
 }

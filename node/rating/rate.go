@@ -55,6 +55,8 @@ const maxRater = crdt.MaxKey
 // another when it matters.) One with neither is counted each time that it comes.
 //
 // Spellings that the voting limit counts as one key are one rater.
+//
+// Withdrawing a vote that this node holds takes no token and is never denied, not even to a blocked payer.
 func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
@@ -62,8 +64,10 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	takes, req := decision.Service{Limiter: r.Takes, Start: private.Of(r.Takes).StartGate()}, decision.Request{Name: r.RatingsLimit(), Key: b.Payer, Cost: 1, HasCost: true}
 	l := takes.Limit(&req)
 	rater := b.registers(l)
+	takes.Start.Wait() // for the stored votes
 	r.pages.RLock()
 	_, err := r.place(&b, rater)
+	isFree := b.Vote == 0 && r.subjects[b.Subject].holds(rater)
 	r.pages.RUnlock()
 	if err != nil {
 		r.counts.full.Add(1)
@@ -74,6 +78,9 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits, as in ratings: {limit: NAME}", req.Name)}
 	case !key.Fits(l.KeySpec, b.Payer):
 		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
+	}
+	if isFree {
+		return r.withdraw(&b, rater, r.untaken(l, req.Key))
 	}
 	var res decision.Result
 	err = takes.Do(&req, &res)
@@ -92,12 +99,26 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}
-	if out.Changed {
-		r.counts.counted.Add(1)
-	} else {
-		r.counts.unchanged.Add(1)
-	}
+	r.counts.recorded(out.Changed)
 	return out, nil
+}
+
+// withdraw records a withdrawal that needs no token.
+func (r *Ratings) withdraw(b *Ballot, rater registers, take limiter.Decision) (Rated, error) {
+	rating, changed, err := r.record(b, rater)
+	if err != nil {
+		r.counts.full.Add(1)
+		return Rated{}, err
+	}
+	r.counts.recorded(changed)
+	return Rated{take, rating, changed}, nil
+}
+
+// untaken describes a payer's bucket as an allowed take of nothing.
+func (r *Ratings) untaken(l *limiter.Limit, payer string) limiter.Decision {
+	payer = key.Rewrite(l.KeySpec, payer)
+	bucket := r.Takes.LookAt(l, payer)
+	return limiter.Decision{Allowed: true, Limit: bucket.Limit, Level: bucket.Level, ResetAfter: r.Takes.Predict(&bucket, payer).ResetAfter}
 }
 
 func (b *Ballot) Check() error {
@@ -143,7 +164,11 @@ func (b *Ballot) registers(l *limiter.Limit) registers {
 	if l != nil && b.Rater != "" {
 		normal.Rater = cmp.Or(key.Identity(l.KeySpec, b.Rater), b.Rater)
 	}
-	return registers{normal.register(), b.register()}
+	spelled := b.register()
+	if normal.Rater == b.Rater {
+		return registers{spelled, spelled}
+	}
+	return registers{normal.register(), spelled}
 }
 
 // place returns the register for a ballot. Without room for the normal one, a stored vote is changed where it is. Caller holds the lock.
@@ -217,7 +242,7 @@ func (page *votePage) restamp(rater uint64, value int, now crdt.Stamp) bool {
 }
 
 func (sub *subject) rating() Rating {
-	return Rating(sub.Entry)
+	return ratingOf(&sub.Entry)
 }
 
 // LookRating is what is said about a subject; nothing yet about one that nobody has rated.

@@ -70,6 +70,14 @@ type counters struct {
 	early, noMemory                   atomic.Uint64 // votes of peers
 }
 
+func (c *counters) recorded(changed bool) {
+	if changed {
+		c.counted.Add(1)
+	} else {
+		c.unchanged.Add(1)
+	}
+}
+
 // pageVotes is how many votes a page has on average, before there is one more.
 const pageVotes = 32
 
@@ -179,6 +187,16 @@ func (r *Ratings) touch(p *votePage) {
 
 // change does something to a page. If that changed it, the subject's sums, rank and segment follow.
 func (r *Ratings) change(p *votePage, do func() bool) bool {
+	sums := totals{p.of.Up, p.of.Down}
+	changed := r.changeUnranked(p, &sums, do)
+	r.ranking.Set(&p.of.Entry, sums.up, sums.down)
+	return changed
+}
+
+type totals struct{ up, down int64 }
+
+// changeUnranked is change for a caller that makes many changes, and then ranks the subject once by sums. Ranking costs most of a change.
+func (r *Ratings) changeUnranked(p *votePage, sums *totals, do func() bool) bool {
 	up, down := p.Counts()
 	held := len(p.Votes())
 	if !do() {
@@ -189,7 +207,8 @@ func (r *Ratings) change(p *votePage, do func() bool) bool {
 	nowUp, nowDown := p.Counts()
 	sub.held += grown
 	r.votes += grown
-	r.ranking.Set(&sub.Entry, sub.Up+nowUp-up, sub.Down+nowDown-down)
+	sums.up += nowUp - up
+	sums.down += nowDown - down
 	r.marks.Add(p.place)
 	r.changed.Or(1 << sub.segment)
 	return true

@@ -44,7 +44,7 @@ func (c *backupCmd) Run(s *session) error {
 		return fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
 	}
 	defer os.Remove(tmp.Name())
-	size, err := s.download(tmp)
+	size, err := s.download("/-/backup", tmp)
 	if err == nil {
 		err = verifyChecksum(tmp, size)
 	}
@@ -70,15 +70,15 @@ func (c *backupCmd) Run(s *session) error {
 	return nil
 }
 
-// download writes a node's backup.
-func (s *session) download(out io.Writer) (size int64, err error) {
+// download writes the file that a node serves at a path.
+func (s *session) download(path string, out io.Writer) (size int64, err error) {
 	s.timeout = max(s.timeout, bulkTimeout)
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
 	var received byteCount
 	stop := s.progress(func() string { return "received " + fileSize(received.Load()) })
 	defer stop()
-	req := request{method: "GET", path: "/-/backup"}
+	req := request{method: "GET", path: path}
 	resp, err := s.send(ctx, req)
 	if err != nil {
 		return 0, err

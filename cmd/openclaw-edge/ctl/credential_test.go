@@ -106,7 +106,7 @@ func startGuardedNode(t *testing.T) func(args []string) string {
 	t.Setenv("EDGE_READ_TOKEN", credentials[1].token)
 	t.Setenv("OPENCLAW_DATA_DIR", t.TempDir()) // without an operator.token
 	config := oneLimit + "api: {token_env: EDGE_API_TOKEN, read_token_env: EDGE_READ_TOKEN}\nadmin: {token_env: EDGE_TOKEN}\n"
-	for name, text := range map[string]string{"edge.yaml": config, "edge.backup": "", "customers.csv": "", "plans.csv": ""} {
+	for name, text := range map[string]string{"edge.yaml": config, "edge.backup": "", "customers.csv": "", "plans.csv": "", "votes.csv": ""} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

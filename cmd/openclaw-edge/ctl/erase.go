@@ -15,7 +15,7 @@ func (*eraseCmd) Help() string {
 	return `Deletes the customer's usage, plan, overrides, top-ups and block on all nodes. This cannot be undone. The customer's name is removed from
 storage with the next snapshot, but remains in earlier backups and logs. Later requests count as those of a new customer.
 
-The customer's votes in ratings are kept. They are stored under a hash of the rater. To withdraw one, vote 0 as that rater before you erase.`
+The customer's votes in ratings are kept. To withdraw them, run "openclaw-edge ratings --rater NAME --withdraw".`
 }
 
 func (*eraseCmd) Examples() string {

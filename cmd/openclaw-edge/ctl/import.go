@@ -49,14 +49,18 @@ func (c *planImportCmd) Run(s *session) error {
 	}
 	s.say("imported %s", Plural(got.Customers, "customer"))
 	s.sayNodes(got.Nodes)
-	for _, warning := range got.Warnings {
+	s.warnOfImport(got.Warnings, got.IgnoredColumns)
+	return nil
+}
+
+func (s *session) warnOfImport(warnings, ignoredColumns []string) {
+	for _, warning := range warnings {
 		s.warn("%s", warning)
 	}
-	if len(got.IgnoredColumns) > 0 {
-		for i, column := range got.IgnoredColumns {
-			got.IgnoredColumns[i] = name(column)
+	if len(ignoredColumns) > 0 {
+		for i, column := range ignoredColumns {
+			ignoredColumns[i] = name(column)
 		}
-		s.warn("these columns were ignored: %s", strings.Join(got.IgnoredColumns, ", "))
+		s.warn("these columns were ignored: %s", strings.Join(ignoredColumns, ", "))
 	}
-	return nil
 }

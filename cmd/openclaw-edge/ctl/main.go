@@ -58,7 +58,7 @@ type flags struct {
 	Bans    bansCmd    `cmd:"" help:"List who is banned or locked out, and until when." requires:"the operator token"`
 	Top     topCmd     `cmd:"" help:"Show the busiest, empty and overdrawn buckets live." requires:"the operator token"`
 	Health  healthCmd  `cmd:"" help:"Check whether a node is alive or ready."`
-	Ratings ratingsCmd `cmd:"" help:"Show, rank or remove ratings." requires:"the read token or the API token, if the node has one"`
+	Ratings ratingsCmd `cmd:"" help:"Show, rank, moderate, import or export ratings." requires:"the read token or the API token, if the node has one"`
 
 	Refill   refillCmd   `cmd:"" group:"Operate a cluster" help:"Pause or resume refill on a node, to test alerts." requires:"the operator token"`
 	Failover failoverCmd `cmd:"" help:"Turn a node's local fallback allowance on or off." requires:"the operator token"`

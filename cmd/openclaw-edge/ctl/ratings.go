@@ -10,28 +10,79 @@ import (
 )
 
 type ratingsCmd struct {
-	Subject string `arg:"" optional:"" help:"Subject to show or remove."`
-	Top     int    `placeholder:"N" help:"List the N highest-ranked subjects."`
-	Worst   bool   `help:"With --top, list the lowest-ranked subjects instead."`
-	Prefix  string `placeholder:"TEXT" help:"With --top or --remove, select only subjects that start with this prefix."`
-	Remove  bool   `help:"Permanently remove the subject, or all subjects that match --prefix. Removed subjects accept no more votes. Requires the operator token."`
+	Subject  string `arg:"" optional:"" help:"Subject to show or remove."`
+	Top      int    `placeholder:"N" help:"List the N highest-ranked subjects."`
+	Worst    bool   `help:"With --top, list the lowest-ranked subjects instead."`
+	Disliked bool   `help:"With --top, rank by the Wilson lower bound of the down votes."`
+	Prefix   string `placeholder:"TEXT" help:"With --top or --remove, select only subjects that start with this prefix."`
+	Remove   bool   `help:"Permanently remove the subject, or all subjects that match --prefix. Removed subjects accept no more votes. Requires the operator token."`
+
+	Rater    *string `placeholder:"NAME" help:"List the votes of one rater. Requires the operator token."`
+	Withdraw bool    `help:"With --rater, withdraw all of these votes."`
+
+	Import *string `placeholder:"FILE" help:"Import votes or totals from a CSV file, or - for standard input. Requires the operator token."`
+	DryRun bool    `help:"With --import, check the file and change nothing."`
+	Add    bool    `help:"With --import, add totals to subjects that have other votes. This cannot be undone."`
+	Export *string `placeholder:"FILE" help:"Write the totals of all subjects to a CSV file, or - for standard output. Requires the operator token."`
 }
 
 func (*ratingsCmd) Help() string {
-	return `Shows the votes, score and Wilson lower bound of one subject. With --top, ranks subjects by that bound.`
+	return `Shows the votes, score and Wilson lower bound of one subject. With --top, ranks subjects by that bound.
+
+A file to import has the columns subject,rater,vote, where a vote is 1, -1, up or down, or the columns subject,up,down. It can have
+5 million rows and 256 MiB. If any row is invalid, the error names its line and nothing is imported. Importing a file again changes nothing.
+
+The file may be UTF-8 or UTF-16, with commas, semicolons or tabs, title rows, blank rows, and headers in any letter case. Names that a
+spreadsheet has damaged, such as 1.23457E+17, are rejected; "openclaw-edge plan import --help" says how to quote a real one.`
 }
 
 func (*ratingsCmd) Examples() string {
 	return `openclaw-edge ratings product-17
 openclaw-edge ratings --top 10 --prefix product-
-openclaw-edge ratings --remove --prefix spam-`
+openclaw-edge ratings --remove --prefix spam-
+openclaw-edge ratings --rater mallory --withdraw
+openclaw-edge ratings --import votes.csv --dry-run`
+}
+
+// checkFlags rejects flags that would be ignored, as the user may expect them to narrow the effect.
+func (c *ratingsCmd) checkFlags() error {
+	switch {
+	case c.Worst && c.Top == 0:
+		return errors.New("--worst requires --top N")
+	case c.Disliked && (c.Top == 0 || c.Worst):
+		return errors.New("--disliked requires --top N, and cannot be combined with --worst")
+	case c.Withdraw && c.Rater == nil:
+		return errors.New("--withdraw requires --rater NAME")
+	case (c.DryRun || c.Add) && c.Import == nil:
+		return errors.New("--dry-run and --add require --import FILE")
+	}
+	hasAction := c.Subject != "" || c.Top != 0 || c.Prefix != "" || c.Remove
+	for _, value := range []*string{c.Rater, c.Import, c.Export} {
+		switch {
+		case value == nil:
+		case *value == "":
+			return errors.New("the value of --rater, --import or --export is empty")
+		case hasAction:
+			return errors.New("--rater, --import and --export cannot be combined with each other, a subject, --top, --prefix or --remove")
+		default:
+			hasAction = true
+		}
+	}
+	return nil
 }
 
 func (c *ratingsCmd) Run(s *session) error {
+	if err := c.checkFlags(); err != nil {
+		return usageError{err}
+	}
 	path := "/v1/ratings/" + url.PathEscape(c.Subject)
 	switch {
-	case c.Worst && c.Top == 0:
-		return usageError{errors.New("--worst requires --top N")}
+	case c.Rater != nil:
+		return c.moderate(s)
+	case c.Import != nil:
+		return c.importFile(s)
+	case c.Export != nil:
+		return c.exportFile(s)
 	case c.Remove:
 		return c.remove(s)
 	case (c.Subject == "") == (c.Top == 0):
@@ -40,6 +91,8 @@ func (c *ratingsCmd) Run(s *session) error {
 		return usageError{errors.New("--top must be positive")}
 	case c.Prefix != "" && c.Top == 0:
 		return usageError{errors.New("--prefix requires --top N or --remove")}
+	case c.Disliked:
+		path = fmt.Sprintf("/v1/ranking?order=disliked&top=%d&prefix=%s", c.Top, url.QueryEscape(c.Prefix))
 	case c.Worst:
 		path = fmt.Sprintf("/v1/ranking?order=worst&top=%d&prefix=%s", c.Top, url.QueryEscape(c.Prefix))
 	case c.Top > 0:

@@ -14,13 +14,16 @@ import (
 // The checksum also covers the order and the prefix. A cursor that is cut short, or belongs to another ranking, would skip or repeat subjects.
 const cursorHeader = 20
 
+// orderInChecksum is part of the format, which began with a boolean.
+var orderInChecksum = [...]string{Best: "false", Worst: "true", Disliked: "disliked"}
+
 // Cursor returns the text that continues q after an entry.
 func (q *Query) Cursor(last *Entry) string {
 	data := make([]byte, 4, cursorHeader+len(last.Subject))
 	data = binary.BigEndian.AppendUint64(data, uint64(last.Up))
 	data = binary.BigEndian.AppendUint64(data, uint64(last.Down))
 	data = append(data, last.Subject...)
-	binary.BigEndian.PutUint32(data, crc32.ChecksumIEEE(fmt.Appendf(nil, "%t %x %s", q.Worst, q.Prefix, data[4:])))
+	binary.BigEndian.PutUint32(data, crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %x %s", orderInChecksum[q.Order], q.Prefix, data[4:])))
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
@@ -34,7 +37,7 @@ func (q *Query) Resume(cursor string) bool {
 	if min(last.Up, last.Down) < 0 || !last.hasVotes() || q.Cursor(last) != cursor {
 		return false
 	}
-	last.Wilson = wilsonLower(last.Up, last.Down)
+	last.setTotals(last.Up, last.Down)
 	q.After = last
 	return true
 }

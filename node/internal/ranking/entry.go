@@ -11,6 +11,14 @@ type Entry struct {
 	Subject  string
 	Up, Down int64
 	Wilson   float64 // see wilsonLower
+
+	wilsonDown float64 // the same bound for the share of down votes
+}
+
+func (e *Entry) setTotals(up, down int64) {
+	e.Up, e.Down = up, down
+	e.Wilson = wilsonLower(up, down)
+	e.wilsonDown = wilsonLower(down, up)
 }
 
 func (e *Entry) hasVotes() bool { return e.Up+e.Down > 0 }
@@ -22,6 +30,17 @@ func bestFirst(a, b *Entry) int {
 	}
 	if a.Up-a.Down != b.Up-b.Down {
 		return cmp.Compare(b.Up-b.Down, a.Up-a.Down)
+	}
+	return strings.Compare(a.Subject, b.Subject)
+}
+
+// dislikedFirst is bestFirst with up and down votes swapped.
+func dislikedFirst(a, b *Entry) int {
+	if a.wilsonDown != b.wilsonDown {
+		return cmp.Compare(b.wilsonDown, a.wilsonDown)
+	}
+	if a.Down-a.Up != b.Down-b.Up {
+		return cmp.Compare(b.Down-b.Up, a.Down-a.Up)
 	}
 	return strings.Compare(a.Subject, b.Subject)
 }

@@ -22,46 +22,75 @@ var lastName = strings.Repeat("\xff", ratings.MaxSubject+1)
 
 // Index holds the entries that have votes. Several calls of Page may run at once, but not during Set.
 type Index struct {
-	byRank, byName *btree.BTreeG[*Entry]
+	byRank, byDislike, byName *btree.BTreeG[*Entry]
 }
 
 // New returns an empty Index.
 func New() *Index {
 	return &Index{
-		byRank: btree.NewG(degree, func(a, b *Entry) bool { return bestFirst(a, b) < 0 }),
-		byName: btree.NewG(degree, func(a, b *Entry) bool { return a.Subject < b.Subject }),
+		byRank:    btree.NewG(degree, func(a, b *Entry) bool { return bestFirst(a, b) < 0 }),
+		byDislike: btree.NewG(degree, func(a, b *Entry) bool { return dislikedFirst(a, b) < 0 }),
+		byName:    btree.NewG(degree, func(a, b *Entry) bool { return a.Subject < b.Subject }),
 	}
 }
 
 // Set changes the totals of an entry, which start at zero.
 func (x *Index) Set(e *Entry, up, down int64) {
+	if up == e.Up && down == e.Down {
+		return
+	}
 	if e.hasVotes() {
 		x.byRank.Delete(e)
+		x.byDislike.Delete(e)
 	} else {
 		x.byName.ReplaceOrInsert(e)
 	}
-	e.Up, e.Down = up, down
-	e.Wilson = wilsonLower(up, down)
+	e.setTotals(up, down)
 	if e.hasVotes() {
 		x.byRank.ReplaceOrInsert(e)
+		x.byDislike.ReplaceOrInsert(e)
 	} else {
 		x.byName.Delete(e)
 	}
 }
 
+// ReadByName fills a buffer with the first entries whose names sort after the given one, and returns their number.
+func (x *Index) ReadByName(buffer []Entry, after string) (n int) {
+	x.byName.AscendGreaterOrEqual(&Entry{Subject: after + "\x00"}, func(e *Entry) bool {
+		buffer[n] = *e
+		n++
+		return n < len(buffer)
+	})
+	return n
+}
+
+// Order is the order of a ranking.
+type Order int
+
+// The orders.
+const (
+	Best     Order = iota
+	Worst          // the reverse of Best
+	Disliked       // see dislikedFirst
+)
+
 // Query selects a page.
 type Query struct {
 	Count  int
 	Prefix string
-	Worst  bool   // reverses the order
+	Order  Order
 	After  *Entry // the end of the previous page, which need not exist any more; nil: the first page
 }
 
 func (q *Query) compare(a, b *Entry) int {
-	if q.Worst {
+	switch q.Order {
+	case Worst:
 		return bestFirst(b, a)
+	case Disliked:
+		return dislikedFirst(a, b)
+	default:
+		return bestFirst(a, b)
 	}
-	return bestFirst(a, b)
 }
 
 func (q *Query) isUnread(e *Entry) bool { return q.After == nil || q.compare(q.After, e) < 0 }
@@ -77,10 +106,14 @@ func (x *Index) Page(q Query) (page []*Entry, more bool) {
 // those without the prefix in at most two seeks a tie. That is slow for a prefix that is rare or ranks far down. So whenever the effort has doubled,
 // find sorts the entries with the prefix instead, if that costs no more.
 func (x *Index) find(q *Query) (page []*Entry) {
-	first, walk := x.byRank.Min, x.byRank.AscendGreaterOrEqual
+	tree := x.byRank
+	if q.Order == Disliked {
+		tree = x.byDislike
+	}
+	first, walk := tree.Min, tree.AscendGreaterOrEqual
 	prefixStart, tieEnd := q.Prefix, lastName
-	if q.Worst {
-		first, walk = x.byRank.Max, x.byRank.DescendLessOrEqual
+	if q.Order == Worst {
+		first, walk = tree.Max, tree.DescendLessOrEqual
 		prefixStart, tieEnd = q.Prefix+lastName, ""
 	}
 	next := q.After

@@ -48,9 +48,14 @@ func TestPagesEqualASortedList(t *testing.T) {
 	})
 	for _, prefix := range []string{"", "a", "b/", "c", "b/1", "b/\xc3", "d", "\xff"} {
 		want := slices.DeleteFunc(slices.Clone(all), func(e *Entry) bool { return !strings.HasPrefix(e.Subject, prefix) || e.Up+e.Down == 0 })
-		for _, worst := range []bool{false, true} {
+		for _, order := range []Order{Best, Worst, Disliked} {
+			if order == Disliked {
+				slices.SortFunc(want, func(a, b *Entry) int {
+					return cmp.Or(cmp.Compare(wilsonLower(b.Down, b.Up), wilsonLower(a.Down, a.Up)), cmp.Compare(a.Up-a.Down, b.Up-b.Down), cmp.Compare(a.Subject, b.Subject))
+				})
+			}
 			for _, count := range []int{1, 7, len(want), math.MaxInt} {
-				q := Query{Count: count, Prefix: prefix, Worst: worst}
+				q := Query{Count: count, Prefix: prefix, Order: order}
 				if got := readAll(t, x, q); !slices.Equal(got, want) {
 					t.Errorf("%+v: got %d subjects, want %d in order", q, len(got), len(want))
 				}
@@ -97,7 +102,7 @@ func TestACursorFitsOnlyItsRanking(t *testing.T) {
 	if got := q.Cursor(&Entry{Subject: "tea", Up: 3, Down: 1}); got != golden {
 		t.Errorf("got %s, want %s", got, golden)
 	}
-	for _, other := range []Query{{}, {Prefix: "t", Worst: true}} {
+	for _, other := range []Query{{}, {Prefix: "t", Order: Worst}, {Prefix: "t", Order: Disliked}} {
 		if other.Resume(golden) {
 			t.Errorf("%+v accepts it", other)
 		}
@@ -128,11 +133,11 @@ func FuzzCursor(f *testing.F) {
 func BenchmarkPage(b *testing.B) {
 	for _, subjects := range []int{10_000, 100_000} {
 		x, all := filled(subjects)
-		for _, q := range []Query{{}, {Worst: true}, {Prefix: "b"}} {
+		for _, q := range []Query{{}, {Order: Worst}, {Prefix: "b"}} {
 			q.Count = 100
 			ranked := readAll(b, x, q)
 			q.After = ranked[len(ranked)/2]
-			b.Run(fmt.Sprintf("subjects=%d/worst=%t/prefix=%s", subjects, q.Worst, q.Prefix), func(b *testing.B) {
+			b.Run(fmt.Sprintf("subjects=%d/worst=%t/prefix=%s", subjects, q.Order == Worst, q.Prefix), func(b *testing.B) {
 				for b.Loop() {
 					x.Page(q)
 				}

@@ -242,6 +242,7 @@ func (v voter) checkReads(subjects []any) {
 	last := v.call("ranking", object{"prefix": "é &", "after": first["next"]}, object{"next": nil})
 	v.equal("the pages", append(column(first, "subject"), column(last, "subject")...), subjects)
 	v.equal("the worst", column(v.call("ranking", object{"prefix": "é &", "order": "worst", "top": 1}, nil), "subject"), subjects[1000:])
+	v.equal("the disliked", column(v.call("ranking", object{"prefix": "é &", "order": "disliked", "top": 2}, nil), "subject"), []any{subjects[1000], subjects[0]})
 	v.call("ranking", object{"order": "newest"}, object{"error": "invalid"})
 
 	v.equal("100 subjects", column(v.call("ratings", object{"subjects": subjects[:100]}, nil), "subject"), subjects[:100])

@@ -118,6 +118,10 @@ var exchanges = []struct {
 	{"GET /v1/ratings?top=3&prefix=t", "", 200},
 	{"POST /v1/rating-lookup", `{"subjects":["tea"],"rater":"ann"}`, 200},
 	{"GET /v1/ranking?top=1&order=worst", "", 200},
+	{"POST /-/ratings?dry_run=false&add=true", "subject,up,down,note\ntea,2,1", 200},
+	{"GET /-/ratings", "", 200},
+	{"GET /-/votes/ann?after=a", "", 200},
+	{"DELETE /-/votes/ann", "", 200},
 	{"DELETE /v1/ratings/tea", "", 200},
 	{"DELETE /v1/ratings?prefix=spam-", "", 200},
 	{"GET /v1/denials?n=5", "", 200},
@@ -160,7 +164,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		req.Header.Set("X-RateLimit-Wait", "5s")
 		req.Header.Set("X-RateLimit-Remaining", "1000")
 		if e.body != "" {
-			req.Header.Set("Content-Type", map[byte]string{'{': "application/json", 'o': "text/csv", 'B': "application/octet-stream"}[e.body[0]])
+			req.Header.Set("Content-Type", map[byte]string{'{': "application/json", 'o': "text/csv", 's': "text/csv", 'B': "application/octet-stream"}[e.body[0]])
 		}
 		in := find(t, doc, req)
 		delete(untested, in.Route.Operation)

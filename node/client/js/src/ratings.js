@@ -29,7 +29,7 @@ import { isDecision, resultOf } from "./result.js";
  * @typedef {object} RankingQuery
  * @property {number} [top]  The size of the page, up to 1,000. Default: 10
  * @property {string} [prefix]  Only subjects that start with it.
- * @property {"best" | "worst"} [order]  Default: "best"
+ * @property {"best" | "worst" | "disliked"} [order]  Default: "best"
  * @property {string | null} [after]  The `next` of the previous page.
  *
  * @typedef {{ratings: Rating[], next: string | undefined}} Ranking  A page. The last one has no `next`.

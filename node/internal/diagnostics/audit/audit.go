@@ -37,6 +37,8 @@ var (
 	Restore  = Action{"restore", "backup restored", slog.LevelWarn}
 	Erase    = Action{"erase", "customer erased", slog.LevelWarn}
 
+	ImportRatings = Action{"import_ratings", "ratings imported", slog.LevelInfo}
+	WithdrawVotes = Action{"withdraw_votes", "votes withdrawn", slog.LevelWarn}
 	RemoveRatings = Action{"remove_ratings", "ratings removed", slog.LevelWarn}
 	Forget        = Action{"forget", "node removed from the member list", slog.LevelWarn}
 	Failover      = Action{"failover", "failover set", slog.LevelWarn}

@@ -89,7 +89,7 @@ func TestPagingReturnsEachOf100000SubjectsOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, order := range []string{"best", "worst"} {
+		for _, order := range []string{"best", "worst", "disliked"} {
 			seen, after := map[string]bool{}, ""
 			for range subjects / 1000 {
 				var page struct {

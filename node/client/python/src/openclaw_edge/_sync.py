@@ -355,7 +355,7 @@ class Client:
         return page.ratings
 
     def ranking(
-        self, *, top: int = 10, prefix: str = "", order: Literal["best", "worst"] = "best", after: str | None = None
+        self, *, top: int = 10, prefix: str = "", order: Literal["best", "worst", "disliked"] = "best", after: str | None = None
     ) -> Ranking:
         """Reads a page of up to `top` subjects that start with `prefix`. `after` is the `next` of the previous page."""
         return self._run(_ratings.read(self._cluster, _ratings.ranking_call(top=top, prefix=prefix, order=order, after=after)))

@@ -1,0 +1,56 @@
+package ctl
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+)
+
+func (c *ratingsCmd) importFile(s *session) error {
+	var got struct {
+		Rows, Subjects, Changed, Unchanged, Superseded int
+
+		IgnoredColumns []string `json:"ignored_columns"`
+		Warnings       []string
+	}
+	if err := s.upload(fmt.Sprintf("/-/ratings?dry_run=%t&add=%t", c.DryRun, c.Add), *c.Import, &got); err != nil {
+		return err
+	}
+	verb := "imported"
+	if c.DryRun {
+		verb = "dry run: would import"
+	}
+	s.say("%s %s for %s: %d new or changed, %d unchanged", verb, Plural(got.Rows-got.Superseded, "row"), Plural(got.Subjects, "subject"), got.Changed, got.Unchanged)
+	if got.Superseded > 0 {
+		s.say("skipped %s, because a vote or withdrawal in this cluster wins", Plural(got.Superseded, "row"))
+	}
+	s.warnOfImport(got.Warnings, got.IgnoredColumns)
+	return nil
+}
+
+// exportFile writes nothing unless the download is complete, because a part of the file would look like all of it.
+func (c *ratingsCmd) exportFile(s *session) error {
+	file := *c.Export
+	if file == "-" && s.json {
+		return usageError{errors.New("--export - prints CSV, and cannot be combined with -o json")}
+	}
+	var totals bytes.Buffer
+	if _, err := s.download("/-/ratings", &totals); err != nil {
+		return err
+	}
+	if file == "-" {
+		_, err := totals.WriteTo(s.out)
+		return err
+	}
+	if err := os.WriteFile(file, totals.Bytes(), 0o666); err != nil {
+		return err
+	}
+	subjects := bytes.Count(totals.Bytes(), []byte("\n")) - 1 // line breaks in names are escaped
+	if s.json {
+		return json.NewEncoder(s.out).Encode(map[string]any{"file": file, "subjects": subjects})
+	}
+	s.say("exported %s to %s", Plural(subjects, "subject"), file)
+	return nil
+}

@@ -1,0 +1,89 @@
+package httpapi
+
+import (
+	"io"
+	"net/http"
+
+	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/ratingcsv"
+	"github.com/openclaw/edge/node/internal/support/private"
+)
+
+// ratingsImported is the response to an import. Each row is changed, unchanged or superseded.
+type ratingsImported struct {
+	Rows           int      `json:"rows"`
+	Subjects       int      `json:"subjects"`
+	Changed        int      `json:"changed"`
+	Unchanged      int      `json:"unchanged"`
+	Superseded     int      `json:"superseded"`
+	DryRun         bool     `json:"dry_run"`
+	Stored         bool     `json:"stored"`
+	IgnoredColumns []string `json:"ignored_columns,omitempty"`
+	Warnings       []string `json:"warnings,omitempty"`
+}
+
+// importRatings handles POST /-/ratings?dry_run=true&add=true, whose body is CSV.
+func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string) (_ int, err error) {
+	if err := onlyQuery(r, "dry_run", "add"); err != nil {
+		return 0, err
+	}
+	var options private.ImportOptions
+	if options.DryRun, _, err = readBool(r, "dry_run"); err != nil {
+		return 0, err
+	}
+	if options.Add, _, err = readBool(r, "add"); err != nil {
+		return 0, err
+	}
+	r = r.Clone(r.Context())
+	r.URL.RawQuery = "" // bulk rejects any query
+	return s.bulk(func(t *transfer) (int, error) { return s.importRatingsFile(t, options) })(w, r, rest)
+}
+
+// onlyQuery rejects a query with other parameters than the named ones.
+func onlyQuery(r *http.Request, names ...string) error {
+	args, err := readQueryArgs(r)
+	if err != nil {
+		return err
+	}
+	return args.Only("parameter", names)
+}
+
+func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int, error) {
+	var file *ratingcsv.File
+	err := t.receive(maxImport, func(body io.Reader) (err error) {
+		if file, err = ratingcsv.Read(body); err != nil {
+			return rejectImport(err)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	done, err := private.RatingsOf(s.Ratings).Import(file, options)
+	if err != nil {
+		return 0, rejectImport(err)
+	}
+	body := ratingsImported{
+		Rows: file.Rows, Subjects: len(file.Subjects), Changed: done.Changed, Superseded: done.Superseded, Unchanged: file.Rows - done.Changed - done.Superseded,
+		DryRun: options.DryRun, IgnoredColumns: file.Ignored, Warnings: append(file.Warnings, done.Warnings...),
+	}
+	if options.DryRun {
+		return reply(t.w, body)
+	}
+	s.record(t.r, audit.Event{Action: audit.ImportRatings, Amount: new(int64(done.Changed)), Details: []any{"rows", file.Rows, "totals", file.HasTotals, "add", options.Add}})
+	err = s.Snapshot(t.r.Context())
+	body.Stored = err == nil
+	if err != nil {
+		body.Warnings = append(body.Warnings, "the ratings are imported, but not stored: "+err.Error())
+	}
+	return reply(t.w, body)
+}
+
+// exportRatings handles GET /-/ratings.
+func (s *API) exportRatings(t *transfer) (int, error) {
+	t.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	t.w.Header().Set("Cache-Control", "no-store")
+	s.recordExport(t.r, "", "data", "ratings")
+	_ = ratingcsv.Write(t, private.RatingsOf(s.Ratings).Totals()) // only the connection can fail, which the client notices
+	return http.StatusOK, nil
+}
