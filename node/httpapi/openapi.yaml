@@ -1177,8 +1177,8 @@ paths:
       security: *operator
       responses:
         "200":
-          description: The number of votes that this request has withdrawn.
-          content: {application/json: {schema: {type: object, required: [withdrawn, covers], properties: {withdrawn: *integer, covers: *string}}}}
+          description: The number of votes that this request has withdrawn. Unless there is a warning, a snapshot has them.
+          content: {application/json: {schema: {type: object, required: [withdrawn, covers], properties: {withdrawn: *integer, covers: *string, warnings: *strings}}}}
         default: *error
   /-/ratings:
     get:

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"net/http"
+	"strings"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
@@ -55,15 +56,25 @@ func (s *API) withdrawVotes(w http.ResponseWriter, r *http.Request, rest string)
 	t := newTransfer(w, r)
 	withdrawn := private.RatingsOf(s.Ratings).Withdraw(rater)
 	s.record(r, audit.Event{Action: audit.WithdrawVotes, Amount: new(int64(withdrawn)), Details: []any{"rater", hashedRater(rater)}})
+	var warnings []string
+	if withdrawn > 0 {
+		if err := s.Snapshot(r.Context()); err != nil {
+			warnings = []string{"the votes are withdrawn, but that is not stored: " + err.Error()}
+		}
+	}
 	return reply(t.w, struct {
-		Withdrawn int    `json:"withdrawn"`
-		Covers    string `json:"covers"`
-	}{withdrawn, votesCovered})
+		Withdrawn int      `json:"withdrawn"`
+		Covers    string   `json:"covers"`
+		Warnings  []string `json:"warnings,omitempty"`
+	}{withdrawn, votesCovered, warnings})
 }
 
 func raterPath(r *http.Request, rest string) (string, error) {
 	if rest == "" {
 		return "", api.Refuse("the rater is missing, as in /-/votes/alice")
+	}
+	if strings.Contains(rest, "/") {
+		return "", api.Refuse("the rater contains an unescaped slash; encode it as %%2F, and do not let a proxy decode the path")
 	}
 	rater, err := pathText(r, rest)
 	return rater, cmp.Or(err, (&rating.Ballot{Subject: "any", Rater: rater}).Check())

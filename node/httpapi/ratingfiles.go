@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"io"
 	"net/http"
+	"strconv"
 
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/ratingcsv"
@@ -79,11 +81,16 @@ func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int
 	return reply(t.w, body)
 }
 
-// exportRatings handles GET /-/ratings.
+// exportRatings handles GET /-/ratings. It sends a Content-Length, because a proxy that uses HTTP/1.0 could not notice a truncated file otherwise.
 func (s *API) exportRatings(t *transfer) (int, error) {
-	t.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	t.w.Header().Set("Cache-Control", "no-store")
+	var file bytes.Buffer
+	if err := ratingcsv.Write(&file, private.RatingsOf(s.Ratings).Totals()); err != nil {
+		return 0, err
+	}
 	s.recordExport(t.r, "", "data", "ratings")
-	_ = ratingcsv.Write(t, private.RatingsOf(s.Ratings).Totals()) // only the connection can fail, which the client notices
+	t.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	t.w.Header().Set("Content-Length", strconv.Itoa(file.Len()))
+	t.w.Header().Set("Cache-Control", "no-store")
+	_, _ = io.CopyN(t, &file, int64(file.Len())) // in pieces, each with its deadline; the client notices a failure
 	return http.StatusOK, nil
 }

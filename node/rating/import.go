@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
@@ -34,7 +35,7 @@ type importPlan struct {
 	subjects, votes int64      // the room that it needs
 }
 
-// importChange has the new votes or totals of one subject.
+// importChange has the votes or totals to merge into one subject.
 type importChange struct {
 	*ratingcsv.Subject
 	votes []importVote
@@ -65,6 +66,8 @@ func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (p
 
 // apply merges the changes. If requests have taken their room meanwhile, they use the room that is kept for peers.
 func (p *importPlan) apply() {
+	// The rankings order ties by name, so neighbors in this order share their cached path.
+	slices.SortFunc(p.changes, func(a, b importChange) int { return strings.Compare(a.Name, b.Name) })
 	for _, c := range p.changes {
 		name := []byte(c.Name)
 		merge := func(part ratings.Rating) {
@@ -141,7 +144,7 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 	if err != nil {
 		return err
 	}
-	changed, votesBefore := votes[:0], p.votes
+	kept, votesBefore := votes[:0], p.votes
 	for _, v := range votes {
 		p.r.pages.RLock()
 		old, exists := sub.stored(v.registers)
@@ -152,23 +155,25 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 			return rejectLine(http.StatusInsufficientStorage, int(v.line), "no room for this vote; a cluster holds %d votes, and %d on one subject", p.r.bounds.votes, p.r.bounds.raters)
 		case !exists:
 			p.votes++
-			changed = append(changed, v)
 		case old.Stamp() > lastImportStamp:
 			p.Superseded++
-		case old.Value() != int(v.value):
+			continue
+		default: // even the same vote gets the new stamp, to win over an import that this node has missed
 			p.stamp = max(p.stamp, old.Stamp()+1)
-			v.normal = old.Rater // change it where it is
-			changed = append(changed, v)
+			v.normal = old.Rater
 		}
+		if !exists || old.Value() != int(v.value) {
+			p.Changed++
+		}
+		kept = append(kept, v)
 	}
-	if len(changed) == 0 {
+	if len(kept) == 0 {
 		return nil
 	}
 	if imported.P+imported.N > 0 && p.Warnings == nil {
 		p.Warnings = []string{fmt.Sprintf("line %d: %.64q also has imported totals, and others may too; the votes count in addition to them", rows.Line, rows.Name)}
 	}
-	p.Changed += len(changed)
-	p.changes = append(p.changes, importChange{rows, changed})
+	p.changes = append(p.changes, importChange{rows, kept})
 	return nil
 }
 

@@ -25,11 +25,17 @@ func (c *ratingsCmd) moderate(s *session) error {
 }
 
 func withdrawVotes(s *session, path string) (found int, err error) {
-	var got struct{ Withdrawn int }
+	var got struct {
+		Withdrawn int
+		Warnings  []string
+	}
 	if _, err := s.ask("DELETE", path, &got); err != nil {
 		return 0, err
 	}
 	s.say("withdrew %s", Plural(got.Withdrawn, "vote"))
+	for _, warning := range got.Warnings {
+		s.warn("%s", warning)
+	}
 	return got.Withdrawn, nil
 }
 

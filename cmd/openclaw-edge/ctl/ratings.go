@@ -30,7 +30,7 @@ func (*ratingsCmd) Help() string {
 	return `Shows the votes, score and Wilson lower bound of one subject. With --top, ranks subjects by that bound.
 
 A file to import has the columns subject,rater,vote, where a vote is 1, -1, up or down, or the columns subject,up,down. It can have
-5 million rows and 256 MiB. If any row is invalid, the error names its line and nothing is imported. Importing a file again changes nothing.
+5 million rows and 256 MiB. If any row is invalid, the error names its line and nothing is imported. An import is safe to repeat.
 
 The file may be UTF-8 or UTF-16, with commas, semicolons or tabs, title rows, blank rows, and headers in any letter case. Names that a
 spreadsheet has damaged, such as 1.23457E+17, are rejected; "openclaw-edge plan import --help" says how to quote a real one.`

@@ -189,6 +189,9 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 		return resp.StatusCode, nil, nil
 	}
 	if !json.Valid(body) {
+		if resp.StatusCode == http.StatusRequestEntityTooLarge {
+			return 0, nil, fmt.Errorf("a proxy at %s returned %s; raise its limit for request bodies, or set --addr to a node", s.base, resp.Status)
+		}
 		return 0, nil, fmt.Errorf("%s returned %s with a body that is not JSON; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
 	kind := resp.Header.Get("Content-Type")

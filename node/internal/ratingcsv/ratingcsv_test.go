@@ -39,7 +39,7 @@ func TestSpreadsheetVariantsGiveTheSameRows(t *testing.T) {
 			",subject,rater,vote,\n0,Thé, ann ,+1,\n,subject,rater,vote,\n1,thé,007,'-1,,\n",
 		},
 		"a,b:1500:0 Total:0:2 c:3:4": {
-			"subject,up,down\n\"a,b\",1500,0\nTotal,0,2\nc,3,4\nc,3,4",
+			"subject,up,down\n\"a,b\",1500,0\nTotal,0,2\nc,3,4",
 			"subject,up,down\n\"a,b\",1.500E+03,0E+00\nTotal,0,2.00E+00\nc,3,4",
 			"SUBJECT,Up,Down\n\"a,b\",\"1,500\"\nTotal,,2\nc,3.0,4.00",
 			"sep=;\ndown;up;subject;votes\n-;1 500;a,b;1500\n2;0;Total;2\n4;3;c;7",
@@ -76,6 +76,7 @@ func TestErrorsAndWarningsNameTheLine(t *testing.T) {
 		{totals + "b,1,-3", "line 5: invalid number"},
 		{totals + "b,1000000000001,3", "line 5: invalid number"},
 		{totals + "Source: shop", "line 5: up and down are missing"},
+		{totals + "a,1,2", "a:1:2 line 5: the row repeats line 4"},
 		{totals + "a,1,3", `line 5: "a" has other totals on line 4`},
 		{totals + "Total,1,2\n\n", `line 5: "Total" looks like a row of sums`},
 	} {

@@ -147,6 +147,9 @@ func (r *reader) readTotals(sub *Subject, cells []string, line int) error {
 	if sub.Line != line && (sub.Up != up || sub.Down != down) {
 		return fmt.Errorf("%.64q has other totals on line %d; keep one of the two rows", sub.Name, sub.Line)
 	}
+	if sub.Line != line {
+		r.Warn(line, "the row repeats line %d, and counts once", sub.Line)
+	}
 	sub.Up, sub.Down = up, down
 	return nil
 }

@@ -62,8 +62,12 @@ func TestAnOperatorListsAndWithdrawsARatersVotes(t *testing.T) {
 		}
 		o.Want("GET /-/votes/troll?after=s9999", `{"votes":\[{"subject":"z","vote":1}\],"covers"`)
 		o.Want("DELETE /-/votes/troll?prefix=s", "^400 ")
+		o.Want("DELETE /-/votes/a/b", "^400 ")
 		o.Want("DELETE /-/votes/", "^400 ")
 		o.Want("DELETE /-/votes/Troll", `"withdrawn":10001,`)
+		harness.Kill(o.Machine)
+		o.Start()
+		o = harness.NewOperator(o.Machine)
 		o.Want("DELETE /-/votes/Troll", `"withdrawn":0,`)
 		o.Want(importVotes+file.String(), `"changed":0,"unchanged":0,"superseded":10000`)
 		wantTotals(t, o, "z,0,1")
@@ -100,6 +104,8 @@ func TestImportsCountOnceAndApplyWhollyOrNotAtAll(t *testing.T) {
 
 func TestAnEarlierVoteBeyondAPartitionWinsOverAnImport(t *testing.T) {
 	harness.Story(t, 2, limits, func(net *memnet.Network, nodes []*harness.Operator) {
+		nodes[1].OK(importVotes + "c,ann,-1")
+		time.Sleep(time.Second)
 		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine)
 		nodes[0].OK(ballot("a", "ann", -1), ballot("b", "ann", 0), importVotes+"c,ann,1", importTotals+"d,3,1")
 		time.Sleep(time.Second)
@@ -138,5 +144,17 @@ func TestModerationNeedsTheOperatorTokenAndIsAudited(t *testing.T) {
 		if got := string(text); !strings.Contains(got, call[3]) || strings.Contains(got, "mallory") {
 			t.Errorf("%q logs %s", call, got)
 		}
+	}
+}
+
+func TestALargeExportStatesItsLength(t *testing.T) {
+	n := harness.StartNode(t, fixture.Config(t))
+	file := "subject,up,down\n"
+	for i := range 1000 {
+		file += fmt.Sprintf("s%03d,%d,1\n", i, i)
+	}
+	n.Call(t, "POST", "/-/ratings", file)
+	if got := n.Call(t, "GET", "/-/ratings", ""); got.Text != file || got.ContentLength != int64(len(file)) {
+		t.Errorf("got %d bytes with the length %d, want the %d of the import", len(got.Text), got.ContentLength, len(file))
 	}
 }
