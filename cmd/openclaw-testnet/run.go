@@ -16,13 +16,17 @@ import (
 
 // runCmd plays scenarios, one after the other, in virtual time.
 type runCmd struct {
-	Scenarios []string `arg:"" optional:"" name:"scenario" help:"Scenario names from --list, or paths of .txt scenario files."`
-	All       bool     `help:"Run all built-in scenarios."`
-	Config    string   `placeholder:"FILE" help:"Instead of scenarios, measure what faults cost the limits of this config file."`
-	List      bool     `help:"List the built-in scenarios with a short description of each."`
-	Report    string   `default:"openclaw-report" placeholder:"DIR" help:"Directory for the reports, NAME.html (default ${default})."`
-	Seed      uint64   `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
+	Scenarios     []string      `arg:"" optional:"" name:"scenario" help:"Scenario names from --list, or paths of .txt scenario files."`
+	All           bool          `help:"Run all built-in scenarios."`
+	Config        string        `placeholder:"FILE" help:"Instead of scenarios, measure what faults cost the limits of this config file."`
+	FaultDuration time.Duration `name:"fault-duration" default:"10m" placeholder:"TIME" help:"With --config, how long the partition and the lost region last, from 10s to 2h (default ${default})."`
+	List          bool          `help:"List the built-in scenarios with a short description of each."`
+	Report        string        `default:"openclaw-report" placeholder:"DIR" help:"Directory for the reports, NAME.html (default ${default})."`
+	Seed          uint64        `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
 }
+
+// defaultFaultDuration is the default of --fault-duration: enough time for an alert and a response.
+const defaultFaultDuration = 10 * time.Minute
 
 // Run plays and judges. It does not return after a play: package testing ends the process.
 func (c *runCmd) Run() error {
@@ -35,6 +39,9 @@ func (c *runCmd) Run() error {
 	if c.Config != "" {
 		inVirtualTime(func(bubble func(func())) error { return c.measure(ctx, out, bubble) })
 		return nil
+	}
+	if c.FaultDuration != defaultFaultDuration {
+		return errors.New("run: --fault-duration needs --config, because scenarios have their own times")
 	}
 	scenarios, err := c.pick()
 	if err != nil {
@@ -49,6 +56,9 @@ func (c *runCmd) measure(ctx context.Context, out io.Writer, bubble func(func())
 	if c.All || len(c.Scenarios) > 0 {
 		return errors.New("run: --config cannot be combined with scenarios, which have their own limits")
 	}
+	if c.FaultDuration < 10*time.Second || c.FaultDuration > 2*time.Hour {
+		return errors.New("run: --fault-duration must be from 10s to 2h")
+	}
 	user, err := loadConfig(c.Config)
 	if err != nil {
 		return err
@@ -58,7 +68,8 @@ func (c *runCmd) measure(ctx context.Context, out io.Writer, bubble func(func())
 	}
 	fmt.Fprintf(out, "Playing faults against the limits of %s in virtual time.\n\n", c.Config)
 	began := time.Now()
-	report, err := cost.Measure(ctx, cost.Config{File: c.Config, Limits: user.Limits, Tune: user.Tune, Ignored: user.Ignored, Seed: c.Seed, Bubble: bubble})
+	report, err := cost.Measure(ctx, cost.Config{File: c.Config, Limits: user.Limits, Tune: user.Tune, Ignored: user.Ignored, Seed: c.Seed,
+		FaultDuration: c.FaultDuration, Bubble: bubble})
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}

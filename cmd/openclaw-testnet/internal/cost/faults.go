@@ -7,12 +7,13 @@ import (
 	"github.com/openclaw/edge/testnet/local"
 )
 
-// The times of a run, from the start of its bubble. A window of a minute ends in the middle of the fault.
+// The times of a run, from the start of its bubble.
 const (
-	loadStart  = 25 * time.Second
-	faultStart = 30 * time.Second
-	faultEnd   = 90 * time.Second
-	loadEnd    = 110 * time.Second
+	loadStart   = 25 * time.Second
+	faultStart  = 30 * time.Second
+	restartsEnd = 90 * time.Second // the crash and the rolling restart are over
+
+	recovery = 20 * time.Second // how long the load continues after a fault
 )
 
 // midnight is the time at the start of a bubble.
@@ -38,6 +39,7 @@ const (
 // fault is what happens to the cluster in one run.
 type fault struct {
 	Name, About string
+	start, end  time.Duration
 	steps       []step // in the order of their times
 }
 
@@ -46,30 +48,34 @@ type step struct {
 	do func(*local.Testnet) error
 }
 
-var faults = []fault{
-	{noFault, "The cluster is healthy. Its figures are the cost of replication alone.", nil},
-	{partition, "eu is cut off for 60 s. Its callers stay with it, even while /readyz fails.", []step{
-		{faultStart, func(net *local.Testnet) error { return net.Cut(hit, spared) }},
-		{faultStart, func(net *local.Testnet) error { return net.Cut(spared, hit) }},
-		{faultEnd, func(net *local.Testnet) error { return net.Heal(hit, spared) }},
-	}},
-	{lostRegion, "eu fails, and returns after 60 s. Its callers move to the next region at once.", []step{
-		onNode(faultStart, (*local.Testnet).Crash, "eu-1"),
-		onNode(faultEnd, (*local.Testnet).Start, "eu-1"),
-	}},
-	{crash, "eu's node crashes under load, and restarts after 5 s. Its callers move to the next region at once.", []step{
-		onNode(faultStart+5*time.Second, (*local.Testnet).Crash, "eu-1"),
-		onNode(faultStart+10*time.Second, (*local.Testnet).Start, "eu-1"),
-	}},
-	{rollingRestart, "Every 20 s, another node stops for 10 s. Its callers move to the next region at once.", restarts()},
+// faultsOf returns all faults, given the duration of the partition and of the lost region.
+func faultsOf(duration time.Duration) []fault {
+	end := faultStart + duration
+	const firstRestart = faultStart + 5*time.Second
+	return []fault{
+		{noFault, "The cluster is healthy. Its figures are the cost of replication alone.", loadStart, max(end, restartsEnd), nil},
+		{partition, "eu is cut off for " + elapsed(duration) + ". Its callers stay with it, even while /readyz fails.", faultStart, end, []step{
+			{faultStart, func(net *local.Testnet) error { return net.Cut(hit, spared) }},
+			{faultStart, func(net *local.Testnet) error { return net.Cut(spared, hit) }},
+			{end, func(net *local.Testnet) error { return net.Heal(hit, spared) }},
+		}},
+		{lostRegion, "eu fails, and returns after " + elapsed(duration) + ".", faultStart, end, []step{
+			onNode(faultStart, (*local.Testnet).Crash, "eu-1"),
+			onNode(end, (*local.Testnet).Start, "eu-1"),
+		}},
+		{crash, "eu's node crashes under load, and restarts after 5 s.", firstRestart, restartsEnd, []step{
+			onNode(firstRestart, (*local.Testnet).Crash, "eu-1"),
+			onNode(firstRestart+5*time.Second, (*local.Testnet).Start, "eu-1"),
+		}},
+		{rollingRestart, "Every 20 s, another node stops for 10 s.", firstRestart, restartsEnd, restarts(firstRestart)},
+	}
 }
 
 func onNode(at time.Duration, do func(*local.Testnet, string) error, name string) step {
 	return step{at, func(net *local.Testnet) error { return do(net, name) }}
 }
 
-func restarts() (steps []step) {
-	at := faultStart + 5*time.Second
+func restarts(at time.Duration) (steps []step) {
 	for _, name := range slices.Concat(hit, spared) {
 		steps = append(steps, onNode(at, (*local.Testnet).Stop, name), onNode(at+10*time.Second, (*local.Testnet).Start, name))
 		at += 20 * time.Second

@@ -15,36 +15,81 @@ type Row struct {
 	ExcessFor int   // the number of seconds in which it was further ahead than without a fault
 	Unpaid    bool  // it stayed so from the end of the fault to the end of the run
 
-	Lawful    int // requests of lawful keys that one node allowed
-	Denied    int // those of them that the cluster denied
-	DeniedFor int // the number of seconds in which it denied one
+	Lawful      int           // requests of lawful keys that one node allowed
+	Denied      int           // those of them that the cluster denied
+	DeniedFor   int           // the number of seconds in which it denied one
+	DeniedAfter time.Duration // from the start of the fault to the first of these denials; negative if they began earlier
 
-	Advice []Advice
+	cutOff, elsewhere tally   // the lawful requests during the fault, in eu and in the other regions
+	overuse           float64 // what the heavy key got during the fault, as a multiple of what one node gave it
+	exceeds           bool    // the excess is more than one request, and more than without a fault
 }
 
-// compare returns the figures of a run, given the outcomes of the same requests on one node. usual is the excess without a fault.
-func compare(t *target, reference, cluster []outcome, usual int64) (row Row) {
+// tally counts decisions.
+type tally struct{ allowed, denied int }
+
+func (t *tally) add(o outcome) {
+	if o.allowed {
+		t.allowed++
+	} else {
+		t.denied++
+	}
+}
+
+func (t tally) total() int { return t.allowed + t.denied }
+
+func (t tally) deniedShare() float64 { return float64(t.denied) / float64(max(t.total(), 1)) }
+
+// comparison is the outcomes of a target's requests on one node, and on the cluster with a fault.
+type comparison struct {
+	*target
+	fault              fault
+	reference, cluster []outcome
+}
+
+// row returns the figures. usual is the excess without a fault.
+func (c comparison) row(usual int64) Row {
+	row := Row{Fault: c.fault.Name}
+	c.countDenials(&row)
+	c.countExcess(&row, usual)
+	return row
+}
+
+func (c comparison) countDenials(row *Row) {
 	denying := make(map[time.Duration]bool)
-	for i, r := range t.requests {
-		if r.heavy || !reference[i].allowed {
+	for i, r := range c.requestsOf(c.fault) {
+		if r.heavy || !c.reference[i].allowed {
 			continue
 		}
 		row.Lawful++
-		if !cluster[i].allowed {
-			row.Denied++
-			denying[r.at.Truncate(time.Second)] = true
+		switch {
+		case r.at < c.fault.start || r.at >= c.fault.end:
+		case r.region == 0:
+			row.cutOff.add(c.cluster[i])
+		default:
+			row.elsewhere.add(c.cluster[i])
 		}
+		if c.cluster[i].allowed {
+			continue
+		}
+		if row.Denied == 0 {
+			row.DeniedAfter = r.at - c.fault.start
+		}
+		row.Denied++
+		denying[r.at.Truncate(time.Second)] = true
 	}
 	row.DeniedFor = len(denying)
+}
 
-	due, got := t.admissions(reference), t.admissions(cluster)
+func (c comparison) countExcess(row *Row, usual int64) {
+	due, got := c.admissions(c.reference), c.admissions(c.cluster)
 	ahead := make(map[time.Duration]bool)
 	var lastEven time.Duration
-	for _, r := range t.requests {
+	for _, r := range c.requestsOf(c.fault) {
 		if !r.heavy {
 			continue
 		}
-		excess := t.excess(due, got, r.at)
+		excess := c.excess(due, got, r.at)
 		row.Excess = max(row.Excess, excess)
 		if excess <= usual {
 			lastEven = r.at
@@ -53,13 +98,17 @@ func compare(t *target, reference, cluster []outcome, usual int64) (row Row) {
 		ahead[r.at.Truncate(time.Second)] = true
 	}
 	row.ExcessFor = len(ahead)
-	row.Unpaid = lastEven < faultEnd
-	return row
+	row.Unpaid = lastEven < c.fault.end
+	row.exceeds = row.Excess > max(usual, c.cost)
+
+	dueInFault, _ := slices.BinarySearch(due, c.fault.end)
+	gotInFault, _ := slices.BinarySearch(got, c.fault.end)
+	row.overuse = float64(gotInFault) / float64(max(dueInFault, 1))
 }
 
 // admissions returns the times at which the heavy key was allowed, in order.
 func (t *target) admissions(outcomes []outcome) (times []time.Duration) {
-	for i, r := range t.requests {
+	for i, r := range t.requests[:len(outcomes)] {
 		if r.heavy && outcomes[i].allowed {
 			times = append(times, outcomes[i].at)
 		}

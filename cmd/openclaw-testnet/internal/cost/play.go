@@ -43,14 +43,18 @@ func play(ctx context.Context, cfg local.Config, f fault, targets []*target) (ou
 		p.callers.Wait()
 		err = errors.Join(err, p.net.Close())
 	}()
+	if err := assignPlans(ctx, p.net, targets); err != nil {
+		return nil, err
+	}
 	if p.now() > loadStart {
 		return nil, fmt.Errorf("the cluster took more than %v to form; shorten the intervals under gossip", loadStart)
 	}
 	steps := slices.Clone(f.steps)
 	for _, t := range targets {
-		results := make([]outcome, len(t.requests))
+		requests := t.requestsOf(f)
+		results := make([]outcome, len(requests))
 		outcomes = append(outcomes, results)
-		for i, r := range t.requests {
+		for i, r := range requests {
 			steps = append(steps, step{r.at, func(*local.Testnet) error {
 				p.callers.Go(func() { p.call(t, r, &results[i]) })
 				return nil

@@ -1,0 +1,151 @@
+package cost
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// maxWorst is the number of limits that fit on a phone's first screen, together with the recommendation.
+const maxWorst = 3
+
+// Verdict is the summary of a report. It leaves out groups, whose figures repeat those of their limits.
+type Verdict struct {
+	Headline, Scene string
+	Worst           []finding
+	Notes           []string
+}
+
+// finding is a limit, represented by the plan that suffers most.
+type finding struct {
+	*Section
+	Plans string // when its other customers are denied
+}
+
+// ranked returns the sections by what the partition costs them. Denials come before an excess, and first those of customers with a plan.
+// Groups come last.
+func (r *Report) ranked() []*Section {
+	class := func(s *Section) int {
+		row := s.row(partition)
+		switch {
+		case s.target.group:
+			return 4
+		case s.target.plan.name != "" && row.cutOff.deniedShare() >= 0.1: // more than a brief interruption
+			return 0
+		case row.Denied > 0:
+			return 1
+		case row.exceeds:
+			return 2
+		}
+		return 3
+	}
+	return slices.SortedStableFunc(slices.Values(r.Sections), func(a, b *Section) int {
+		x, y := a.row(partition), b.row(partition)
+		return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(y.cutOff.deniedShare(), x.cutOff.deniedShare()), cmp.Compare(y.overuse, x.overuse))
+	})
+}
+
+// ByLimit returns the sections of each limit or group. The limits and their plans are both ranked.
+func (r *Report) ByLimit() (limits [][]*Section) {
+	for _, s := range r.ranked() {
+		i := slices.IndexFunc(limits, func(plans []*Section) bool { return plans[0].target.name == s.target.name })
+		if i < 0 {
+			limits = append(limits, []*Section{s})
+		} else {
+			limits[i] = append(limits[i], s)
+		}
+	}
+	return limits
+}
+
+// limitsWhere returns the names of the limits that match in at least one plan.
+func (r *Report) limitsWhere(matches func(*Section) bool) (names []string) {
+	for _, s := range r.Sections {
+		if !s.target.group && matches(s) {
+			names = append(names, s.target.name)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// Verdict says what a partition costs.
+func (r *Report) Verdict() Verdict {
+	all := r.limitsWhere(func(*Section) bool { return true })
+	if len(all) == 0 {
+		return Verdict{Headline: "No limit could be measured"}
+	}
+	v := Verdict{
+		Headline: fmt.Sprintf("A partition of %s denies no customer who is within a limit", elapsed(r.duration)),
+		Scene:    "One of three regions is cut off. Its customers keep calling it, at up to 80% of their limits.",
+	}
+	denying := r.limitsWhere(func(s *Section) bool { return s.row(partition).Denied > 0 })
+	if len(denying) > 0 {
+		limits := fmt.Sprintf("%d of %d limits", len(denying), len(all))
+		if len(denying) == 1 {
+			limits = denying[0]
+		}
+		v.Headline = fmt.Sprintf("In a partition of %s, customers are wrongly denied by %s", elapsed(r.duration), limits)
+	}
+	var named []string
+	for _, plans := range r.ByLimit() {
+		s := plans[0]
+		if len(named) < maxWorst && !s.target.group && s.row(partition).suffers() {
+			named = append(named, s.target.name)
+			v.Worst = append(v.Worst, finding{s, otherPlans(plans[1:])})
+		}
+	}
+	note := func(format string, matches func(*Section) bool) {
+		if names := r.limitsWhere(matches); len(names) > 0 {
+			v.Notes = append(v.Notes, fmt.Sprintf(format, list(names)))
+		}
+	}
+	note("Customers are also denied by %s.", func(s *Section) bool { return s.row(partition).Denied > 0 && !slices.Contains(named, s.target.name) })
+	note("A longer partition, or one in which a window ends, can cause denials by %s.", func(s *Section) bool {
+		starves := !s.target.uses(crdt.Open) && s.target.limit.Window != crdt.Lifetime
+		return starves && !slices.Contains(denying, s.target.name)
+	})
+	note("A heavy user who calls all regions gets at least 1.5 times the limit from %s.", func(s *Section) bool {
+		return s.row(partition).exceeds && s.row(partition).overuse >= 1.5
+	})
+	note("Even the healthy cluster denies some customers of %s.", func(s *Section) bool { return s.row(noFault).Denied > 0 })
+	note("The figures of %s are those after you remove shadow.", func(s *Section) bool { return s.target.limit.Shadow })
+	v.Notes = append(v.Notes, r.otherFaults())
+	return v
+}
+
+// otherPlans says when the denials begin in the remaining sections of a limit.
+func otherPlans(sections []*Section) string {
+	var plans []string
+	for _, s := range sections {
+		row := s.row(partition)
+		switch {
+		case row.Denied == 0:
+		case s.target.plan.name == "":
+			plans = append(plans, row.onset()+" without a plan")
+		default:
+			plans = append(plans, row.onset()+" on plan "+s.target.plan.name)
+		}
+	}
+	if len(plans) == 0 {
+		return ""
+	}
+	return "Other customers are denied " + list(plans) + "."
+}
+
+// otherFaults names the longest denials in the faults during which callers move to another region.
+func (r *Report) otherFaults() string {
+	const subject = "A lost region, a crash or a rolling restart, in which callers move to another region, "
+	text := subject + "denies no customer."
+	longest := 0
+	for _, s := range r.Sections {
+		for _, fault := range []string{lostRegion, crash, rollingRestart} {
+			if row := s.row(fault); row.DeniedFor > longest {
+				longest = row.DeniedFor
+				text = fmt.Sprintf("%sdenies customers for up to %d s (%s: %s).", subject, longest, fault, s.Name)
+			}
+		}
+	}
+	return text
+}
