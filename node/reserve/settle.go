@@ -247,7 +247,7 @@ func (r *Reservations) parts(room []part, id string, now int64, used func(l *lim
 		p := &parts[i]
 		candidates := r.appendCandidates(make([]*limiter.Limit, 0, 2), p, group)
 		if err := p.readUsed(candidates, used); err != nil {
-			if group == "" && p.reservedOn == nil && isSlot(p.id) {
+			if group == "" && p.mayBeSlot() {
 				continue
 			}
 			if group == "" || !r.isShadow(p) {
@@ -267,6 +267,9 @@ func (r *Reservations) parts(room []part, id string, now int64, used func(l *lim
 const slotMark = "\x51\x07"
 
 func isSlot(id reservations.ID) bool { return string(id[10:12]) == slotMark }
+
+// mayBeSlot reports whether a part has the mark of a slot, and its record does not contradict that. The limit may be of another kind by now.
+func (p *part) mayBeSlot() bool { return isSlot(p.id) && (p.reservedOn == nil || p.rec.Apart) }
 
 // markSlot returns the random part of an ID, with slotMark added if the request is only for a concurrency limit.
 func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
