@@ -224,9 +224,16 @@ func (n *Node) newCollections() (err error) {
 // limitsApplied is called with each set of limits that the limiter applies.
 func (n *Node) limitsApplied(set *crdt.Set) {
 	n.history.Applied(set)
+	n.keepShortenedWindows()
 	n.tokens.SetLimits(set.Limits)
 	plan.RequestPurge(n.customers) // a changed key setting may map existing buckets to an erased customer again
 	n.strict.Wake()
+}
+
+func (n *Node) keepShortenedWindows() {
+	if n.Limiter != nil && n.CaughtUp() { // the first limits are applied while the limiter is being built
+		private.Of(n.Limiter).Store().KeepShortenedWindows(n.history.KeptUntil)
+	}
 }
 
 func (n *Node) members() []gossip.Member { return n.gossip.View().Members }

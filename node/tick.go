@@ -149,6 +149,7 @@ func (c *lifeCycle) catchUp() {
 	n.judge.CaughtUp()
 	n.history.Begin()
 	n.Begin()
+	n.keepShortenedWindows()
 	n.strict.Wake()
 	n.storage.Begin()
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
@@ -165,6 +166,20 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 	})
 	if was != nil && l != nil && was.Steps() && was.Reading() > l.Reading() {
 		s.ahead.Store(aheadMark{id, was.Reading()}, true)
+	}
+}
+
+// KeepShortenedWindows keeps the usage of each quota's present window for as long as the history of edits says; see history.History.KeptUntil. Refunds
+// rely on that history, so this must not depend on whether the longer window had any buckets.
+func (s *Store) KeepShortenedWindows(history func(limit string, began, end time.Time) (until, editedAt time.Time)) {
+	for _, l := range s.InForce().All {
+		if !isQuota(l) {
+			continue
+		}
+		if until, editedAt := history(l.Name, l.Start(), l.End()); until.UnixMilli() > keptUntil(l) {
+			n := note{since: editedAt.UnixMilli(), until: until.UnixMilli(), keyNames: hashOfKeyNames(l.Keys...), policy: l.Policy, was: l}
+			s.noteSeries(seriesKeyOf(l, nil), n)
+		}
 	}
 }
 

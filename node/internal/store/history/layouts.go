@@ -123,12 +123,34 @@ func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sib
 	return hadOwn && hadOther, true
 }
 
-// hasLapsed reports whether a window's usage was discarded at its end. It is kept if the window is a day or longer, or if the limit was edited while
-// the window was open. Caller holds mu.
+// hasLapsed reports whether a window's usage has been discarded. That of a day or longer outlasts its window. Caller holds mu.
 func (h *History) hasLapsed(limit string, began, end time.Time) bool {
 	const shortestDay = 23 * time.Hour
-	isDuring := func(e edit) bool { return e.Limit == limit && e.At >= began.UnixMilli() && e.At < end.UnixMilli() }
-	return end.Sub(began) < shortestDay && !h.now().Before(end) && !slices.ContainsFunc(h.edits, isDuring)
+	until, _ := h.keptUntil(limit, began, end)
+	return until.Sub(began) < shortestDay && !h.now().Before(until)
+}
+
+// KeptUntil returns until when the usage of a limit's window can count. That is the window's end, unless an edit before then has switched from or to a
+// longer window that began in the same minute. In that case, editedAt is the time of that edit.
+func (h *History) KeptUntil(limit string, began, end time.Time) (until, editedAt time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.keptUntil(limit, began, end)
+}
+
+func (h *History) keptUntil(limit string, began, end time.Time) (until, editedAt time.Time) {
+	until = end
+	for _, e := range h.edits {
+		if e.Limit != limit || e.At < began.UnixMilli() || e.At >= until.UnixMilli() {
+			continue
+		}
+		for _, l := range [...]layout{e.layout, h.inForceAt(limit, e.At+1)} {
+			if from, to := h.around(l, e.At); from.Unix()/60 == began.Unix()/60 && to.After(until) {
+				until, editedAt = to, time.UnixMilli(e.At)
+			}
+		}
+	}
+	return until, editedAt
 }
 
 // windowOf is WindowAt for a layout. Caller holds mu.

@@ -103,7 +103,7 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	m.resize(func() { m.Config = cfg })
 	for _, l := range cfg.Limits {
 		if slices.Contains(edited, l.Name) {
-			m.bringBack(l)
+			m.bringBack(l, m.Now.Add(down))
 		}
 	}
 	m.takeOver()
@@ -167,6 +167,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		if id.Limit != was.Name {
 			continue
 		}
+		m.keepForRevert(b)
 		m.lapse(b, editedAt)
 		keep := func(used int64, at time.Time) {
 			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt}
@@ -182,6 +183,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		}
 		delete(m.buckets, id)
 	}
+	m.replaced = append(slices.Clip(m.replaced), replacedWindow{was.Name, was.locationAt(editedAt), was.windowEnd(editedAt), editedAt})
 	for id, a := range m.aside {
 		if id.Limit == was.Name && was.shows(id.location, m.Now) && (!next.shows(id.location, m.Now) || next.endsBefore(id.location, a, m.Now)) {
 			a.expires = editedAt.Add(keptAsideFor)
@@ -209,7 +211,7 @@ func (l *Limit) endsBefore(p location, a aside, now time.Time) bool {
 
 // bringBack restores usage that an earlier edit has set aside, if the limit's new definition counts in the same counter or window again. If the new
 // window is shorter than the original one, a copy stays aside, in case another edit returns to the longer window.
-func (m *Model) bringBack(l Limit) {
+func (m *Model) bringBack(l Limit, editedAt time.Time) {
 	for id, a := range m.aside {
 		if id.Limit != l.Name || !l.shows(id.location, m.Now) {
 			continue
@@ -224,6 +226,10 @@ func (m *Model) bringBack(l Limit) {
 		}
 		if a.expires.IsZero() {
 			delete(m.aside, id)
+		}
+		if m.hasLapsed(id, a, editedAt) && id.location == l.locationAt(m.Now) {
+			m.clearParts(id.BucketID)
+			a.Used = 0
 		}
 		if a.Used > 0 && m.mayHaveLapsed(id, a, l) {
 			m.Forget(&a.Bucket, Lapsed)
@@ -261,6 +267,13 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	b.charged = max(b.charged, a.charged)
 	b.owners = a.ownersUnder(l)
 	return b
+}
+
+// hasLapsed reports whether set-aside usage without a top-up belongs to a window below a day that ends by the given time.
+func (m *Model) hasLapsed(id asideID, a aside, by time.Time) bool {
+	const shortestDay = 23 * time.Hour
+	isBelowADay := !a.ends.IsZero() && a.ends.Sub(time.Unix(id.location.window, 0)) < shortestDay
+	return isBelowADay && !by.Before(a.ends) && m.granted(id.BucketID, id.location) == 0
 }
 
 // mayHaveLapsed reports whether nodes may have discarded set-aside usage that has no top-up. That is so if it has been aside for more than 30 days

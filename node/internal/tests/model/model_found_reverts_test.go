@@ -155,3 +155,53 @@ func TestLateRenewalChargesNothingAgainWhileItsLimitIsMissing(t *testing.T) {
 		auditAll(s.world, s.g)
 	})
 }
+
+func TestShorterWindowKeepsTheUsageOfNewKeysForARevert(t *testing.T) {
+	for longer, editAt := range map[string]time.Duration{"90s": 95 * time.Second, "hour": 0} {
+		for _, stopped := range []bool{false, true} {
+			playFound(t, 1, []model.Limit{quota("a", 20, longer, "")}, func(s scenario) {
+				s.pause(editAt)
+				shorten := func(l *model.Limit) { l.Window = "minute" }
+				if stopped {
+					s.editWhileStopped(time.Second, shorten)
+				} else {
+					s.reload(shorten)
+				}
+				id := s.hold(3)
+				s.pause(untilNext(time.Minute) + time.Second)
+				s.reload(func(l *model.Limit) { l.Window = longer })
+				s.take(5)
+				s.settle(id, 1)
+				s.wantUsed(6)
+			})
+		}
+	}
+}
+
+func TestEstimateOfAnEndedWindowCancelsNoUsageAfterTwoEdits(t *testing.T) {
+	for _, windows := range [][2]string{{"day", "minute"}, {"minute", "day"}, {"minute", "2m"}} {
+		playFound(t, 1, []model.Limit{quota("a", 20, windows[0], "")}, func(s scenario) {
+			before := s.hold(3)
+			s.reload(func(l *model.Limit) { l.Window = windows[1] })
+			after := s.hold(3)
+			s.pause(2 * time.Minute)
+			s.reload(func(l *model.Limit) { l.Window = "hour" })
+			s.take(5)
+			s.refund(before)
+			s.refund(after)
+			s.wantUsed(5)
+		})
+	}
+}
+
+func TestSlotNeedsNoAmountAfterAnEditAndARestore(t *testing.T) {
+	playFound(t, 1, []model.Limit{{Name: "a", Size: model.Size{Capacity: 3}, InFlight: true}}, func(s scenario) {
+		id := s.hold(1)
+		s.pause(3 * time.Second)
+		s.reload(func(l *model.Limit) { l.InFlight, l.Window = false, "day" })
+		restoreIntoEmptyCluster(s.world, s.g)
+		s.decodeOK(s.send("POST", "/v1/settle/"+id, ""), new(any))
+		s.model.Settle(s.indexOf(id), nil)
+		s.wantUsed(0)
+	})
+}

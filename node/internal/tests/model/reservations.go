@@ -224,7 +224,8 @@ func (m *Model) clearParts(id BucketID) {
 		for i, res := range all {
 			parts := slices.Clone(res.Parts)
 			for j, p := range parts {
-				parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && p.counted == present
+				isInBucket := p.Bucket.anyRate() == id.anyRate() && p.Bucket.Overflow == id.Overflow
+				parts[j].cleared = p.cleared || isInBucket && p.counted == present
 			}
 			all[i].Parts = parts
 		}

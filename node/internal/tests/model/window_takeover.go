@@ -15,6 +15,26 @@ func (p location) byMinute() location {
 	return p
 }
 
+// replacedWindow is the window that a quota was in when it was edited.
+type replacedWindow struct {
+	limit          string
+	location       location
+	ends, editedAt time.Time
+}
+
+// keepForRevert sets a copy of a bucket aside if its window continues a longer one. A revert brings back the usage of all keys, including those that were
+// first used after the edit.
+func (m *Model) keepForRevert(b *Bucket) {
+	l := m.Config.Limit(b.Limit)
+	id := asideID{b.BucketID, l.locationAt(m.Now)}
+	for _, w := range m.replaced {
+		continues := w.limit == l.Name && l.locationAt(w.editedAt) == id.location && w.location.byMinute() == id.location.byMinute()
+		if continues && w.ends.After(latest(l.windowEnd(m.Now), m.aside[id].ends)) {
+			m.aside[id] = aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: w.ends, editedAt: w.editedAt, expires: w.editedAt.Add(keptAsideFor)}
+		}
+	}
+}
+
 // takeOver moves usage that is set aside, with its estimates, into the present windows that take it over.
 func (m *Model) takeOver() {
 	for id, a := range m.aside {

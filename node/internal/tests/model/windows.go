@@ -91,6 +91,7 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 			b.Margin = most - b.Used
 		}
 	case l.ResetsBetween(m.Now, now):
+		m.keepForRevert(b)
 		m.outlast(b, b.Used, m.Now, now)
 		if l.KeepsPrevious() {
 			m.outlast(b, b.Previous, l.lastOfPrevious(m.Now), now)
@@ -111,7 +112,7 @@ func (m *Model) lapse(b *Bucket, by time.Time) {
 	_, isAside := m.aside[asideID{b.BucketID, l.locationAt(m.Now)}]
 	isKept := l.KeepsPrevious() || isAside || m.ToppedUp(b) > 0
 	if !l.Carries() && l.ResetsBetween(m.Now, by) && !isKept {
-		m.clearParts(b.anyRate())
+		m.clearParts(b.BucketID)
 		b.Used = 0
 	}
 }
