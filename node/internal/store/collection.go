@@ -196,7 +196,7 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	if awaitsEdit || l.Stale(&e.Bucket) {
 		return true
 	}
-	l = c.store.resolve(e, l)
+	l = c.store.resolveForPeer(e, l)
 	r := l.Reading()
 	c.store.prepare(e, l)
 	// Only a copy is refilled. If the bucket had refill that its stored copy lacks, a change of the plan would add nothing to it, and would not be saved.
@@ -262,7 +262,7 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 		}
 		r := at[l.Policy]
 		isIdle := here.Mark <= r && r-here.Touched >= crdt.Instant(s.cfg.Quiet)
-		if isIdle && (withWindows || l.IsPresent()) && !s.resolve(here, l).Expired(&here.Bucket, r) {
+		if isIdle && (withWindows || l.IsPresent()) && !s.resolveForPeer(here, l).Expired(&here.Bucket, r) {
 			name := crdt.HashKey(l.Name, here.key())
 			each(here.id(), name, sumOf(&here.Bucket, name)+here.LastingCellsHash(&l.Definition, auditMargin))
 		}

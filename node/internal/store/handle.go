@@ -74,17 +74,24 @@ func (s *Store) resolve(b row, l *Limit) *Limit {
 	return l
 }
 
+// resolveForPeer is resolve for a bucket that is only sent or compared. A starting node leaves expired overrides to the peer and to the bucket's first
+// use: its refill clock may still lack the downtime, so it would date their end too early, and the bucket would refill from then on.
+func (s *Store) resolveForPeer(b row, l *Limit) *Limit {
+	if s.CaughtUp() || b.customer.Asked == l.PlanChanges() {
+		return s.resolve(b, l)
+	}
+	outdated := b.customer
+	s.applyErasure(b, l)
+	l, _ = l.Of(b.key(), &b.Bucket, &b.customer)
+	b.customer = outdated // so that resolve still refreshes it
+	return l
+}
+
 // refreshCustomer updates the customer data that a bucket caches, and applies an erasure or the end of an override to the bucket.
 func (s *Store) refreshCustomer(b row, l *Limit) {
 	// The bucket has already been adjusted for all overrides that have ended.
 	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
-	l.Of(b.key(), &b.Bucket, &b.customer)
-	if s.ownersErasure(ledger.Erasure{}, &b.Bucket).At > 0 {
-		b.customer.Flags |= plan.WasErased
-	}
-	if b.customer.Flags&plan.WasErased != 0 && b.Touched < s.erasedBefore(b, l) && l.Reading() >= s.erasedBefore(b, l) {
-		b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
-	}
+	s.applyErasure(b, l)
 	forgave, mark := false, b.Mark
 	if wasAdapted {
 		forgave = limit.EndNewOverrides(l, b.key(), &b.Bucket)
@@ -93,6 +100,17 @@ func (s *Store) refreshCustomer(b row, l *Limit) {
 	}
 	if forgave || b.Mark != mark { // save the result, because a restarted node could only estimate the refill clock's value at the expiry
 		s.resave(b)
+	}
+}
+
+// applyErasure updates the customer data that a bucket caches, and empties the bucket if its customer has been erased since its last use.
+func (s *Store) applyErasure(b row, l *Limit) {
+	l.Of(b.key(), &b.Bucket, &b.customer)
+	if s.ownersErasure(ledger.Erasure{}, &b.Bucket).At > 0 {
+		b.customer.Flags |= plan.WasErased
+	}
+	if b.customer.Flags&plan.WasErased != 0 && b.Touched < s.erasedBefore(b, l) && l.Reading() >= s.erasedBefore(b, l) {
+		b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 	}
 }
 
