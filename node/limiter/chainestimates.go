@@ -43,11 +43,11 @@ func (n *Limiter) passedOn(limits []*Limit) map[uint32]map[string]crdt.Milli {
 
 // needsLock reports whether the caller must lock n.estimates and continue with n.locked, so that an ask's buckets and estimates match.
 func (n *Limiter) needsLock(a *Ask) bool {
-	if n.locked == nil || a.Exempt {
+	if n.locked == nil || a.Exempt && a.Limit.Then == "" {
 		return false
 	}
 	chain := n.InForce().AppendChain(make([]*Limit, 0, crdt.MaxChain), a.Limit)
-	return a.IsChain() && n.estimates.MayHold(a.Limit, a.Key) || n.earlierMayHold(chain[len(chain)-1], a.Key)
+	return a.Limit.Then != "" && n.estimates.MayHold(a.Limit, a.Key) || n.earlierMayHold(chain[len(chain)-1], a.Key)
 }
 
 // readEstimates adds the open estimates to the balances. Those in a quota that covers the cost anyway do not matter. The asks in paid belong to the

@@ -4,6 +4,9 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // batchCoordinator is a Coordinator that can send several takes at once.
@@ -79,16 +82,32 @@ func (t queuedTake) set(op *Operation) {
 // share a lockout.
 type bucketName struct{ limit, key string }
 
-func bucketNameOf(a *Ask) bucketName { return bucketName{a.Limit.Name, a.Limit.Shown(a.Key)} }
+// localBuckets iterates over the buckets of asks that a take could also use without the coordinator. Those include all quotas of a spending chain, even
+// strict ones and those of an exempt address, because a chain reports their sum.
+func (q *takeQueue) localBuckets(asks []Ask) iter.Seq[bucketName] {
+	return func(yield func(bucketName) bool) {
+		for i := range asks {
+			a := &asks[i]
+			isInChain := a.Limit.Then != "" || len(limit.Preceding(a.Limit)) > 0
+			if !isInChain && (a.Exempt || NeedsCoordinator(asks[i:i+1])) {
+				continue
+			}
+			for _, l := range q.n.InForce().AppendChain(make([]*Limit, 0, crdt.MaxChain), a.Limit) {
+				if !yield(bucketName{l.Name, l.Shown(a.Key)}) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // overlaps reports whether a queued take uses a bucket of asks.
 func (q *takeQueue) overlaps(asks []Ask) bool {
 	if len(q.ordinary) == 0 {
 		return false
 	}
-	asks = AppendFollowers(q.n, slices.Clip(asks), asks)
-	for i := range asks {
-		if a := &asks[i]; !a.Exempt && q.ordinary[bucketNameOf(a)] {
+	for name := range q.localBuckets(asks) {
+		if q.ordinary[name] {
 			return true
 		}
 	}
@@ -100,16 +119,11 @@ func (q *takeQueue) add(asks []Ask, allowed *bool) {
 	for i := range asks {
 		asks[i].capCost()
 	}
-	asks = AppendFollowers(q.n, slices.Clip(asks), asks)
-	for i := range asks {
-		a := &asks[i]
-		if a.Exempt || a.Limit.Strict && !a.Limit.Unlimited {
-			continue
-		}
+	for name := range q.localBuckets(asks) {
 		if q.ordinary == nil {
 			q.ordinary = map[bucketName]bool{}
 		}
-		q.ordinary[bucketNameOf(a)] = true
+		q.ordinary[name] = true
 	}
 }
 
@@ -130,6 +144,7 @@ func (q *takeQueue) flush() {
 		switch {
 		case decided && t.accepts(ops[i]):
 			t.set(ops[i])
+			q.n.sumExemptChains(t.asks)
 		case NeedsCoordinator(t.asks):
 			q.n.denyHere(t.asks)
 			*t.allowed = false

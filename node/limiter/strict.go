@@ -92,7 +92,21 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 	for i := range copy(asks, op.Asks) {
 		asks[i].noteChainWarning()
 	}
+	if op.Kind.Takes() {
+		n.sumExemptChains(asks)
+	}
 	return true
+}
+
+// sumExemptChains completes the coordinator's result of a take. For the spending chain of an exempt address, that has the level, but can lack the sums.
+func (n *Limiter) sumExemptChains(asks []Ask) {
+	for i := range asks {
+		if a := &asks[i]; a.Exempt && a.Limit.Then != "" && !a.Chain.Summed {
+			level := a.Level
+			ReadChain(n, a)
+			a.Level = level
+		}
+	}
 }
 
 // Forward has the coordinator carry out an operation, and reports whether it was decided. It is for use within this module.
@@ -133,8 +147,8 @@ func (n *Limiter) denyHere(asks []Ask) {
 			a.Undecided = true
 			n.Waits(&a.Decision)
 		}
-		if asks[i].IsChain() {
-			ReadChain(n, &asks[i])
+		if a.Limit.Then != "" {
+			ReadChain(n, a)
 		}
 	}
 	n.Repeat(asks, 0)
