@@ -9,6 +9,8 @@ type balances struct {
 	levels [crdt.MaxChain]crdt.Milli
 	held   [crdt.MaxChain]crdt.Milli // the open estimates that the levels lack; see readEstimates
 
+	overflows [crdt.MaxChain]bool // the level is that of an overflow bucket
+
 	heldInFirst crdt.Milli // the room that estimates in earlier quotas need in the first one
 	heldOutside crdt.Milli // the room in the chain that is needed by estimates which the field held lacks
 }
@@ -32,6 +34,7 @@ func (n *Limiter) spendableBalances(a *Ask, earlier []Ask) balances {
 	for i := 0; i < c.n && rest > 0; i++ { // stop early, so that no bucket is evicted for a quota that pays nothing
 		if level, overflows := n.store.OverflowLevel(c.limits[i], a.Key); overflows {
 			c.levels[i] = level
+			c.overflows[i] = true
 		}
 		rest -= c.left(i)
 	}

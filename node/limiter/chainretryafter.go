@@ -60,15 +60,7 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 	}
 	var counted [crdt.MaxChain]int64
 	frees := func(i int, more int64) (time.Time, bool) {
-		l := c.limits[i]
-		tokens := counted[i] + more
-		if c.held[i] > 0 { // each of its tokens holds room in the chain, even if this quota is overdrawn
-			return n.freedBy(l, key, tokens)
-		}
-		if c.left(i)+tokens > l.Effective().Whole() { // no refund raises a bucket above its capacity
-			return time.Time{}, false
-		}
-		return n.freedBy(l, key, tokens+max(0, -c.levels[i]).Whole())
+		return n.freedInQuota(c, i, key, counted[i]+more)
 	}
 	holders := make([]int, 0, crdt.MaxChain)
 	for i := range c.n {
@@ -91,4 +83,19 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 		missing -= step
 	}
 	return at, missing == 0
+}
+
+// freedInQuota returns when the expiring reservations in quota i will have given its chain room for so many tokens.
+func (n *Limiter) freedInQuota(c *balances, i int, key string, tokens int64) (at time.Time, ok bool) {
+	l := c.limits[i]
+	if c.held[i] == 0 { // the refunds repay a debt first. Held estimates, in contrast, take room in the chain even if their quota is overdrawn
+		tokens += max(0, -c.levels[i]).Whole()
+	}
+	if tokens > (l.Effective() - l.Withheld - c.levels[i]).Whole() { // no refund raises a bucket above its capacity
+		return at, false
+	}
+	if c.overflows[i] {
+		key = limit.OverflowKey(key)
+	}
+	return n.freedBy(l, key, tokens)
 }

@@ -70,8 +70,7 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 		a.Allowed, a.Undecided = l.Shadow, !l.Shadow
 	case l.Shadow:
 		a.Allowed = true
-	case l.Effective() == 0:
-	case b.LockedFor > 0:
+	case l.Effective() == 0 || b.LockedFor > 0:
 		a.LockedFor = b.LockedFor
 	case l.CountWhen != nil:
 		a.Allowed = hasToken(l, a.Level)

@@ -20,24 +20,17 @@ func (d *Decision) mayWait() bool {
 // which also keeps the slow divisions out of the critical section.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.waitsOf(d, key)
-	if !d.deniedByOwnBucket() {
+	if d.Allowed || d.Blocked || d.TooLarge || d.Undecided {
 		return
 	}
-	if d.Limit.Expires() {
+	if d.Shared {
+		key = limit.OverflowKey(key)
+	} else if d.Limit.Expires() {
 		n.waitPastOverride(d, key)
 	}
 	if !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.freedBy != nil {
 		n.untilSettled(d, key)
 	}
-}
-
-// deniedByOwnBucket reports whether the request was denied by the state of the key's own bucket, and not by an overflow bucket, a block, a cost
-// above the capacity or a missing coordinator.
-func (d *Decision) deniedByOwnBucket() bool {
-	if d.Allowed || d.Shared {
-		return false
-	}
-	return !d.Blocked && !d.TooLarge && !d.Undecided
 }
 
 // Waits computes d.RetryAfter and d.ResetAfter from d.Level and the limit's refill rate or window. For a sliding window, the results are upper

@@ -86,7 +86,7 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 		a := &asks[i]
 		if a.isBan() {
 			n.decideBan(a)
-		} else if a.Limit.Locks != nil && a.usesBucket() {
+		} else if a.Limit.Locks != nil && a.needsTokens() {
 			a.LockedFor, _ = n.lockout(a.Limit, a.Key)
 		}
 		draws = append(draws, store.Draw{Limit: a.Limit, Key: a.Key, Wanted: a.usesBucket(), Overdraft: a.overdraft, Outcome: store.Denied})
@@ -144,8 +144,11 @@ func (n *Limiter) readingFor(l *Limit) crdt.Instant {
 }
 
 // usesBucket tells whether Draw needs the bucket.
-func (a *Ask) usesBucket() bool {
-	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.CountWhen == nil && a.Limit.Effective() > 0
+func (a *Ask) usesBucket() bool { return a.needsTokens() && a.Limit.Effective() > 0 }
+
+// needsTokens reports whether the key's tokens and its lockout decide the ask.
+func (a *Ask) needsTokens() bool {
+	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.CountWhen == nil
 }
 
 // draw decides one ask, whose bucket is open if it has one.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -23,12 +24,42 @@ type shares struct {
 type limitShares struct {
 	keys   map[string]*keyShare
 	tokens int64 // tokens that open reservations hold, or the running calls of a concurrency limit
+
+	overflow map[string]*keyShare // the open estimates of all keys in each overflow bucket, by that bucket's key
+}
+
+// find returns the keyShare of a key or an overflow bucket, or nil.
+func (l *limitShares) find(key string) *keyShare {
+	if limit.IsOverflow(key) {
+		return l.overflow[key]
+	}
+	return l.keys[key]
+}
+
+// add counts a key's hold, whose tokens are negative if it ends, in the limit's total and in the overflow bucket that has paid it, if any.
+func (l *limitShares) add(key string, h hold) {
+	l.tokens += h.tokens
+	if !h.overflow || h.tokens == 0 {
+		return
+	}
+	key = limit.OverflowKey(key)
+	k := l.overflow[key]
+	if k == nil {
+		k = new(keyShare)
+		l.overflow[key] = k
+	}
+	h.apart = false
+	k.add(h)
+	k.held += cmp.Compare(h.tokens, 0)
+	if k.held == 0 {
+		delete(l.overflow, key)
+	}
 }
 
 // find returns the keyShare of a limit's key, or nil. Caller holds mu.
 func (s *shares) find(limit, key string) *keyShare {
 	if l := s.of[limit]; l != nil {
-		return l.keys[key]
+		return l.find(key)
 	}
 	return nil
 }
@@ -105,7 +136,7 @@ func (s *shares) count(rec *reservation, open bool) {
 	if rec.share == nil {
 		l := s.of[rec.Limit]
 		if l == nil {
-			l = &limitShares{keys: map[string]*keyShare{}}
+			l = &limitShares{keys: map[string]*keyShare{}, overflow: map[string]*keyShare{}}
 			s.of[strings.Clone(rec.Limit)] = l
 		}
 		rec.share = l.keys[rec.Key]
@@ -126,10 +157,10 @@ func (s *shares) hold(rec *reservation, open bool) {
 	case open:
 		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), source: rec.source(), tokens: rec.Cost, apart: rec.Apart || rec.inOverflow()}
 		rec.share.add(rec.open)
-		rec.share.limit.tokens += rec.open.tokens
+		rec.share.limit.add(rec.share.key, rec.open)
 	default:
-		rec.share.limit.tokens -= rec.open.tokens
 		rec.open.tokens *= -1
+		rec.share.limit.add(rec.share.key, rec.open)
 		if rec.share.held == 1 {
 			rec.share.open = rec.share.open[:0]
 		} else {

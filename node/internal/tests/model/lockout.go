@@ -139,9 +139,12 @@ func (m *Model) PauseClock(d time.Duration) {
 }
 
 // locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups denies everything, and starts no lockout.
-func (v Verdict) locks() bool {
+func (v Verdict) locks() bool { return v.obeysLock() && v.Effective() > 0 }
+
+// obeysLock reports whether a running lockout applies.
+func (v Verdict) obeysLock() bool {
 	enforced := !v.Limit.Shadow && !v.Exempt
-	return v.Limit.Lockout > 0 && enforced && v.Capacity != Unlimited && v.Effective() > 0
+	return v.Limit.Lockout > 0 && enforced && v.Capacity != Unlimited
 }
 
 // LockAfter returns the lockout of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.

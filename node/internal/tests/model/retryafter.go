@@ -37,7 +37,7 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 			least, most = 0, Never
 		}
 		lock := lockOf(v)
-		if v.locks() {
+		if v.obeysLock() {
 			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))
 		}
 		shortest, all.Most = min(shortest, least), max(all.Most, most)
