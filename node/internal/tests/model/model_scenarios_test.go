@@ -57,8 +57,9 @@ func (s scenario) take(costs ...int64) {
 // hold reserves tokens, and returns the id, or "" if that is denied.
 func (s scenario) hold(cost int64) string { return s.holdFor(cost, 20*time.Minute) }
 
-func (s scenario) holdFor(cost int64, ttl time.Duration) string {
-	c := s.call(cost)
+func (s scenario) holdFor(cost int64, ttl time.Duration) string { return s.holdCall(s.call(cost), ttl) }
+
+func (s scenario) holdCall(c call, ttl time.Duration) string {
 	c.Reserve = true
 	got := s.decodeTake(s.send("POST", c.url("reserve", "ttl="+ttl.String()), ""))
 	if d := s.decide(got, c.Request); d.Outcome == model.Allowed {
