@@ -123,9 +123,9 @@ func otherPlans(sections []*Section) string {
 		switch {
 		case row.Denied == 0:
 		case s.target.plan.name == "":
-			plans = append(plans, row.onset()+" without a plan")
+			plans = append(plans, row.onset()+" (no plan)")
 		default:
-			plans = append(plans, row.onset()+" on plan "+s.target.plan.name)
+			plans = append(plans, row.onset()+" (plan "+s.target.plan.name+")")
 		}
 	}
 	if len(plans) == 0 {
