@@ -156,7 +156,7 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	d.Until("limits that deny come first", `document.querySelector(".limit").dataset.limit !== "archive"`)
 	d.Until("a wait counts as a denial", chromium.Says(`[data-limit="provider"] .tiles`, "1 since start"))
 	d.Until("a chain is one balance", chromium.Says(`[data-limit="trial"] .tiles`, "1 empty"))
-	d.Until("the top keys have arrived", chromium.Says("#keys-sum", "not full"))
+	d.Until("the top keys have arrived", chromium.Says("#keys-sum", "in use"))
 	d.Until("the lockout is listed", chromium.Says("#bans", "initech"))
 	d.Until("the page names no bystander", `!/idle|paying/.test(document.body.innerText)`)
 	d.Until("keys are text", `document.images.length === 0 && !/[\x1b\u202e]/.test(document.body.innerText)`)

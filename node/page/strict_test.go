@@ -23,4 +23,7 @@ func TestThePageShowsTheCoordinatorWhileThereIsOne(t *testing.T) {
 	}
 	b.Until("it reports the outage", chromium.Says("#wrong", "denies all requests to strict limits")+" && "+coordinators+" === 0")
 	b.Until("it gives the node's reason", chromium.Says("#wrong", "because they have no leader"))
+	b.Until("the advice comes once, and its command is formatted",
+		`[...document.querySelectorAll("#wrong code")].filter((e) => e.textContent.startsWith("openclaw-edge forget us-1")).length === 1`)
+	b.Until("an idle limit has a plain count of keys", `document.querySelector(".tile:last-child").textContent === "keys in use0"`)
 }

@@ -39,6 +39,9 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"a finding of the node", `s.cluster.findings = [{ id: "members_missing", severity: "warning", problem: "unreachable: us-1", age_ms: 9000,
 			action: "if they are down, start them; only if they are permanently gone, run: openclaw-edge forget us-1" }]`,
 			"Unreachable: us-1. If they are down, start them; only if they are permanently gone, run: openclaw-edge forget us-1 9000", "undefined"},
+		{"advice comes once", `s.cluster.findings = [{ problem: "a", action: "wait; start us-1" }, { problem: "b", action: "start us-1" }, { problem: "c", action: "start ap-1" }]`,
+			"A. Wait; start us-1|B. The advice above|C. Start ap-1", "Start us-1"},
+		{"names keep their case", `s.cluster.findings = [{ problem: "gossip.voters differs", action: "eu-1 uses another key" }]`, "gossip.voters differs. eu-1", "Eu"},
 		{"tokens do not count", `s.stats.jwt_problems = ["no token counts"]; s.cluster.findings = [{ id: "jwt", problem: "tokens" }]`, "Reason: no token counts.", "well"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"; s.cluster.findings = [{ id: "config_rejected", problem: "rejected" }]`, "Reason: edge.yaml:4:32", "well"},
 		{"without a token", `delete s.cluster; Object.assign(s, { ready: false, state: "no_majority", reason: "prose",
@@ -50,6 +53,8 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"one of two is dead", `s.members.pop(); s.limits[0].refill = 5;` + away, "per-user 50 %|share of the unreachable members", "short of CPU"},
 		{"one of three is dead, and its part is done", `s.members.pop();` + away, "", "."},
 		{"a quota is used up", `Object.assign(s.limits[0], { window: "day", refill_rate: 0, refill: 0, refused: 9, chain_dry: 2 }); s.denials = log({})`, "raise its capacity", "refill"},
+		{"a partition withholds a quota", `Object.assign(s.limits[0], { window: "day", on_partition: "quorum", refused: 9, chain_dry: 2 });
+			s.cluster.policies = { quorum: { speed: 0 } }; s.denials = log({})`, "is denying", "raise"},
 		{"only the first quota of a chain is used up", `Object.assign(s.limits[0], { window: "day", refused: 9, live: 2, dry: 2, chain_dry: 1 }); s.denials = log({})`, "for “x”", "empty"},
 		{"empty buckets and old denials", `s.limits[0].refused = 9; s.top = { dry: [{ limit: "per-user", key: "idle" }] }; s.denials = log({ recent: false })`, "", "."},
 		{"a shadow limit counts a blocked customer", `Object.assign(s.limits[0], { inShadow: true, refused: 9 }); s.denials = log({ reason: "blocked" })`, "", "."},

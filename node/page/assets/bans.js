@@ -1,7 +1,7 @@
 // The keys that are banned or locked out.
 
 import { ask } from "./api.js";
-import { h, number, text } from "./dom.js";
+import { h, number, prose, text } from "./dom.js";
 import { date } from "./format.js";
 import { each, keyLink } from "./views.js";
 
@@ -23,7 +23,7 @@ export async function refreshBans(limits) {
   due = now + Math.min(2000 + 20 * (now - began), 15000); // each call scans the buckets, so ask a large node less often
   const { bans = [], total = 0 } = reply?.body ?? {};
   text(title.lastChild, reply?.ok ? (total ? number(total) : "nobody") : "the list could not be read");
-  text(note, total > bans.length ? `Only the ${bans.length} longest are listed. Run “openclaw-edge bans” for more.` : "");
+  prose(note, total > bans.length ? `Only the ${bans.length} longest are listed. Run openclaw-edge bans for more.` : "");
   table.hidden = !total;
   each(table.tBodies[0], bans, (b) => b.limit + " " + b.key, (b) => row(b, limits.find((l) => l.name === b.limit)));
 }

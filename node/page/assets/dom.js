@@ -28,12 +28,14 @@ export function attribute(e, name, value) {
   if (e.getAttribute(name) !== String(value)) e.setAttribute(name, value);
 }
 
-// lines makes a list say these {tone, text}, and leaves it alone when it says them already.
-export function lines(list, items) {
-  const now = JSON.stringify(items);
-  if (list.dataset.says === now) return;
-  list.dataset.says = now;
-  list.replaceChildren(...items.map((i) => h("li", { class: "line " + i.tone }, i.text)));
+// code matches a command, a flag or a setting. A command with arguments follows "run: ", and ends its sentence.
+const code = /((?<=run: )openclaw-edge .+|openclaw-edge \w+|(?<!\S)--[\w-]+|gossip\.\w+)/;
+
+// prose is like text, but formats what an operator would type.
+/** @type {(e: Element, value: string) => void} */
+export function prose(e, value) {
+  const words = (part) => part.split(/( )/).map((word) => (word[0] === "-" ? h("span", {}, word) : word)); // a flag stays on one line
+  if (e.textContent !== value) e.replaceChildren(...value.split(code).map((part, i) => (i % 2 ? h("code", {}, ...words(part)) : part)));
 }
 
 // clock is a time in the testnet: minutes and seconds since it began.

@@ -5,7 +5,7 @@ import { refreshBans } from "./bans.js";
 import { confirm } from "./confirm.js";
 import * as customer from "./customer.js";
 import { coverage, denialTable, gaps, noDenials, readDenials, setClock, urgency } from "./denials.js";
-import { attribute, h, number, text } from "./dom.js";
+import { attribute, h, number, prose, text } from "./dom.js";
 import { wrong } from "./wrong.js";
 import { each, keys, limits, members, span, stores } from "./views.js";
 
@@ -158,8 +158,8 @@ function finding() {
   const root = h("li", {}, what, todo, h("p", { class: "aside" }, time, " ", link));
   return { root, show(f) {
     root.className = "line " + f.tone;
-    text(what, f.text);
-    text(todo, f.todo ?? "");
+    (f.quotesKeys ? text : prose)(what, f.text);
+    prose(todo, f.todo ?? "");
     const began = since.get(f.id);
     text(time, began ? `Since ${new Date(began.at).toLocaleString("en-GB", moment)}${began.early ? " or earlier" : ""}.` : "");
     text(link, f.alert ? "Runbook: " + f.alert : "");
@@ -177,7 +177,7 @@ function showMore() {
   stores($("stores"), s);
   if (s.top) {
     keys($("keys"), s.top, s.terms);
-    text($("keys-sum"), `${number(s.top.live_keys)} not full. Rates include all reachable nodes.`);
+    text($("keys-sum"), `${number(s.top.live_keys)} in use. Rates include all reachable nodes.`);
   }
   text($("pause"), s.cluster.refill_paused ? "Resume refill" : "Pause refill");
   text($("failover"), s.stats.failover ? "Disable backup buckets" : "Enable backup buckets");

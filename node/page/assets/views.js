@@ -52,7 +52,7 @@ function limit({ name }) {
   };
   const slow = h("span", {}, h("span", { class: "swatch low" }, "▬"), " slow refill");
   const policy = h("span", { class: "policy" }), terms = h("small"), applies = h("p", { class: "aside" }), top = h("span");
-  const offers = tile("refill"), allows = tile("allowed"), refuses = tile("denied"), keys = tile("keys");
+  const offers = tile("refill"), allows = tile("allowed"), refuses = tile("denied"), keys = tile("keys in use");
   const lines = Object.fromEntries(["low", "allowed", "refused"].map((c) => [c, svg("path", { class: c })]));
   const chart = svg("svg", { class: "chart", viewBox: "0 0 300 46", preserveAspectRatio: "none", role: "img", "aria-label": "Allowed and denied requests per second" });
   chart.append(...Object.values(lines));
@@ -63,7 +63,7 @@ function limit({ name }) {
     text(policy, (l.count_when ? "ban, " : "") + (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
     const unit = (plural) => unitFor(l.capacity, plural);
     const back = l.in_flight ? unit("concurrent requests") : l.window ? `${unit(l.counts ?? "")} per ${l.window}${l.sliding ? ", sliding" : ""}` : `${unit(l.counts ?? "tokens")}, ${exactRate(l)}`;
-    text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}${l.then ? ", then " + l.then : ""}`);
+    text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key === "global" ? ", shared by all" : l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}${l.then ? ", then " + l.then : ""}`);
     text(applies, conditions(l));
     if (l.in_flight) {
       text(offers.label, "in flight");
@@ -80,9 +80,9 @@ function limit({ name }) {
     if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
     // A share of the requests would mislead: another node counts the allowed ones of strict limits and queues.
     else say(refuses, few(l.refused) + "/s", l.denied > 0 ? `${number(l.denied)} since start` : "", l.refused > 0 ? "note" : "");
-    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} ${l.count_when && !l.lockout_seconds && !l.inShadow ? "banned" : "empty"}`, l.locked && `${number(l.locked)} ${lockedWord(l)}`].filter(Boolean).join(", ") || "not full", "");
-    if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
-    if (l.waiters) text(keys.word, `${keys.word.textContent}, ${number(l.waiters)} waiting on this node`);
+    const counts = [[l.chain_dry, l.count_when && !l.lockout_seconds && !l.inShadow ? "banned" : "empty"], [l.locked, lockedWord(l)],
+      [!l.in_flight && l.reserved, "reserved"], [l.waiters, "waiting on this node"]];
+    say(keys, number(l.chain_live), counts.filter(([n]) => n).map(([n, word]) => `${number(n)} ${word}`).join(", "), "");
     slow.hidden = !l.past.some((p) => p.low);
     draw(lines, l.past, top);
   } };

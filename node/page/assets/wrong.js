@@ -21,7 +21,11 @@ export function ago(ms) {
   return s < 120 ? `${s} s` : s < 7200 ? `${Math.round(s / 60)} min` : `${Math.round(s / 3600)} h`;
 }
 
-const capitalized = (text = "") => text.charAt(0).toUpperCase() + text.slice(1);
+// capitalized leaves names such as eu-1 and gossip.voters as they are.
+const capitalized = (text) => text.replace(/^[a-z](?![a-z]*[-.\d_])/, (first) => first.toUpperCase());
+
+// sentence adds no period to a command that is there to be copied.
+const sentence = (text = "") => capitalized(text) + (/^$|\.$|run: /.test(text) ? "" : ".");
 
 const tones = { critical: "bad", warning: "note", info: "note" };
 
@@ -31,15 +35,17 @@ const tones = { critical: "bad", warning: "note", info: "note" };
 export function wrong(s) {
   const list = [];
   const say = (id, tone, text, todo, alert, more) => list.push({ id, tone, text, todo, alert, ...more });
-  // An action gets no period, because it may end in a command to copy.
-  const sayFinding = (f) => say(f.id, tones[f.severity], `${capitalized(f.problem)}.`, capitalized(f.action), f.alert, { lost: f.age_ms });
+  const sayFinding = (f) => say(f.id, tones[f.severity], sentence(f.problem), sentence(f.action), f.alert, { lost: f.age_ms });
   if (!s.answers) {
     say("silent", "bad", "This node is not responding.", "Check that it is running and that you can reach its host. Every other node serves this page too.", "OpenClawNodeDown");
     return list;
   }
   if (s.cluster) {
     const details = { config_rejected: s.stats.file_error, jwt: s.stats.jwt_problems?.join("; ") }; // only the operator token can read these
-    for (const f of s.cluster.findings) sayFinding(details[f.id] ? { ...f, action: `Reason: ${visible(details[f.id])}.` } : f);
+    for (const f of s.cluster.findings) {
+      const isRepeated = f.action && s.cluster.findings.find((first) => first.action?.endsWith(f.action)) !== f;
+      sayFinding({ ...f, action: details[f.id] ? `Reason: ${visible(details[f.id])}.` : isRepeated ? "The advice above applies here too." : f.action });
+    }
     refill(s, say);
     denials(s, say);
     backup(s, say);
@@ -68,14 +74,15 @@ function denials(s, say) {
   const keys = new Set(rows.filter((row) => row.key && limitOf(row).keys?.length).map((row) => quoted(row.key)));
   const short = denying.filter((l) => l.refused > 0.1 && rows.some((row) => row.limit === l.name && row.reason === "rate_limited"));
   const stopped = short.filter((l) => !l.window && l.refill < 0.2 * l.refill_rate);
-  const empty = short.filter((l) => !l.count_when && l.chain_live > 1 && l.chain_dry === l.chain_live && !stopped.includes(l));
+  const isWhole = (l) => !(s.cluster.policies?.[l.on_partition]?.speed < 1); // otherwise the fault is to blame, and not the size
+  const empty = short.filter(isWhole).filter((l) => !l.count_when && l.chain_live > 1 && l.chain_dry === l.chain_live && !stopped.includes(l));
   const todo = [
     stopped.length && `The refill of ${named(stopped)} has almost stopped on this node; see above.`,
     empty.length && `All buckets of ${named(empty)} that are in use are empty. If the traffic is legitimate, raise ${empty.length > 1 ? "their" : "its"} ${[...new Set(empty.map((l) => (l.window ? "capacity" : "refill_rate")))].join(" or ")}.`,
   ].filter(Boolean).join(" ");
   say("refused", todo ? "note" : "", `${named(denying)} ${denying.length > 1 ? "are" : "is"} denying requests${keys.size ? " for " + names([...keys], 3) : ""}.`,
     todo || "Click a key in the denial log, or look up a customer below, to see why.",
-    empty.length ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000 });
+    empty.length ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000, quotesKeys: true });
 }
 
 function backup(s, say) {
