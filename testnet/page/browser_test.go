@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -17,7 +20,7 @@ import (
 // stores, a real Chromium, and everything by mouse or keyboard.
 func TestAPersonCutsAndHeals(t *testing.T) {
 	b := person{chromium.Open(t)}
-	url := serveLocal(t)
+	url := serveLocal(t, nil)
 	b.Do(chromedp.EmulateViewport(1280, 946), chromedp.Navigate(url))
 	b.Until("the page lives", `document.body.dataset.live === "yes"`)
 	b.Until("load runs", `Number(document.querySelector(".sum span").textContent.match(/admitted ([\d,]+)/)?.[1].replaceAll(",", "")) > 100`)
@@ -27,7 +30,7 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
 	b.Until("eu's refill falls below 20 %", share("eu")+" < 0.2")
 	b.Until("the log tells", chromium.Says("#log", "eu is cut off")+" && "+chromium.Says("#log", "refill in eu fell below 20 %: per-user"))
-	b.Until("the page says why", chromium.Says("#why", "eu reaches 2 of 6 members: no majority. Quorum limits (per-user) do not refill"))
+	b.Until("the page says why", chromium.Says("#why", "eu reaches 2 of 6 members: no majority.")+" && "+chromium.Says("#why .bad", "(per-user) do not refill"))
 	b.Until("the others carry its part", share("us")+" >= 0.95 && "+share("ap")+" >= 0.95")
 	b.tidy()
 
@@ -41,6 +44,12 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 	b.Until("the fallback is active", chromium.Says(`[data-store="redis"]`, "fallback active")+" && "+chromium.Says("#log", "fallback started"))
 	b.Do(chromedp.Click(`button[aria-label="500, KV"]`))
 	b.Until("it ends", chromium.Says(`[data-store="kv"]`, "healthy")+" && "+chromium.Says("#log", "fallback ended"))
+
+	b.tidy()
+	const showsOldest = `document.querySelector("#log").lastChild.checkVisibility()`
+	b.Until("old events are folded", "!"+showsOldest)
+	b.Do(chromedp.Focus("#log + button"), chromedp.KeyEvent(kb.Enter))
+	b.Until("a button shows them", showsOldest)
 
 	b.byKeyboard(url)
 	b.narrow()
@@ -92,6 +101,26 @@ func (b person) tidy() {
 		return boxes.length === 6 && boxes.every((a, i) => boxes.every((b, j) => i >= j || a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top));
 	})()`)
 	b.Until("nothing is cut off in its card", `[...document.querySelectorAll(".card, .tile, .region, .link, .switch")].every((e) => e.scrollWidth <= e.clientWidth + 1)`)
+	b.Until("no panel cuts through its text", `[...document.querySelectorAll("main *:not(#map, .chart, .chart *, svg)")].every((e) =>
+		getComputedStyle(e).overflowY === "visible" || e.scrollHeight <= e.clientHeight)`)
+}
+
+func TestWarningsAboutTheLoadDoNotBuryOthers(t *testing.T) {
+	b := person{chromium.Open(t)}
+	var alerts, messages []any
+	for _, name := range append(slices.Repeat([]string{"OpenClawTokenBucketEmpty", "OpenClawTokenBucketRejectionSpike"}, 8), "OpenClawNodeDown") {
+		alerts = append(alerts, map[string]any{"state": "firing", "labels": map[string]string{"alertname": name, "severity": "warning"}})
+		messages = append(messages, map[string]string{"title": name, "text": "RUNBOOK.md#" + strings.ToLower(name)})
+	}
+	url := serveLocal(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		respond(w, http.StatusOK, "application/json", map[string]any{"alerts": alerts, "messages": messages})
+	}))
+	b.Do(chromedp.EmulateViewport(1280, 946), chromedp.Navigate(url))
+	const visible = `document.querySelector("#alerts-card").innerText`
+	b.Until("only the lost node shows", visible+`.match(/OpenClaw\w+/g).join() === "OpenClawNodeDown,OpenClawNodeDown"`)
+	b.Do(chromedp.Click("#expected > summary"))
+	b.Until("the rest is one click away", visible+`.includes("OpenClawTokenBucketEmpty")`)
+	b.tidy()
 }
 
 // share is a region's refill of the quorum limit, as a share of the configured rate.
@@ -100,7 +129,7 @@ func share(region string) string {
 }
 
 // serveLocal runs the page of a testnet of real nodes, under load, until the test ends.
-func serveLocal(t *testing.T) (url string) {
+func serveLocal(t *testing.T, alerts http.Handler) (url string) {
 	testnet, err := local.New(local.Config{Seed: 1, Endless: true, KnownSize: true})
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +140,7 @@ func serveLocal(t *testing.T) (url string) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- Run(ctx, testnet, l) }()
+	go func() { ended <- RunWithAlerts(ctx, testnet, l, alerts) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {

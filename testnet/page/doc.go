@@ -5,7 +5,7 @@
 //	                                                                 ├ faults   switches → Cut, Heal, Link
 //	                                                                 ├ traffic  a user's limits → requests, also to one ideal node
 //	                                                                 ├ watch    what changed → event log
-//	                                                                 └ why      what is seen → words
+//	                                                                 └ why      what is seen → words, with its effects on each limit
 //
 // One goroutine, the hub's, owns the testnet and everything that is known about it. It hands out
 // frames that nobody changes any more; a browser that is slow gets the newest one and what it

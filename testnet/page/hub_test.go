@@ -75,11 +75,17 @@ func TestThePageSaysWhy(t *testing.T) {
 			{nil, time.Second, []string{"Every node reaches every other node"}, "all 6 nodes reach each other", nil},
 			{[]command{{Do: "region", Name: "eu", Mode: both}}, time.Second, []string{"eu has just been cut off. Its nodes detect this after the failure-detection timeout of 3s"}, "", nil},
 			{[]command{{Do: "region", Name: "eu", Mode: both}}, 7 * time.Second, []string{
-				"eu reaches 2 of 6 members: no majority. Quorum limits (per-user) do not refill. The backup bucket is in use. Share limits (per-tenant) refill at 2/6 of the rate. After a quota (per-minute) resets, this side may spend 2/6 of it. Open limits (per-ip)",
-				"us and ap each reach 4 of 6 members: still a majority. Quorum limits refill at the full rate. Share limits refill at 4/6 of the rate.",
+				"eu reaches 2 of 6 members: no majority.", "Rate limits (per-user) do not refill.",
+				"Backup buckets are in use for per-user.", "Rate limits (per-tenant) refill at 33 % of their rate.",
+				"Quotas (per-minute) get 33 % of their capacity when they reset.", "Open limits (per-ip) admit the whole limit",
+				"us and ap each reach 4 of 6 members: still a majority.", "Rate limits (per-tenant) refill at 67 % of their rate.",
+				"The other limits (per-user and per-ip) keep their full rate",
 			}, "no majority in eu", []string{"eu is cut off", "eu cannot reach us and ap", "us cannot reach eu", "refill in eu fell below 20 %: per-user", "eu-1 is not ready: no majority"}},
+			{[]command{{Do: "region", Name: "eu", Mode: out}}, 2 * time.Second, []string{"Some nodes are late to respond"}, "", nil},
+			{[]command{{Do: "region", Name: "eu", Mode: both}, {Do: "node", Name: "eu-1", Act: "pause"}, {Do: "node", Name: "eu-2", Act: "pause"}},
+				5 * time.Second, []string{"eu reaches 2 of 6 members."}, "", nil},
 			{[]command{{Do: "link", From: "eu", To: "us", Mode: both}}, 5 * time.Second, []string{"eu and us each reach 4 of 6 members: still a majority"}, "eu: reaches 4 of 6", nil},
-			{[]command{{Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us-2 is down. The other nodes refill at the full rate after 4.5s"}, "eu: reaches 5 of 6", []string{"us-2 is down"}},
+			{[]command{{Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us-2 is down.", "The other limits (per-user and per-ip) keep their full rate"}, "eu: reaches 5 of 6", []string{"us-2 is down"}},
 			{[]command{{Do: "node", Name: "us-1", Act: "crash"}, {Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us: all nodes are down"}, "all nodes are down in us", nil},
 			{[]command{{Do: "node", Name: "ap-1", Act: "pause"}}, time.Second, []string{"ap-1's refill daemon is paused"}, "ap-1: paused", nil},
 		} {
@@ -88,7 +94,7 @@ func TestThePageSaysWhy(t *testing.T) {
 			s := h.sight()
 			lines := why(s)
 			for _, want := range x.why {
-				if !slices.ContainsFunc(lines, func(l line) bool { return strings.Contains(l.Text, want) }) {
+				if !slices.ContainsFunc(lines, func(l explanation) bool { return strings.Contains(l.Text+" "+strings.Join(l.Details, " "), want) }) {
 					t.Errorf("%+v: no line says %q: %+v", x.do, want, lines)
 				}
 			}

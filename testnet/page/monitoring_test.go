@@ -10,7 +10,7 @@ import (
 
 func TestTargetsAreServedWithoutAlerts(t *testing.T) {
 	tier.Integration(t)
-	url := serveLocal(t)
+	url := serveLocal(t, nil)
 	get := func(url string, want int) *http.Response {
 		t.Helper()
 		res, err := http.Get(url)

@@ -15,6 +15,8 @@ type sight struct {
 	limits  []crdt.Definition
 	regions []*regionSight
 	nodes   []*nodeSight // of all regions, in order
+
+	definitions []crdt.Definition // the limits, and the entries of plans
 }
 
 type regionSight struct {
@@ -35,7 +37,7 @@ func (n *nodeSight) joined() bool { return n.Up && n.Cluster.ExpectedMembers > 0
 
 // sight asks every node.
 func (h *hub) sight() *sight {
-	s := &sight{at: h.w.Now(), limits: withoutPlans(h.w.Limits()), lease: 3 * time.Second}
+	s := &sight{at: h.w.Now(), definitions: h.w.Limits(), limits: withoutPlans(h.w.Limits()), lease: 3 * time.Second}
 	for _, name := range h.faults.names {
 		s.regions = append(s.regions, &regionSight{name: name, cut: h.faults.regions[name]})
 	}
@@ -121,6 +123,19 @@ func (r *regionSight) stopped(p crdt.Policy) bool {
 		}
 	}
 	return known
+}
+
+// speed returns the share of a policy's limits that the region's nodes may hand out.
+func (r *regionSight) speed(p crdt.Policy) (share float64) {
+	for _, n := range r.up() {
+		share = max(share, n.Cluster.Policies[p.String()].Speed)
+	}
+	return share
+}
+
+// deniesStrict reports whether no node of the region can decide strict limits.
+func (r *regionSight) deniesStrict() bool {
+	return !slices.ContainsFunc(r.nodes, func(n *nodeSight) bool { return n.joined() && n.Cluster.StrictUnavailable == "" })
 }
 
 // A refill rate below this share of the configured one has fallen, and from that share on it is back.

@@ -307,7 +307,7 @@ func (t *traffic) level(net *local.Testnet, m *sim.Machine, d *crdt.Definition, 
 		if err != nil || json.Unmarshal(body, &b) != nil {
 			return nil
 		}
-		free := b.Capacity - b.Used
+		free := float64(b.Tokens) - b.Debt // without what a partition withholds
 		return &free
 	}
 	b, err := m.Node.Look(d.Name, key)

@@ -67,8 +67,8 @@ func TestThePageExplainsAPartitionForLimitsOfEveryKind(t *testing.T) {
 		pass(t, h, 2*time.Second)
 		pass(t, h, 10*time.Second, command{Do: "region", Name: "eu", Mode: both})
 		text := fmt.Sprint(why(h.sight()))
-		for _, want := range []string{"Quorum limits (burst, llm-tokens, trial, login and 3 more) do not refill", "Strict limits (payments and seats) deny",
-			"Limits without a refill rate (sliding, calls, included, prepaid and closed)"} {
+		for _, want := range []string{"Rate limits (burst, llm-tokens, login, missing and 2 more) do not refill", "Strict limits (payments and seats) deny",
+			"Concurrency limits (calls) deny every reservation", "Each side can spend what was left of a limit, except for strict and concurrency"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the page lacks %q: %s", want, text)
 			}

@@ -2,6 +2,7 @@ package page
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -21,51 +22,53 @@ type line struct {
 	Text string `json:"text"`
 }
 
+// explanation is a line with its consequences.
+type explanation struct {
+	line
+	Details []string `json:"details,omitempty"`
+}
+
 // why says in words why the refill rates are what they are; worst first.
-func why(s *sight) (lines []line) {
+func why(s *sight) (lines []explanation) {
 	say := func(tone, format string, args ...any) {
-		lines = append(lines, line{tone, fmt.Sprintf(format, args...)})
+		lines = append(lines, explanation{line: line{tone, fmt.Sprintf(format, args...)}})
 	}
-	var majority, minority []string // regions that hear not all, and enough or too few
-	hear, members, few := 0, 0, 0
+	var incomplete []*regionSight // those that miss some members
 	for _, r := range s.regions {
 		reachable, n, ok := r.hears()
 		switch {
 		case !slices.ContainsFunc(r.nodes, func(n *nodeSight) bool { return !n.Stopped }): // each node has its own line
 		case len(r.up()) == 0:
-			say(bad, "%s: all nodes are down. The other regions refill at the full rate after %v.", r.name, s.lease*3/2)
+			say(bad, "%s: all nodes are down.", r.name)
 		case !ok:
 			say(note, "%s: the nodes are starting and have not joined the cluster yet.", r.name)
 		case reachable == n && r.cut.how == both && s.at-r.cut.since < s.lease+s.lease/2:
 			say(note, "%s has just been cut off. Its nodes detect this after the failure-detection timeout of %v.", r.name, s.lease)
-		case reachable < n && r.stopped(crdt.Quorum):
-			minority, few, members = append(minority, r.name), max(few, reachable), n
+		case reachable < n && !slices.ContainsFunc(r.up(), func(n *nodeSight) bool { return !n.Cluster.RefillPaused }):
+			say(note, "%s.", hears([]string{r.name}, reachable, n)) // paused nodes do not report their share
 		case reachable < n:
-			if len(majority) == 0 || reachable < hear {
-				hear, members = reachable, n
-			}
-			majority = append(majority, r.name)
+			incomplete = append(incomplete, r)
 		}
 	}
-	if len(minority) > 0 {
-		say(bad, "%s: no majority. %s", hears(minority, few, members), s.minority(minority, few, members))
-	}
-	if len(majority) > 0 {
-		say(note, "%s: still a majority. %s", hears(majority, hear, members), s.carries(majority[0], hear, members))
-	}
+	lines = append(lines, s.sides(incomplete)...)
 	for _, n := range s.nodes {
 		switch {
 		case n.Stopped:
 			say(note, "%s has stopped cleanly. It tells the nodes that it reaches, so they do not wait for a timeout.", n.Name)
 		case !n.Up && len(s.region(n.Region).up()) > 0:
-			say(bad, "%s is down. The other nodes refill at the full rate after %v, so the limits stay the same.", n.Name, s.lease*3/2)
+			say(bad, "%s is down.", n.Name)
 		case n.Up && n.Cluster.RefillPaused:
-			say(bad, "%s's refill daemon is paused. This node does not refill its buckets. All other nodes refill at the full rate.", n.Name)
+			say(bad, "%s's refill daemon is paused. This node does not refill its buckets. That does not slow the other nodes.", n.Name)
 		case n.joined() && !n.Ready && !s.region(n.Region).stopped(crdt.Quorum) && n.Reason != "":
 			say(note, "%s is not ready: %s.", n.Name, n.Reason)
 		}
 	}
-	if len(lines) == 0 {
+	isSlowed := slices.ContainsFunc(s.regions, func(r *regionSight) bool { return r.speed(crdt.Share) < 1 })
+	switch {
+	case len(lines) > 0:
+	case isSlowed:
+		say(note, "Some nodes are late to respond, so refill has slowed. They count as unreachable after %v.", s.lease)
+	default:
 		say(good, "Every node reaches every other node, so all limits refill at the full rate in every region.")
 	}
 	return lines
@@ -80,97 +83,29 @@ func hears(regions []string, reachable, members int) string {
 	return fmt.Sprintf("%s %s %d of %d members", enumerate(regions), verb, reachable, members)
 }
 
-// minority says what it means to be without a majority.
-func (s *sight) minority(regions []string, reachable, members int) string {
-	var b strings.Builder
-	if names := s.limitsOf(crdt.Quorum, false); names != "" {
-		backup := slices.ContainsFunc(s.limits, func(d crdt.Definition) bool { return d.Backup != nil && d.Policy == crdt.Quorum })
-		serves := slices.ContainsFunc(regions, func(name string) bool {
-			served := s.region(name).served
-			return served > 0 && s.at-served < servedLately
-		})
-		fmt.Fprintf(&b, "Quorum limits (%s) do not refill. ", names)
-		switch {
-		case backup && serves:
-			b.WriteString("The backup bucket is in use. ")
-		case backup:
-			b.WriteString("The backup bucket is ready. ")
+// sides explains the regions that miss some members, minorities first. Regions share an explanation only if all of it holds for each.
+func (s *sight) sides(regions []*regionSight) []explanation {
+	explain := func(r *regionSight, names []string) explanation {
+		reachable, members, _ := r.hears()
+		who := hears(names, reachable, members)
+		if r.stopped(crdt.Quorum) {
+			return explanation{line{bad, who + ": no majority."}, append(s.effects(r), s.minorityNotes(r)...)}
+		}
+		return explanation{line{note, who + ": still a majority."}, s.effects(r)}
+	}
+	byTone := map[string][]explanation{}
+	for _, r := range regions {
+		var alike []string
+		for _, other := range regions {
+			if reflect.DeepEqual(explain(r, nil), explain(other, nil)) {
+				alike = append(alike, other.name)
+			}
+		}
+		if e := explain(r, alike); alike[0] == r.name {
+			byTone[e.Tone] = append(byTone[e.Tone], e)
 		}
 	}
-	if names := s.limitsOf(crdt.Share, false); names != "" {
-		fmt.Fprintf(&b, "Share limits (%s) refill at %d/%d of the rate. ", names, reachable, members)
-	}
-	if names := s.limitsOf(crdt.Share, true); names != "" {
-		fmt.Fprintf(&b, "After a quota (%s) resets, this side may spend %d/%d of it. ", names, reachable, members)
-	}
-	if names := s.limitsOf(crdt.Open, false); names != "" {
-		fmt.Fprintf(&b, "Open limits (%s) refill at the full rate, so each side admits the whole limit. ", names)
-	}
-	if names := s.limitsWhere(countsApart); names != "" {
-		fmt.Fprintf(&b, "Limits without a refill rate (%s) do not see the other side's usage, so both sides can spend what was left. ", names)
-	}
-	if names := s.limitsWhere(func(d *crdt.Definition) bool { return d.Strict }); names != "" {
-		fmt.Fprintf(&b, "Strict limits (%s) deny requests. ", names)
-	}
-	if !slices.ContainsFunc(s.region(regions[0]).nodes, func(n *nodeSight) bool { return n.Ready }) {
-		b.WriteString("The nodes return 503 from /readyz, so load balancers send traffic elsewhere.")
-	}
-	return strings.TrimSpace(b.String())
-}
-
-// carries says how a side with a majority refills.
-func (s *sight) carries(region string, reachable, members int) string {
-	var b strings.Builder
-	if s.limitsOf(crdt.Quorum, false) != "" {
-		b.WriteString("Quorum limits refill at the full rate")
-		if !s.full(region, crdt.Quorum) {
-			fmt.Fprintf(&b, " again %v after the last contact", s.lease*3/2)
-		}
-		b.WriteString(". ")
-	}
-	if s.limitsOf(crdt.Share, false) != "" && !s.full(region, crdt.Share) {
-		fmt.Fprintf(&b, "Share limits refill at %d/%d of the rate.", reachable, members)
-	}
-	return strings.TrimSpace(b.String())
-}
-
-// full tells whether a region refills all limits of a policy at their whole rate: where one link is
-// broken, a third region passes on what the two do.
-func (s *sight) full(region string, p crdt.Policy) bool {
-	for _, d := range s.limits {
-		if rate, ok := s.region(region).refill(d.Name); ok && d.Policy == p && rate < recovered*refillRate(&d) {
-			return false
-		}
-	}
-	return true
-}
-
-// limitsOf names the limits of a policy: those that refill, or the quotas.
-func (s *sight) limitsOf(p crdt.Policy, quotas bool) string {
-	return s.limitsWhere(func(d *crdt.Definition) bool {
-		if quotas {
-			return d.Policy == p && !d.Strict && resets(d)
-		}
-		return d.Policy == p && !d.Strict && refillRate(d) > 0
-	})
-}
-
-func resets(d *crdt.Definition) bool { return d.Window != crdt.NoWindow && d.Window != crdt.Lifetime }
-
-// countsApart selects the limits that no sentence about a policy covers.
-func countsApart(d *crdt.Definition) bool {
-	isShared := d.Policy == crdt.Share && resets(d)
-	return refillRate(d) == 0 && !d.Strict && !isShared && d.Capacity != crdt.Unlimited
-}
-
-func (s *sight) limitsWhere(selects func(*crdt.Definition) bool) string {
-	var list []string
-	for i := range s.limits {
-		if selects(&s.limits[i]) {
-			list = append(list, s.limits[i].Name)
-		}
-	}
-	return abridge(list)
+	return slices.Concat(byTone[bad], byTone[note])
 }
 
 // abridge is enumerate for a list that may be long.

@@ -30,7 +30,7 @@ type state struct {
 	Seq     uint64        `json:"seq"`
 	At      float64       `json:"t"`
 	Status  line          `json:"status"`
-	Why     []line        `json:"why"`
+	Why     []explanation `json:"why"`
 	Regions []regionState `json:"regions"`
 	Nodes   []nodeState   `json:"nodes"`
 	Links   []linkState   `json:"links"`

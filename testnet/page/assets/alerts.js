@@ -1,6 +1,7 @@
 // The alerts card. It shows what /alerts says, and stays hidden in a testnet without --alerts.
 
 import { h } from "/page/dom.js";
+import { fold } from "./fold.js";
 
 const card = document.getElementById("alerts-card");
 const time = (at) => new Date(at).toLocaleTimeString();
@@ -19,7 +20,7 @@ function fill(id, data, build) {
 // body is a notification's text, with links that can be followed.
 function body(text) {
   const parts = text.trim().split(/(https:\/\/[^\s"]+)/);
-  return h("p", { class: "body", tabindex: 0 }, ...parts.map((part, i) => (i % 2 ? link(part, part) : part)));
+  return h("p", { class: "body" }, ...parts.map((part, i) => (i % 2 ? link(part, part) : part)));
 }
 
 const link = (href, label) => h("a", { href, target: "_blank" }, label);
@@ -28,7 +29,7 @@ const folded = (m) => h("details", {}, h("summary", {}, `${time(m.at)} ${m.title
 function incident({ first, latest, resolved }) {
   return line(resolved ? "good" : "bad",
     h("small", {}, `${resolved ? "Resolved" : "Open"} · paged at ${time(first.at)}`),
-    h("b", { class: "title" }, first.title), body(first.text), latest.title ? folded(latest) : "");
+    h("b", { class: "title" }, first.title), h("details", {}, h("summary", {}, "Full notification"), body(first.text)), latest.title ? folded(latest) : "");
 }
 
 // summarize returns one row for each alert name and state: critical ones first, then firing before pending.
@@ -48,6 +49,9 @@ function alert({ name, severity, state, where }) {
   return line(tone, h("b", {}, name), h("small", {}, `${state} · ${severity} · ${where.join(", ")}`));
 }
 
+// aboutLoad matches the alerts that the load raises on purpose: their names, and the runbook links in their messages.
+const aboutLoad = /OpenClawTokenBucket(Empty|RejectionSpike)/i;
+
 function show(s) {
   card.hidden = false;
   fill("alerts-about", [s.speed, s.prometheus, s.alertmanager], () => [
@@ -58,8 +62,12 @@ function show(s) {
   fill("incidents", s.incidents ?? none, () => or((s.incidents ?? []).map(incident), none));
   fill("failover", (s.failover ?? []).sort(), (nodes) =>
     or(nodes.length > 0 ? [line("note", `On for ${nodes.join(", ")}: limits that have a backup bucket use it.`)] : [], "Off on every node."));
-  fill("alerts", summarize(s.alerts ?? []), (rows) => or(rows.map(alert), "None."));
-  fill("messages", s.messages ?? [], (all) => or(all.map((m) => h("li", {}, folded(m))), "None."));
+  const alerts = summarize(s.alerts ?? []), messages = s.messages ?? [];
+  const message = (m) => h("li", {}, folded(m));
+  fill("alerts", alerts.filter((a) => !aboutLoad.test(a.name)), (rows) => or(rows.map(alert), "None."));
+  fill("messages", messages.filter((m) => !aboutLoad.test(m.text)), (rows) => or(rows.map(message), "None."));
+  fill("expected-alerts", alerts.filter((a) => aboutLoad.test(a.name)), (rows) => or(rows.map(alert), "None is pending or firing."));
+  fill("expected-messages", messages.filter((m) => aboutLoad.test(m.text)), (rows) => rows.map(message));
 }
 
 async function poll() {
@@ -73,4 +81,5 @@ async function poll() {
   setTimeout(poll, 1000);
 }
 
+for (const id of ["incidents", "alerts", "messages"]) fold(document.getElementById(id), 4);
 poll();

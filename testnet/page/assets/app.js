@@ -1,11 +1,12 @@
 // The page of a testnet: it shows what /events says, and sends what people do to /do.
 
-import { attribute, clock, lines, number, text } from "/page/dom.js";
+import { attribute, clock, number, text } from "/page/dom.js";
 import { WorldMap } from "./map.js";
 import { Limits } from "./limits.js";
 import { Switches } from "./switches.js";
 import { Node } from "./node.js";
-import { Buckets, Log, Stores } from "./lists.js";
+import { Buckets, Log, Stores, Why } from "./lists.js";
+import { fold } from "./fold.js";
 import { keys } from "./keys.js";
 
 const $ = (id) => document.getElementById(id);
@@ -51,6 +52,7 @@ function greet(hello) {
     new Switches($("switches"), hello, act),
     new Stores($("stores")),
     new Buckets($("buckets"), hello),
+    new Why($("why")),
     node,
     log,
     { show: top },
@@ -63,7 +65,6 @@ function top(s) {
   attribute($("status"), "class", "status " + s.status.tone);
   text($("clock"), clock(s.t));
   text($("offered"), "· " + number(s.offered) + " requests/s");
-  lines($("why"), s.why);
 }
 
 const tell = (name, data) => views.forEach((v) => v[name]?.(data));
@@ -95,4 +96,7 @@ $("filter").addEventListener("input", ({ target }) => {
 });
 $("repair").addEventListener("click", () => act({ do: "repair" }));
 $("help").addEventListener("click", () => $("keys").showModal());
+fold($("log"), 10);
+fold($("limits"), 4);
+fold($("buckets"), 8);
 listen();

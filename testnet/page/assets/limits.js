@@ -154,12 +154,12 @@ export class Limits {
   tile(t, value, limit, region) {
     if (limit.window && value < 0) value = 0; // a few are late
     const share = value === null ? 0 : value / (full(limit) || 1);
-    const denies = limit.policy === "strict" && region.word === "no majority";
-    const [word, tone] = value === null ? ["all nodes down", "bad"]
-      : denies ? ["denies all", "bad"]
-      : limit.window ? (value < 1 ? ["left (exhausted)", "note"] : ["left", "good"])
+    const denies = limit.policy === "strict" && !limit.traits?.includes("shadow mode") && region.word === "no majority";
+    const [word, tone] = denies ? ["denies all", "bad"]
+      : value === null ? [region.word === "down" ? "all nodes down" : "no data", "bad"]
+      : limit.window ? ["available", value < 1 ? "note" : "good"]
       : share >= 0.95 ? ["", "good"] : share >= 0.2 ? ["of full rate", "note"] : ["▼ stopped", "bad"];
-    text(t.rate, figure(value, limit));
+    text(t.rate, figure(denies ? null : value, limit));
     text(t.share, value === null || denies ? word : `${number(100 * share)} % ${word}`);
     attribute(t.root, "class", "tile " + tone);
     attribute(t.root, "data-share", share.toFixed(4));

@@ -1,7 +1,23 @@
-// What is shown as lists: the event log, the stores, the buckets.
+// What is shown as lists: what is happening, the event log, the stores, the buckets.
 
 import { attribute, clock, h, number, text } from "/page/dom.js";
 import { compact, inView } from "./many.js";
+
+export class Why {
+  /** @param {HTMLElement} root */
+  constructor(root) {
+    this.root = root;
+  }
+
+  /** @param {{why: {tone: string, text: string, details?: string[]}[]}} state */
+  show({ why }) {
+    const now = JSON.stringify(why);
+    if (now === this.shown) return; // keeps a selection
+    this.shown = now;
+    const list = (details) => h("ul", {}, ...details.map((detail) => h("li", {}, detail)));
+    this.root.replaceChildren(...why.map((w) => h("li", { class: "line " + w.tone }, w.text, w.details ? list(w.details) : "")));
+  }
+}
 
 export class Log {
   constructor(root) {
