@@ -13,13 +13,13 @@ var linkFindings = []struct {
 	finding
 }{
 	{NoUDP, finding{
-		id: "link_failing", alert: "OpenClawLinkFailing", after: settling,
+		id: "link_failing", severity: warning, alert: "OpenClawLinkFailing", after: settling,
 		problem: "gossip gets no response %s, although those nodes are running; other nodes relay the updates",
 		action:  "check that the gossip port is open between these nodes for UDP and TCP, in both directions",
 	}},
-	{TCPBlocked, finding{id: "tcp_blocked", problem: "there is no TCP connection %s, although UDP works", action: openTCP}},
+	{TCPBlocked, finding{id: "tcp_blocked", severity: warning, problem: "there is no TCP connection %s, although UDP works", action: openTCP}},
 	{TCPStalls, finding{
-		id: "tcp_stalls", problem: "TCP connections %s open, but then stall",
+		id: "tcp_stalls", severity: warning, problem: "TCP connections %s open, but then stall",
 		action: "large packets are probably lost on the way, as in a tunnel that drops ICMP; lower the MTU of the interface, or clamp the TCP MSS",
 	}},
 }
@@ -48,7 +48,7 @@ func (s *State) checkLinks(faults ...Fault) (found []finding) {
 		if len(links) > 0 && slices.Contains(faults, kind.fault) {
 			slices.Sort(f.nodes)
 			f.nodes = slices.Compact(f.nodes)
-			f.severity, f.problem = warning, fmt.Sprintf(f.problem, list(links))
+			f.problem = fmt.Sprintf(f.problem, list(links))
 			found = append(found, f)
 		}
 	}
