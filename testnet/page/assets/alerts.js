@@ -29,7 +29,8 @@ const folded = (m) => h("details", {}, h("summary", {}, `${time(m.at)} ${m.title
 function incident({ first, latest, resolved }) {
   return line(resolved ? "good" : "bad",
     h("small", {}, `${resolved ? "Resolved" : "Open"} · paged at ${time(first.at)}`),
-    h("b", { class: "title" }, first.title), h("details", {}, h("summary", {}, "Full notification"), body(first.text)), latest.title ? folded(latest) : "");
+    h("b", { class: "title" }, first.title), latest.title ? folded(latest) : "",
+    h("details", {}, h("summary", {}, "First notification"), body(first.text)));
 }
 
 // summarize returns one row for each alert name and state: critical ones first, then firing before pending.
