@@ -300,10 +300,11 @@ func TestNamesStayTextInThePage(t *testing.T) {
 func TestConfigsOfTheManual(t *testing.T) {
 	pages, err := filepath.Glob("../../../openclaw-edge/docs/*/*.md")
 	top, _ := filepath.Glob("../../../openclaw-edge/docs/*.md")
+	nested, _ := filepath.Glob("../../../openclaw-edge/docs/*/*/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
-	for _, page := range append(top, pages...) {
+	for _, page := range slices.Concat(top, pages, nested) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
