@@ -345,7 +345,7 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 // group has changed since.
 //
 // A limit of the group may have no part on this node because the part is still on its way from another node, because the limit was added later, or
-// because the part's customer was erased. If this node has other parts, and there was an edit or an erasure since, no more parts are expected.
+// because the part's customer was erased.
 func (r *Reservations) groupParts(parts []part, base reservations.ID, group string) []part {
 	set := r.Takes.InForce()
 	r.noteLimits(set)
@@ -354,7 +354,7 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 			parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
 		}
 	}
-	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged && !r.mayHaveLostParts(parts[0].rec) {
+	if len(parts) == 0 || r.expectsWholeGroup(parts[0].rec) {
 		for _, l := range set.Named(group) {
 			if hasPart(group, l) && !slices.ContainsFunc(parts, func(p part) bool { return p.limit == l.Name }) {
 				parts = append(parts, r.partAt(r.partID(base, group, l.Name), l.Name, l))
@@ -363,6 +363,13 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 	}
 	slices.SortFunc(parts, func(a, b part) int { return strings.Compare(a.limit, b.limit) })
 	return parts
+}
+
+// expectsWholeGroup reports whether the missing parts of a group's reservation count as in transit, given a part that this node has. They do not if this
+// run of the node has made the reservation, or if there was an edit or an erasure since. Caller holds mu.
+func (r *Reservations) expectsWholeGroup(rec *reservation) bool {
+	isOwn := rec.fresh && rec.Node == r.Node
+	return !isOwn && rec.made() > r.limitsChanged && !r.mayHaveLostParts(rec)
 }
 
 // doubtfulParts returns the limits of a group that groupParts has left out, although this node has not seen an edit that added them. Their records

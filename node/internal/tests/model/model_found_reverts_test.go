@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
@@ -204,4 +205,36 @@ func TestSlotNeedsNoAmountAfterAnEditAndARestore(t *testing.T) {
 		s.model.Settle(s.indexOf(id), nil)
 		s.wantUsed(0)
 	})
+}
+
+func TestReservationThatLacksALimitOfItsGroupIsRenewedInANewWindow(t *testing.T) {
+	setGroup := func(s scenario, limits ...string) {
+		s.edit(func(c *model.Config, _ *model.Limit) { c.Groups = map[string][]string{"api": limits} })
+	}
+	for name, change := range map[string]func(s scenario){
+		"erased customer": func(s scenario) { s.erase(s.customer()) },
+		"added limit":     func(s scenario) { setGroup(s, "a", "b", "c") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			limits := []model.Limit{quota("a", 12, "minute", ""), quota("b", 12, "day", ""), quota("c", 12, "day", "")}
+			limits[0].Key = []string{"ip"}
+			for i := range limits {
+				limits[i].Counts = "tokens"
+			}
+			playFound(t, 1, limits, func(s scenario) {
+				setGroup(s, "a", "b")
+				c := s.of("api").call(1)
+				c.Keys["ip"], c.Amounts["tokens"] = "203.0.113.7", 3
+				id := s.holdCall(c, 20*time.Minute)
+				change(s)
+				for _, wait := range []time.Duration{0, time.Minute, 0} {
+					s.pause(wait)
+					var renewed api.Renewed
+					s.decodeOK(s.send("POST", "/v1/renew/"+id+"?tokens=3&ttl=20m", ""), &renewed)
+					s.model.Renew(s.indexOf(id), map[string]int64{"tokens": 3}, renewed.ID, 20*time.Minute)
+					id = renewed.ID
+				}
+			})
+		})
+	}
 }
