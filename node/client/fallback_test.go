@@ -29,11 +29,14 @@ func clientInOutage(t *testing.T, onFailure client.Fallback) (*client.Client, *c
 	return c, fake
 }
 
-// fallbackStep is a step of the decisions in testdata/fallback.json. The capacity is 2, and 10.0.0.0/8 is trusted.
+// fallbackStep is a step of the decisions in testdata/fallback.json. The default size is twoRequests, and 10.0.0.0/8 is trusted.
 type fallbackStep struct {
 	Peer, Hops, Limit string
 	Key               *string
-	Keys              map[string]string
+	Keys, Headers     map[string]string
+	Configured        bool
+	Capacity          int64
+	Rate              string
 	Cost              int64
 	Preflight         bool
 	Refunds           int    // of each decision
@@ -44,7 +47,13 @@ func (s fallbackStep) decide(c *client.Client) *middleware.Decision {
 	r := httptest.NewRequest(http.MethodOptions, "/", nil)
 	r.RemoteAddr = net.JoinHostPort(s.Peer, "1234")
 	r.Header = http.Header{"X-Forwarded-For": {s.Hops}, "Origin": {"null"}, "Access-Control-Request-Method": {"GET"}}
-	cfg := middleware.Config{Fallback: twoRequests, Cost: s.Cost, SkipPreflight: s.Preflight, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	cfg := middleware.Config{Cost: s.Cost, SkipPreflight: s.Preflight, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	cfg.ConfiguredKeys = s.Configured
+	cfg.Fallback.Capacity = cmp.Or(s.Capacity, twoRequests.Capacity)
+	cfg.Fallback.RefillRate = cmp.Or(s.Rate, twoRequests.RefillRate)
+	for name, value := range s.Headers {
+		r.Header.Set(name, value)
+	}
 	if s.Key != nil {
 		cfg.Key = func(*http.Request) string { return *s.Key }
 	}
@@ -80,6 +89,17 @@ func TestFallbackDecisions(t *testing.T) {
 					t.Errorf("%s, step %d: got %+v, want allowed: %v", scenario.Name, i+1, d, want)
 				}
 			}
+		}
+	}
+}
+
+func TestFallbackWithConfiguredKeysAllowsUnixSocket(t *testing.T) {
+	c, _ := clientInOutage(t, client.FailOpen)
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	r.RemoteAddr = "@"
+	for range 3 {
+		if d := c.DecideRequest(r, "api", middleware.Config{ConfiguredKeys: true, Fallback: twoRequests}); !d.Allowed {
+			t.Fatalf("got %+v", d)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
@@ -56,7 +57,7 @@ func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string)
 	if g.Key != nil {
 		return key
 	}
-	incomplete := g.Keys != nil && (len(keys) == 0 || hasEmpty(keys))
+	incomplete := len(keys) == 0 || hasEmpty(keys)
 	if incomplete && g.SkipPreflight && forwarded.IsPreflight(r) {
 		return ""
 	}
@@ -77,5 +78,23 @@ func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string)
 		g.warnOnce("the fallback allows all requests from an untrusted proxy, because its clients would share one bucket", "list it in TrustedProxies")
 		return ""
 	}
+	if g.ConfiguredKeys && g.isProxy(r, client) {
+		g.warnOnce("the fallback allows all requests from a proxy that does not name its clients", "make it send X-Forwarded-For, and list it in TrustedProxies")
+		return ""
+	}
 	return string(api.AppendNet(nil, client, api.Subscriber))
+}
+
+// isProxy reports whether the client is a trusted proxy, a Unix socket, or a private peer that sends a proxy's headers.
+func (g *Guard) isProxy(r *http.Request, client netip.Addr) bool {
+	if forwarded.Trusts(g.TrustedProxies, client) {
+		return true
+	}
+	if peer, _ := forwarded.Peer(r); client != peer || forwarded.Replaced(r).IsValid() {
+		return false
+	}
+	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil { // a Unix socket
+		return true
+	}
+	return forwarded.IsPrivate(client) && (r.Header.Get("X-Real-IP") != "" || r.Header.Get("Forwarded") != "")
 }

@@ -28,7 +28,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
     if ((capacity === undefined) !== (refillRate === undefined))
         (0, options_js_1.warnOnce)("capacity and refillRate are ignored unless both are set");
     const sized = capacity !== undefined && refillRate !== undefined;
-    const decideLocally = fallback === null ? undefined : (0, fallback_js_1.localDecider)(fallback, { client, limit, trust });
+    const decideLocally = fallback === null ? undefined : (0, fallback_js_1.localDecider)(fallback, { client, limit, trust, configured });
     const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
     async function take({ who, price, incoming, preflight }) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
@@ -89,7 +89,8 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             const needs = learned.get(subject)?.some((name) => name !== keyed);
             if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
                 return unidentified();
-            if (result.degraded && decideLocally && !(preflight && incomplete)) {
+            const keylessPreflight = preflight && (incomplete || !custom);
+            if (result.degraded && decideLocally && !keylessPreflight) {
                 const local = decideLocally(custom && who, incoming);
                 return { ...verdictOf(local.result), refund: local.refund };
             }

@@ -18,7 +18,7 @@ class Buckets {
     #older = new Map();
     #bases;
     take(limit, key, { capacity, perSecond }) {
-        const bucket = this.#getOrCreate(this.#hash(`${limit}\n${key}`));
+        const bucket = this.#getOrCreate(this.#hash(`${limit}\n${capacity}\n${perSecond}\n${key}`));
         const now = performance.now();
         bucket.used = Math.max(0, bucket.used - (Math.max(0, now - bucket.at) / 1000) * perSecond);
         bucket.at = now;
@@ -61,24 +61,27 @@ class Buckets {
     }
 }
 exports.Buckets = Buckets;
-function localDecider(option, { client, limit, trust }) {
+function localDecider(option, { client, limit, trust, configured }) {
     const size = parseSize(option);
     const buckets = Reflect.get(client, symbols_js_1.fallbackBuckets);
     if (!buckets)
         throw new TypeError('openclaw-edge: fallback requires onFailure: "open", because it allows requests that no node has decided');
     return (own, incoming) => {
-        const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust);
+        const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, configured);
         return key ? buckets.take(limit, key, size) : { result: (0, result_js_1.degradedResult)(limit, true) };
     };
 }
 const joinKeys = (keys) => (Object.values(keys).some(Boolean) ? JSON.stringify(keys, Object.keys(keys).toSorted()) : "");
-function visitorKey(incoming, trust) {
+function visitorKey(incoming, trust, configured) {
     const address = incoming.client || incoming.peer;
     if (!address) {
         (0, options_js_1.warnOnce)("the fallback allows all requests that have neither a key nor an address; set the option peer");
     }
     else if ((0, unlisted_js_1.isUnlistedProxy)(incoming)) {
         (0, options_js_1.warnOnce)(`the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; list it in ${trust}`);
+    }
+    else if (configured && (0, unlisted_js_1.isProxyPeer)(incoming)) {
+        (0, options_js_1.warnOnce)(`the fallback allows all requests from a proxy that does not name its clients; make it send X-Forwarded-For, and list it in ${trust}`);
     }
     else {
         return (0, address_js_1.addressKey)((0, address_js_1.withoutPort)(address));

@@ -73,7 +73,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   const readClient = headerReader(options.clientAddressHeader, trust);
   if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
   const sized = capacity !== undefined && refillRate !== undefined;
-  const decideLocally = fallback === null ? undefined : localDecider(fallback, { client, limit, trust });
+  const decideLocally = fallback === null ? undefined : localDecider(fallback, { client, limit, trust, configured });
   const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
 
   /** @param {Take} request */
@@ -135,7 +135,8 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       const needs = learned.get(subject)?.some((name) => name !== keyed);
       // Unless a node has reported conditions, every key is required, even during an outage.
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
-      if (result.degraded && decideLocally && !(preflight && incomplete)) {
+      const keylessPreflight = preflight && (incomplete || !custom);
+      if (result.degraded && decideLocally && !keylessPreflight) {
         const local = decideLocally(custom && who, incoming);
         return { ...verdictOf(local.result), refund: local.refund };
       }

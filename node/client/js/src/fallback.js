@@ -4,7 +4,7 @@ import { addressKey, withoutPort } from "./address.js";
 import { warnOnce } from "./options.js";
 import { degradedResult } from "./result.js";
 import { fallbackBuckets } from "./symbols.js";
-import { isUnlistedProxy } from "./unlisted.js";
+import { isProxyPeer, isUnlistedProxy } from "./unlisted.js";
 
 /**
  * @typedef {{capacity: number, perSecond: number}} Size
@@ -33,7 +33,7 @@ export class Buckets {
 
   /** Takes one token. @param {string} limit @param {string} key @param {Size} size @returns {Taken} */
   take(limit, key, { capacity, perSecond }) {
-    const bucket = this.#getOrCreate(this.#hash(`${limit}\n${key}`));
+    const bucket = this.#getOrCreate(this.#hash(`${limit}\n${capacity}\n${perSecond}\n${key}`));
     const now = performance.now();
     bucket.used = Math.max(0, bucket.used - (Math.max(0, now - bucket.at) / 1000) * perSecond);
     bucket.at = now;
@@ -79,16 +79,16 @@ export class Buckets {
 
 /**
  * Validates the option, and returns the function that decides in an outage. That gets the application's own key, if there is one.
- * @param {unknown} option @param {{client: object, limit: string, trust: string}} context
+ * @param {unknown} option @param {{client: object, limit: string, trust: string, configured: boolean}} context
  * @returns {(own: string | Record<string, string> | undefined, incoming: import("./describe.js").Incoming) => Taken}
  */
-export function localDecider(option, { client, limit, trust }) {
+export function localDecider(option, { client, limit, trust, configured }) {
   const size = parseSize(option);
   /** @type {Buckets | undefined} */
   const buckets = Reflect.get(client, fallbackBuckets);
   if (!buckets) throw new TypeError('openclaw-edge: fallback requires onFailure: "open", because it allows requests that no node has decided');
   return (own, incoming) => {
-    const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust);
+    const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, configured);
     return key ? buckets.take(limit, key, size) : { result: degradedResult(limit, true) };
   };
 }
@@ -96,13 +96,18 @@ export function localDecider(option, { client, limit, trust }) {
 /** @param {Record<string, string>} keys */
 const joinKeys = (keys) => (Object.values(keys).some(Boolean) ? JSON.stringify(keys, Object.keys(keys).toSorted()) : "");
 
-/** Returns nothing if all visitors would share the key. @param {import("./describe.js").Incoming} incoming @param {string} trust */
-function visitorKey(incoming, trust) {
+/**
+ * Returns nothing if all visitors would share the key.
+ * @param {import("./describe.js").Incoming} incoming @param {string} trust @param {boolean} configured  The key is "config".
+ */
+function visitorKey(incoming, trust, configured) {
   const address = incoming.client || incoming.peer;
   if (!address) {
     warnOnce("the fallback allows all requests that have neither a key nor an address; set the option peer");
   } else if (isUnlistedProxy(incoming)) {
     warnOnce(`the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; list it in ${trust}`);
+  } else if (configured && isProxyPeer(incoming)) {
+    warnOnce(`the fallback allows all requests from a proxy that does not name its clients; make it send X-Forwarded-For, and list it in ${trust}`);
   } else {
     return addressKey(withoutPort(address));
   }

@@ -36,6 +36,7 @@ export function rateLimit(options) {
     const unconnected = !address && !options.peer && !raw?.socket; // as with app.request, and on Vercel
     const incoming = fromFetch(c.req.raw, address || (unix || unconnected ? loopback : ""), raw?.rawHeaders);
     const { target } = incoming;
+    incoming.unix = unix;
     incoming.unkeyed = !address || (!options.peer && !raw && !onWorkers()); // on Bun and Deno too, as in earlier versions
     if (options.peer && address) incoming.isReplaced = () => namesVisitor(address, onWorkers() ? undefined : peerOf(c));
     incoming.target = raw?.url ?? target;

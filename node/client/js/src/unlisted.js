@@ -37,6 +37,17 @@ export function isUnlistedProxy(incoming) {
 }
 
 /**
+ * Reports whether the client is the peer, and that is a trusted proxy, a Unix socket, or a private address that sends a proxy's headers.
+ * @param {import("./describe.js").Incoming} incoming
+ */
+export function isProxyPeer({ client, peer, unix, trustsPeer, isReplaced, header }) {
+  const address = plainAddress(withoutPort(client || peer));
+  if (address !== plainAddress(withoutPort(peer)) || isReplaced?.()) return false;
+  if (unix || trustsPeer?.()) return true;
+  return isPrivate(address) && [...header("x-real-ip"), ...header("forwarded")].some(Boolean);
+}
+
+/**
  * Returns the entry for which an address has itself forwarded the request, if any.
  * @param {string} address @param {Pick<import("./describe.js").Incoming, "peer" | "header">} incoming
  */

@@ -18,11 +18,12 @@ function clientInOutage() {
   return client;
 }
 
-function decide(client, { peer, hops = "", limit = "api", key, keys, cost, preflight }) {
-  const headers = { "x-forwarded-for": hops, origin: "null", "access-control-request-method": "GET" };
+function decide(client, { peer, hops = "", limit = "api", key, keys, cost, preflight, ...step }) {
+  const headers = { "x-forwarded-for": hops, origin: "null", "access-control-request-method": "GET", ...step.headers };
   return client.decideRequest(limit, new Request("http://shop.example/", { method: "OPTIONS", headers }), {
-    fallback, peer, cost,
-    key: key === undefined ? undefined : () => key,
+    peer, cost,
+    fallback: { capacity: step.capacity ?? fallback.capacity, refillRate: step.rate ?? fallback.refillRate },
+    key: step.configured ? "config" : key === undefined ? undefined : () => key,
     keys: keys && (() => keys),
     skipPreflight: preflight,
     trustedProxies: ["10.0.0.0/8"],
@@ -42,6 +43,14 @@ for (const { name, steps } of [...decisions, { name: "requests without an addres
     }
   });
 }
+
+test("with configured keys, a Unix socket is limited only if the application names the peer", async () => {
+  const client = clientInOutage();
+  const request = { method: "GET", url: "/", headers: {}, rawHeaders: [], socket: {} };
+  for (let i = 0; i < 3; i++) assert.ok((await client.decideRequest("api", request, { key: "config", fallback })).allowed);
+  const named = { key: "config", fallback, peer: "192.0.2.1" };
+  for (const want of [true, true, false]) assert.equal((await client.decideRequest("api", request, named)).allowed, want);
+});
 
 test("rates are read as in the config", () => {
   for (const { seconds_per_token: seconds, texts } of rates) {

@@ -8,6 +8,10 @@ export type Incoming = {
      */
     peer: string;
     /**
+     * The connection is over a Unix socket.
+     */
+    unix?: boolean;
+    /**
      * Reports whether the application has passed a visitor's address as the peer.
      */
     isReplaced?: () => boolean;
@@ -48,6 +52,7 @@ export type Incoming = {
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
+ * @property {boolean} [unix]  The connection is over a Unix socket.
  * @property {() => boolean} [isReplaced]  Reports whether the application has passed a visitor's address as the peer.
  * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.

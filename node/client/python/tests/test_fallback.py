@@ -20,14 +20,15 @@ PREFLIGHT = {"REQUEST_METHOD": "OPTIONS", "HTTP_ORIGIN": "null", "HTTP_ACCESS_CO
 
 def decide(client, peer="192.0.2.1", hops="", limit="api", **step):
     key = step.get("keys", step.get("key"))
+    headers = {"HTTP_" + name.upper().replace("-", "_"): value for name, value in step.get("headers", {}).items()}
     return client.decide_request(
         limit,
-        {**PREFLIGHT, "REMOTE_ADDR": peer, "HTTP_X_FORWARDED_FOR": hops},
-        key=None if key is None else lambda _: key,
+        {**PREFLIGHT, **headers, "REMOTE_ADDR": peer, "HTTP_X_FORWARDED_FOR": hops},
+        key="config" if step.get("configured") else None if key is None else lambda _: key,
         cost=step.get("cost"),
         skip_preflight=step.get("preflight", False),
         trusted_proxies=["10.0.0.0/8"],
-        fallback=FALLBACK,
+        fallback={"capacity": step.get("capacity", 2), "refill_rate": step.get("rate", "1/d")},
     )
 
 
@@ -67,6 +68,12 @@ def test_errors_name_the_option():
     for rate in (None, 0, -1, math.nan, math.inf, True, [1]):
         rejects({**FALLBACK, "refill_rate": rate}, "fallback: refill_rate")
     rejects(FALLBACK, "fallback requires on_failure", "closed")
+
+
+def test_with_configured_keys_a_unix_socket_is_not_limited():
+    client = FakeClient()
+    client.fail()
+    assert all(decide(client, peer="", configured=True).allowed for _ in range(3))
 
 
 def test_usage_and_refunds_stay_local():

@@ -34,11 +34,17 @@ type bucket struct {
 	at   time.Time // has a monotonic reading
 }
 
+// identity includes the size, because a faster fallback would otherwise refill a slower one of the same limit.
+type identity struct {
+	limit, key string
+	size       Size
+}
+
 var seed = maphash.MakeSeed()
 
 // Take takes one token, and returns a function that refunds it once. If the bucket is empty, it returns nil and the time until the next token.
 func (s *Buckets) Take(limit, key string, size Size) (refund func(), wait time.Duration) {
-	id := maphash.Comparable(seed, [2]string{limit, key})
+	id := maphash.Comparable(seed, identity{limit, key, size})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.getOrCreate(id)

@@ -59,7 +59,7 @@ class Buckets:
 
     def take(self, limit: str, key: str, size: Size) -> tuple[Result, Bucket]:
         """Takes one token."""
-        digest = hashlib.sha256(f"{limit}\n{key}".encode("utf-8", "surrogatepass")).digest()
+        digest = hashlib.sha256(f"{limit}\n{size.capacity}\n{float(size.per_second)}\n{key}".encode("utf-8", "surrogatepass")).digest()
         with self._lock():
             bucket = self._get_or_create(digest)
             now = time.monotonic()

@@ -123,7 +123,7 @@ class Guard:
                 return UNIDENTIFIED
             if self._fallback:
                 self._cluster.complain(f"requests are left to the fallback: {error}")
-                local_key = None if preflight and incomplete else self._fallback_key(request, key, client or peer)
+                local_key = None if preflight and (incomplete or not self._key) else self._fallback_key(request, key, client or peer)
                 return self._decide_locally(local_key, self._fallback)
             result = _calls.degraded(self._cluster, rule.limit, error)
             return Pass(result) if result.allowed else denial(result)
@@ -157,6 +157,12 @@ class Guard:
             self._cluster.warn_once(
                 "the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; "
                 "list it in trusted_proxies"
+            )
+            return None
+        if self._rule.key == "config" and self._proxies.is_proxy(request, client or _address.LOOPBACK):
+            self._cluster.warn_once(
+                "the fallback allows all requests from a proxy that does not name its clients; "
+                "make it send X-Forwarded-For, and list it in trusted_proxies"
             )
             return None
         return _address.key_of(client) if client else request.peer or str(_address.LOOPBACK)

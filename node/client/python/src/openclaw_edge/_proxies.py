@@ -50,6 +50,16 @@ class Proxies:
             )
         return client
 
+    def is_proxy(self, request: Request, client: Address) -> bool:
+        """Reports whether the client is a trusted proxy, a Unix socket, or a private peer that sends a proxy's headers."""
+        if is_in(client, self._trusted or ()):
+            return True
+        if not request.peer:
+            return client == LOOPBACK
+        if client != _address.parse(request.peer) or is_replaced(request):
+            return False
+        return is_in(client, PRIVATE) and bool(request.header("x-real-ip") or request.header("forwarded"))
+
     def check(self, request: Request, client: Address, denied: bool) -> None:
         """Warns if the address that has counted as the client seems to be forged, or to be a proxy."""
         hops = _hops(request)
