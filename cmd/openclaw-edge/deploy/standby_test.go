@@ -50,7 +50,7 @@ func TestTheStandbyGuide(t *testing.T) {
 	uncopied := app.reserve("uncopied")
 	app.wantLedger(s.primary)
 	events.wantNext(t, "quota.warning", "spends-twice")
-	s.primary[1:].kill()
+	s.awaitLog("has no server available", s.primary[1:].kill)
 	nodetest.Eventually(t, "HAProxy fails over", func() bool { return app.reaches("standby") })
 	s.wantFailure(s.cronJob, "no majority")
 	s.primary[0].Stop()
