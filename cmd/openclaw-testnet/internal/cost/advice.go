@@ -27,13 +27,14 @@ type remedy struct {
 	lowers          harm
 	applies         func(t *target, fault string) bool
 	follow          func(d *crdt.Definition) // nil: the user has to choose a value
+	isRisky         bool                     // its price is one that the load does not show, so the verdict never recommends it
 }
 
 // remedies is in the order in which the verdict prefers them.
 var remedies = []*remedy{
 	{
 		Setting: "on_partition: open",
-		Effect:  "denies less, but each side of a partition admits the whole limit",
+		Effect:  "denies less, but each side of a partition admits the whole limit. The edit resets usage, lockouts and bans, except in quotas",
 		lowers:  denials,
 		applies: func(t *target, fault string) bool {
 			return fault == partition && t.uses(crdt.Quorum) || fault != noFault && t.uses(crdt.Share)
@@ -63,7 +64,8 @@ var remedies = []*remedy{
 	},
 	{
 		Setting: "removing strict",
-		Effect:  "lets nodes decide without a leader, but allows an excess",
+		Effect:  "lets nodes decide without a leader, but allows an excess: even without a fault, a simultaneous burst can get the limit from each node",
+		isRisky: true,
 		lowers:  denials,
 		applies: func(t *target, _ string) bool { return t.limit.Strict },
 		follow:  func(d *crdt.Definition) { d.Strict = false },
@@ -86,7 +88,7 @@ var remedies = []*remedy{
 	},
 	{
 		Setting: "strict: true",
-		Effect:  "stops the excess, but requests wait for the leader and are denied without a majority; remove on_partition and backup with it",
+		Effect:  "stops the excess, but requests wait for the leader and are denied without a majority; it excludes on_partition and backup",
 		lowers:  excess,
 		applies: func(t *target, _ string) bool { return !t.limit.Strict && t.limit.CountWhen == nil },
 		follow: func(d *crdt.Definition) {

@@ -232,6 +232,18 @@ func TestVerdictPredictsTheEditedConfig(t *testing.T) {
 	}
 }
 
+func TestTheVerdictKeepsStrictLimits(t *testing.T) {
+	tier.Full(t)
+	cfg := configOf(t, "{name: roomy, capacity: unlimited}", "{name: login, capacity: 5, refill_rate: 1, strict: true}\ngroups: {site: [roomy, login]}")
+	report, err := Measure(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if notes := strings.Join(report.Verdict().Notes, " "); report.Recommended != nil || !strings.Contains(notes, "For login and site, move the traffic") {
+		t.Errorf("recommended %+v, with the notes: %s", report.Recommended, notes)
+	}
+}
+
 func TestAdviceLowersItsFigure(t *testing.T) {
 	tier.Full(t)
 	cfg := configOf(t,

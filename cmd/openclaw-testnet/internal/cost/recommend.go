@@ -25,7 +25,7 @@ func (r *Report) recommend(ctx context.Context, cfg Config) error {
 	played := slices.DeleteFunc(slices.Clone(r.Faults), func(f fault) bool { return f.Name != partition })
 	for i, a := range r.Advice {
 		helps := slices.ContainsFunc(r.Sections, func(s *Section) bool { return a.helps(s.target, s.row(partition)) })
-		if !helps || a.follow == nil {
+		if !helps || a.follow == nil || a.isRisky {
 			continue
 		}
 		changed := cfg
@@ -39,7 +39,7 @@ func (r *Report) recommend(ctx context.Context, cfg Config) error {
 			continue
 		}
 		r.Recommended = &recommendation{a, fmt.Sprintf(
-			"In a second run with this change, the cut-off region lost %s of these requests instead of %s. A heavy user got up to %.1f times its limit instead of %.1f.",
+			"In a second run with this change, the cut-off region lost %s of the requests to these limits, in all plans, instead of %s. A heavy user got up to %.1f times its limit instead of %.1f.",
 			percent(after.cutOff.deniedShare()), percent(before.cutOff.deniedShare()), after.overuse, before.overuse)}
 		r.Advice = slices.Delete(r.Advice, i, i+1)
 		break

@@ -74,7 +74,7 @@ func (r *Report) limitsWhere(matches func(*Section) bool) (names []string) {
 func (r *Report) Verdict() Verdict {
 	all := r.limitsWhere(func(*Section) bool { return true })
 	if len(all) == 0 {
-		return Verdict{Headline: "No limit could be measured"}
+		return Verdict{Headline: "No limit could be measured", Notes: r.NotMeasured}
 	}
 	v := Verdict{
 		Headline: fmt.Sprintf("A partition of %s denies no customer who is within a limit", elapsed(r.duration)),
@@ -102,17 +102,36 @@ func (r *Report) Verdict() Verdict {
 		}
 	}
 	note("Customers are also denied by %s.", func(s *Section) bool { return s.row(partition).Denied > 0 && !slices.Contains(named, s.target.name) })
+	if strict := r.needingAMajority(); len(strict) > 0 {
+		v.Notes = append(v.Notes, "A strict limit needs a majority, also within a group. For "+list(strict)+", move the traffic to another region.")
+	}
+	note("Customers who are denied by %s can stay locked out after the partition.", func(s *Section) bool {
+		return s.row(partition).Denied > 0 && s.target.limit.Lockout > 0 && !s.target.limit.Strict
+	})
+	note("Later quotas do not pay for what the partition withholds from %s, so customers keep their credits.", func(s *Section) bool {
+		return s.row(partition).Denied > 0 && s.target.limit.Then != ""
+	})
 	note("A longer partition, or one in which a window ends, can cause denials by %s.", func(s *Section) bool {
 		starves := !s.target.uses(crdt.Open) && s.target.limit.Window != crdt.Lifetime
 		return starves && !slices.Contains(denying, s.target.name)
 	})
-	note("A heavy user who calls all regions gets at least 1.5 times the limit from %s.", func(s *Section) bool {
+	note("With the present config, a heavy user who calls all regions gets at least 1.5 times the limit from %s.", func(s *Section) bool {
 		return s.row(partition).exceeds && s.row(partition).overuse >= 1.5
 	})
 	note("Even the healthy cluster denies some customers of %s.", func(s *Section) bool { return s.row(noFault).Denied > 0 })
 	note("The figures of %s are those after you remove shadow.", func(s *Section) bool { return s.target.limit.Shadow })
 	v.Notes = append(v.Notes, r.otherFaults())
 	return v
+}
+
+// needingAMajority returns the limits and groups that deny requests in the partition, and include a strict limit.
+func (r *Report) needingAMajority() (names []string) {
+	for _, s := range r.Sections {
+		if s.row(partition).Denied > 0 && s.target.has(func(d crdt.Definition) bool { return d.Strict }) {
+			names = append(names, s.target.name)
+		}
+	}
+	return slices.Compact(names)
 }
 
 // otherPlans says when the denials begin in the remaining sections of a limit.

@@ -46,7 +46,7 @@ var meanings = map[string]string{
 	"refill_paused":      "An operator has paused refill.",
 	"replication_lag":    fmt.Sprintf("Replication is more than %.0f s behind.", maxLag.Seconds()),
 	"ROLE_store_failing": "The `primary`, `fallback` or `local` store is failing.",
-	"snapshot_too_old":   fmt.Sprintf("The last %d snapshots were not stored.", missedSnapshots),
+	"snapshot_too_old":   fmt.Sprintf("The last %d snapshots [were not stored](../operations/troubleshooting.md#snapshots-fail).", missedSnapshots),
 	"strict_unavailable": "This node denies all requests to strict limits.",
 	"tcp_blocked":        "UDP reaches a member, but TCP does not.",
 	"tcp_stalls":         "TCP connections open, but then stall.",
