@@ -24,14 +24,18 @@ const (
 
 // A program that imports node/client gets the sums of all modules that this takes, its tests included, and has to have our Go.
 func TestTheClientBringsNoModulesOfTheNode(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-test", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", module+"node/client", module+"node/api", module+"node/middleware").Output()
-	if err != nil {
-		t.Fatal(err)
+	list := func(args ...string) []string {
+		out, err := exec.CommandContext(t.Context(), "go", append([]string{"list", "-deps"}, args...)...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Fields(string(out))
 	}
-	modules := strings.Fields(string(out))
+	ours := list("-f", "{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}", module+"node/client", module+"node/middleware")
+	modules := list(append([]string{"-test", "-f", "{{with .Module}}{{.Path}}{{end}}"}, ours...)...)
 	slices.Sort(modules)
 	if got := strings.Join(slices.Compact(modules), " "); got != "github.com/openclaw/edge github.com/sony/gobreaker/v2" {
-		t.Errorf("node/client, node/api and their tests need %s", got)
+		t.Errorf("node/client, its imports and their tests need %s", got)
 	}
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
