@@ -56,7 +56,7 @@ const maxRater = crdt.MaxKey
 //
 // Spellings that the voting limit counts as one key are one rater.
 //
-// Withdrawing a vote that this node holds takes no token and is never denied, not even to a blocked payer.
+// Withdrawing a vote that this node holds is never denied, not even to a blocked payer. It takes a token only if one is available.
 func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
@@ -67,7 +67,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	takes.Start.Wait() // for the stored votes
 	r.pages.RLock()
 	_, err := r.place(&b, rater)
-	isFree := b.Vote == 0 && r.subjects[b.Subject].holds(rater)
+	withdraws := b.Vote == 0 && r.subjects[b.Subject].holds(rater)
 	r.pages.RUnlock()
 	if err != nil {
 		r.counts.full.Add(1)
@@ -79,8 +79,8 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	case !key.Fits(l.KeySpec, b.Payer):
 		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}
-	if isFree {
-		return r.withdraw(&b, rater, r.untaken(l, req.Key))
+	if withdraws {
+		return r.withdraw(&b, rater, takeIfPossible(&takes, &req, l))
 	}
 	var res decision.Result
 	err = takes.Do(&req, &res)
@@ -103,7 +103,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	return out, nil
 }
 
-// withdraw records a withdrawal that needs no token.
+// withdraw records a withdrawal that cannot be denied.
 func (r *Ratings) withdraw(b *Ballot, rater registers, take limiter.Decision) (Rated, error) {
 	rating, changed, err := r.record(b, rater)
 	if err != nil {
@@ -114,11 +114,18 @@ func (r *Ratings) withdraw(b *Ballot, rater registers, take limiter.Decision) (R
 	return Rated{take, rating, changed}, nil
 }
 
-// untaken describes a payer's bucket as an allowed take of nothing.
-func (r *Ratings) untaken(l *limiter.Limit, payer string) limiter.Decision {
-	payer = key.Rewrite(l.KeySpec, payer)
-	bucket := r.Takes.LookAt(l, payer)
-	return limiter.Decision{Allowed: true, Limit: bucket.Limit, Level: bucket.Level, ResetAfter: r.Takes.Predict(&bucket, payer).ResetAfter}
+// takeIfPossible returns an allowed take, which may be one of nothing. It looks first, because a denial would be logged, and could start a lockout.
+func takeIfPossible(takes *decision.Service, req *decision.Request, l *limiter.Limit) limiter.Decision {
+	payer := key.Rewrite(l.KeySpec, req.Key)
+	bucket := takes.Limiter.LookAt(l, payer)
+	next := takes.Limiter.Predict(&bucket, payer)
+	if next.Allowed {
+		var res decision.Result
+		if err := takes.Do(req, &res); err == nil && res.Allowed {
+			return res.Tightest().Decision
+		}
+	}
+	return limiter.Decision{Allowed: true, Limit: bucket.Limit, Level: bucket.Level, ResetAfter: next.ResetAfter}
 }
 
 func (b *Ballot) Check() error {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	threeVotes   = "limits: [{name: per-user, key: {header: X-User, lowercase: true}, capacity: 3, window: day, strict: %t}]\n"
+	fourVotes    = "limits: [{name: per-user, key: {header: X-User, lowercase: true}, capacity: 4, window: day, strict: %t}]\n"
 	importVotes  = "POST /-/ratings subject,rater,vote\n"
 	importTotals = "POST /-/ratings subject,up,down\n"
 )
@@ -30,9 +30,9 @@ func wantTotals(t *testing.T, o *harness.Operator, want string) {
 	}
 }
 
-func TestOnlyTheWithdrawalOfAnExistingVoteIsFree(t *testing.T) {
+func TestOnlyTheWithdrawalOfAnExistingVoteIsNeverDenied(t *testing.T) {
 	for _, strict := range []bool{false, true} {
-		harness.Story(t, 1, fmt.Sprintf(threeVotes, strict), func(_ *memnet.Network, nodes []*harness.Operator) {
+		harness.Story(t, 1, fmt.Sprintf(fourVotes, strict), func(_ *memnet.Network, nodes []*harness.Operator) {
 			o := nodes[0]
 			o.OK(ballot("a", "ann", 1), ballot("a", "ann", 0), ballot("b", "ann", 1), ballot("c", "ann", 1))
 			o.Want(ballot("b", "ANN", 0), `^200 .*"changed":true`)
@@ -49,7 +49,7 @@ func TestOnlyTheWithdrawalOfAnExistingVoteIsFree(t *testing.T) {
 }
 
 func TestAnOperatorListsAndWithdrawsARatersVotes(t *testing.T) {
-	harness.Story(t, 1, fmt.Sprintf(threeVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 1, fmt.Sprintf(fourVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
 		o := nodes[0]
 		var file strings.Builder
 		for i := range 10_000 {
@@ -75,7 +75,7 @@ func TestAnOperatorListsAndWithdrawsARatersVotes(t *testing.T) {
 }
 
 func TestImportsCountOnceAndApplyWhollyOrNotAtAll(t *testing.T) {
-	harness.Story(t, 1, fmt.Sprintf(threeVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 1, fmt.Sprintf(fourVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
 		o := nodes[0]
 		o.OK(ballot("gone", "ann", 1), "DELETE /v1/ratings/gone")
 		for _, step := range [][3]string{
