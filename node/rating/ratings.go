@@ -53,7 +53,7 @@ type Ratings struct {
 // bounds are how much there may be. What peers admitted meanwhile is kept up to a quarter
 // beyond them.
 type bounds struct {
-	subjects int64 // some 230 bytes each
+	subjects int64 // some 300 bytes each
 	votes    int64 // named ones on all subjects: 16 to 32 bytes each
 	raters   int64 // named ones on one subject
 }
