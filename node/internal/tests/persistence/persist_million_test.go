@@ -63,7 +63,7 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 	}
 	nodetest.Eventually(t, "nothing has changed", func() bool { // gossip marks a bucket as changed again when it sends it
 		values, calls := round("nothing changed")
-		return values == 0 && calls == 0
+		return values == 0 && calls <= 1 // a requested snapshot lists KV, to verify its bases
 	})
 	touched := 0
 	for _, key := range keys {
