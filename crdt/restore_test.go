@@ -27,6 +27,13 @@ func (h *quotaCopy) charge(n Milli) {
 	h.Charge(&h.quota, 0, n, SlotID{h.writer, 1})
 }
 
+// compact performs a compaction step, unless the key has no bucket yet. No node compacts such a key: see Regenerate.
+func (h *quotaCopy) compact() {
+	if len(h.Slots()) > 0 {
+		h.Regenerate(&h.quota, 0)
+	}
+}
+
 // change applies a random operation to the bucket.
 func (h *quotaCopy) change(r *rand.Rand) {
 	n := Milli(1+r.IntN(90)) * Token
@@ -38,7 +45,7 @@ func (h *quotaCopy) change(r *rand.Rand) {
 	case 2:
 		h.TopUp(&h.quota, 0, n, SlotID{h.writer, 1})
 	case 3:
-		h.Regenerate(&h.quota, 0)
+		h.compact()
 	case 4: // a restart
 		h.Bucket = h.Clone()
 		h.writer++
@@ -78,8 +85,7 @@ func TestRestoresAddEachOriginOnce(t *testing.T) {
 			i := r.IntN(len(clusters))
 			clusters[i].change(r)
 			if len(clusters[i].Slots()) == 0 {
-				clusters[i].Bucket = Bucket{Gen: live.quota.First} // a key without a bucket has no generations
-				continue
+				continue // a key without a bucket is in no backup
 			}
 			backups[i] = append(backups[i], clusters[i].Clone())
 			if r.IntN(2) == 0 {
@@ -101,6 +107,19 @@ func TestRestoresAddEachOriginOnce(t *testing.T) {
 			live.want(t, "after the same restore on another node", used, toppedUp)
 		}
 	})
+}
+
+func TestOwnBackupAddsNothingAfterItsSlotsAreFolded(t *testing.T) {
+	live := newQuotaCopy(1000)
+	live.compact() // before the key's first use
+	live.charge(30 * Token)
+	live.TopUp(&live.quota, 0, 76*Token, SlotID{live.writer, 1})
+	backup := live.Clone()
+	for range 4 {
+		live.compact()
+		live.restore(backup, 1)
+		live.want(t, "after a restore", 30*Token, 76*Token)
+	}
 }
 
 func TestARestoredBucketCountsOnceWhenItsOriginReturns(t *testing.T) {
