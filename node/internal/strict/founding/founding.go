@@ -18,6 +18,7 @@ type Status struct {
 	Last    Position  // the replica's last entry; may be zero while Led is true
 	Configs [][]Voter // the replica's current voters, then those after pending changes; empty if not known yet
 	Term    uint64    // the highest term that the node knows
+	Awaited []string  // the voters of the logs in Met that are on the node's member list
 
 	Led      bool // the node's replica has a leader
 	Fit      bool // the node could found a log now; see View.IsFit
@@ -116,6 +117,20 @@ func (v *View) IsFit() bool {
 func (v *View) Attends() bool {
 	proposal := v.highestProposal()
 	return proposal.Exists() && proposal.Ballot == v.Self.Status.Seal().Ballot
+}
+
+// Awaited computes Status.Awaited.
+func (v *View) Awaited() (names []string) {
+	for _, m := range v.Members {
+		if slices.ContainsFunc(v.Self.Status.Met, func(l Log) bool { return Lists(l.Voters, m.Name) }) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+func (v *View) lacksMember(name string) bool {
+	return !slices.ContainsFunc(v.Members, func(m Member) bool { return m.Name == name })
 }
 
 func (m Member) isReachable() bool { return m.Status != nil }

@@ -217,6 +217,23 @@ func TestAnotherClusterIsAwaitedAfterItHasDisappeared(t *testing.T) {
 	}
 }
 
+func TestAnotherClusterIsAwaitedBeforeItsMembersAreKnown(t *testing.T) {
+	witness := newCluster("bac").add("xyz", logOf(2, 1, "xyz"))
+	status := witness.Self.Status
+	status.Meet(witness.Members[3].Status)
+	status.Awaited = witness.Awaited()
+
+	founder := newCluster("abc").with("b", func(m *Member) { m.Status = status })
+	founder.Self.Status.Meet(status)
+	if got := founder.next().Action; got != Rest {
+		t.Errorf("while only a peer lists the other cluster's members, the action is %d, want %d", got, Rest)
+	}
+	status.Awaited = witness.forget("xyz").Awaited()
+	if got := founder.next().Action; got != Propose {
+		t.Errorf("after they are forgotten, the action is %d, want %d", got, Propose)
+	}
+}
+
 func TestRepeatedProposalsLeaveOneSeal(t *testing.T) {
 	var s Saved
 	for i, voters := range []string{"ab", "abc", "ab", "ab"} {

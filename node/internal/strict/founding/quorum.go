@@ -25,11 +25,17 @@ func (s *survey) hasMajority(configs [][]Voter) bool {
 // It also returns false if a majority of an old log's voters have failing disks. They cannot record that they have stopped that log, and could resume it
 // after a restart.
 func (s *survey) hasEveryone() bool {
-	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 {
+	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 || s.awaitsUnknown() {
 		return false
 	}
 	mayVoteAgain := func(v Voter) bool { return s.isPresent(v) && !s.isDurable(v.Name) }
 	return !slices.ContainsFunc(s.configs, func(voters []Voter) bool { return isMajority(voters, mayVoteAgain) })
+}
+
+// awaitsUnknown reports whether a peer waits for a voter of another cluster that is not on this node's member list. Statuses can arrive before the
+// gossip that adds that voter, so its absence does not show that it was forgotten.
+func (s *survey) awaitsUnknown() bool {
+	return slices.ContainsFunc(s.members, func(m Member) bool { return slices.ContainsFunc(m.Status.Awaited, s.view.lacksMember) })
 }
 
 func (s *survey) isPresent(v Voter) bool { return s.statuses[v.Name] != nil }
@@ -68,9 +74,7 @@ func (s *survey) missingMembers() (missing []string) {
 func (s *survey) missingLeavers() (missing []string) {
 	returned := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Left && !s.statuses[v.Name].Leaving }
 	left := func(v Voter) bool { return slices.Contains(s.view.Left, v.Name) }
-	forgotten := func(v Voter) bool {
-		return !left(v) && !slices.ContainsFunc(s.view.Members, func(m Member) bool { return m.Name == v.Name })
-	}
+	forgotten := func(v Voter) bool { return !left(v) && s.view.lacksMember(v.Name) }
 	for _, voters := range s.configs {
 		stoppedTogether := s.view.Self.Status.Left || slices.ContainsFunc(voters, returned)
 		if !stoppedTogether || !slices.ContainsFunc(voters, left) {

@@ -128,6 +128,7 @@ func (g *Group) updateStatus() {
 			own.Term = max(own.Term, m.Status.Term)
 		}
 	}
+	own.Awaited = g.view.Awaited()
 	own.Attends = g.view.Attends()
 	own.Fit = !g.isSettled() && g.view.IsFit()
 }

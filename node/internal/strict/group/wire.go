@@ -13,10 +13,10 @@ import (
 )
 
 // The formats are listed below. Numbers are varints, and strings and lists are prefixed with their length. Later versions may append fields
-// to message, status and saved.
+// to message, status and saved. A status omits empty lists at its end.
 //
 //	message  from, serial, knows, clock, flags, status or nothing
-//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …] unless empty
+//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …], [awaited: name …]
 //	saved    voter, log, [seal: log …], [met: log …], flags
 //	log      ballot, [origin …], [voter …], base, flags
 //	ballot   number, writer
@@ -71,10 +71,14 @@ func (s *status) encode() []byte {
 	w := make(codec.Writer, 0, 256).Bytes(encodeSaved(&s.Saved)).Uint(s.Last.Term, s.Last.Index)
 	w = appendList(w, s.Configs, appendVoters).Uint(s.Term).Flags(s.flags()...)
 	w = w.Uint(uint64(s.route.Way), s.route.Term.Log, s.route.Term.Number, s.route.Leader)
-	if len(s.broken) == 0 {
+	if len(s.broken) == 0 && len(s.Awaited) == 0 {
 		return w
 	}
-	return appendList(w, s.broken, func(w codec.Writer, b brokenStream) codec.Writer { return w.Uint(b.to, uint64(b.fault)) })
+	w = appendList(w, s.broken, func(w codec.Writer, b brokenStream) codec.Writer { return w.Uint(b.to, uint64(b.fault)) })
+	if len(s.Awaited) == 0 {
+		return w
+	}
+	return appendList(w, s.Awaited, codec.Writer.String)
 }
 
 func decodeStatus(b []byte) (*status, error) {
@@ -90,6 +94,9 @@ func decodeStatus(b []byte) (*status, error) {
 		s.broken = readList(r, func(r *codec.Reader) brokenStream {
 			return brokenStream{to: r.Uint(), fault: stream.Fault(r.UpTo(math.MaxUint8))}
 		})
+	}
+	if len(r.Rest()) > 0 {
+		s.Awaited = readList(r, func(r *codec.Reader) string { return string(r.Bytes()) })
 	}
 	return s, cmp.Or(err, r.Err())
 }

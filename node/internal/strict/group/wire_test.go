@@ -40,6 +40,18 @@ func TestFormatsDoNotChange(t *testing.T) {
 	}
 }
 
+func TestAwaitedVotersFollowTheFieldsOfEarlierReleases(t *testing.T) {
+	s := exampleStatus()
+	want := hex.EncodeToString(s.encode()) + "00" + "010161"
+	s.Awaited = []string{"a"}
+	if got := hex.EncodeToString(s.encode()); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if got, err := decodeStatus(s.encode()); err != nil || !reflect.DeepEqual(got, s) {
+		t.Errorf("decoded %+v (%v)", got, err)
+	}
+}
+
 func FuzzDecodeMessage(f *testing.F) {
 	f.Add((&message{from: 1, status: exampleStatus().encode()}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
