@@ -16,7 +16,7 @@ import (
 
 // later lists the source edits that simulate a future version. Each replaces a text that occurs exactly once in its file.
 var later = []struct{ file, from, to string }{
-	{"gossip/protocol/version.go", "const Version = 12", "const Version = 13"},
+	{"gossip/protocol/version.go", "const Version = ", "const Version = 1 + "},
 	{"gossip/protocol/send.go", "	p.track(d.sentFrame)\n", "	if p.version > 0 && !d.stream {\n		d.section(99, []byte(\"a new section\"))\n	}\n	p.track(d.sentFrame)\n"},
 	{"node/config/counts.go", "d.Amount = c.value", "d.Amount, d.UnknownWords = c.value, \"a_later_setting=on\""},
 }
