@@ -153,7 +153,7 @@ test_race() {
 	# The stories of these packages take minutes under the race detector.
 	[[ $OPENCLAW_TIER == full ]] || packages=$(grep -Ev '/node/internal/tests/(billing|reservations|sliding)$' <<<"$packages")
 	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
-	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
+	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet.*|node/page|testnet/.*)$' <<<"$packages")
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
 	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages
