@@ -9,13 +9,13 @@ import (
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/testnet/memnet"
-	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // The histories prove something about deltas only if they write deltas of each family, and fail if one is missing. The fault is in KV, because each save
 // notices and replaces a value that a store without a lag has lost.
 func TestDeletingADeltaTooEarlyFailsAHistory(t *testing.T) {
-	seeds.SkipSlow(t)
+	tier.Integration(t)
 	for _, family := range []string{"00", "s00", "v00"} {
 		t.Run(family, func(t *testing.T) {
 			var deleted atomic.Int64
