@@ -219,6 +219,8 @@ func TestOnlyUsesOfNearlyEmptyBucketsCostExtraFrames(t *testing.T) {
 		})
 		for _, use := range []string{"bucket", "quota", "sliding", "group", "charge", "ban"} {
 			keepBusy(nodes, &keys, 210)
+			time.Sleep(500 * time.Millisecond) // those keys take several rounds, whose frames must not count
+			keepBusy(nodes, &keys, 6)
 			time.Sleep(50 * time.Millisecond)
 			first := framesPerSecond(func() {
 				for i := range 100 {
