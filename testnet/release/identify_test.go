@@ -18,8 +18,8 @@ import (
 func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
 	tier.Full(t) // it builds every release
 	guide := readFile(t, "../../cmd/openclaw-edge/UPGRADING.md")
-	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*`).FindString(guide)
-	rows := regexp.MustCompile("(?m)^\\| (?:`(\\w+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)
+	recipe := regexp.MustCompile(`(?m)^openclaw-edge --help \| .*\n.*`).FindString(guide)
+	rows := regexp.MustCompile("(?m)^\\| (?:`([\\w-]+)`|None) \\| ([^|]+) \\| \\[").FindAllStringSubmatch(guide, -1)
 
 	last := len(releases) - 1
 	newest := "`" + releases[last] + "` or later"

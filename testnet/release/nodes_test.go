@@ -24,9 +24,10 @@ const (
 	sixthRelease   = "5391c9f"
 	seventhRelease = "db8ef44"
 	eighthRelease  = "3b61665"
+	ninthRelease   = "5c23f0f"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 

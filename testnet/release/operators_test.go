@@ -2,15 +2,19 @@ package release_test
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -23,15 +27,30 @@ func TestConfigsAreAccepted(t *testing.T) {
 	t.Setenv("JWT_SECRET", strings.Repeat("s", 32))
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
+	secrets := writeRedisSecrets(t)
 	archive, err := txtar.ParseFile("testdata/configs.txtar")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range archive.Files {
-		if _, _, err := config.Parse(file.Name, file.Data); err != nil {
+		text := strings.ReplaceAll(string(file.Data), "/run/secrets", secrets)
+		if _, _, err := config.Parse(file.Name, []byte(text)); err != nil {
 			t.Errorf("a release accepted this:\n%v", err)
 		}
 	}
+}
+
+// writeRedisSecrets returns a directory with the files that the configs expect in /run/secrets.
+func writeRedisSecrets(t *testing.T) string {
+	dir := t.TempDir()
+	authority := certs.New(t, "redis")
+	cert, key := authority.Issue(1, time.Hour)
+	for name, text := range map[string]string{"password": "password", "ca.pem": authority.PEM, "cert.pem": cert, "key.pem": key} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
 }
 
 // Commands keep their arguments, flags, defaults and variables.

@@ -24,7 +24,7 @@ var (
 )
 
 // answers sends the request in the heading of each section, in order, and describes the response: its status, its headers, and its fields with their
-// types. {id} stands for the last reservation. A heading may end in " | HEADER: VALUE".
+// types. {id} stands for the last reservation, and \n for a line break. A heading may end in " | HEADER: VALUE".
 func answers(t *testing.T, n *process.Node, requests []section) (all []section) {
 	var reserved struct{ ID string }
 	for _, request := range requests {
@@ -33,7 +33,7 @@ func answers(t *testing.T, n *process.Node, requests []section) (all []section) 
 		if name, value, ok := strings.Cut(sent, ": "); ok {
 			header.Set(name, value)
 		}
-		answer, text, err := askWith(n, strings.Replace(call, "{id}", reserved.ID, 1), header)
+		answer, text, err := askWith(n, strings.NewReplacer("{id}", reserved.ID, `\n`, "\n").Replace(call), header)
 		if err != nil {
 			t.Fatal(err)
 		}

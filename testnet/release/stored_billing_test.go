@@ -15,6 +15,8 @@ type storedBilling struct {
 	Call, Chain, Sliding string // IDs of open reservations
 	Leaderless           string // the ID of a reservation that was settled without a leader
 	Overdrawn            string // the ID of an open reservation whose quota was overdrawn by a later take
+
+	IDs map[string]string // IDs of further reservations, by "KEY ROLE"
 }
 
 // readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage", two nodes were killed while the third was down, and

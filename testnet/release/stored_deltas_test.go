@@ -13,16 +13,7 @@ import (
 // checkEighthRelease opens a fixture of three nodes that were killed while their last changes were only in deltas.
 func checkEighthRelease(t *testing.T, store string) {
 	f, stored := readBilling(t, eighthRelease, store)
-	var nodes []*process.Node
-	switch store {
-	case "kv":
-		nodes = startEmptyCluster(f.kvStarter(t))
-	case "redis":
-		nodes = startEmptyCluster(f.redisStarter(t))
-	default:
-		nodes = f.startOnDisks(t, store)
-	}
-	awaitCoordinator(nodes...)
+	nodes := f.startTrio(t, store)
 	for _, n := range nodes {
 		checkUsageInDeltas(n)
 		checkVotesInDeltas(n)
@@ -41,6 +32,21 @@ func checkEighthRelease(t *testing.T, store string) {
 	awaitUsed(t, n, "budget/reservations-budget", 325)
 	awaitUsed(t, n, "recent/sliding-recent", 800)
 	expect(t, n, "POST /v1/take/recent/sliding-recent?cost=201", http.StatusTooManyRequests)
+}
+
+// startTrio starts three nodes on "kv", "redis" or an archive of their disks, and waits until they decide strict limits.
+func (f fixture) startTrio(t *testing.T, store string) []*process.Node {
+	var nodes []*process.Node
+	switch store {
+	case "kv":
+		nodes = startEmptyCluster(f.kvStarter(t))
+	case "redis":
+		nodes = startEmptyCluster(f.redisStarter(t))
+	default:
+		nodes = f.startOnDisks(t, store)
+	}
+	awaitCoordinator(nodes...)
+	return nodes
 }
 
 // checkUsageInDeltas checks that takes, credits and resets count once. They are spread over a base and two deltas.

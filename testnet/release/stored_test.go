@@ -102,6 +102,9 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	for _, store := range []string{"trio-deltas", "kv", "redis"} {
 		checks[eighthRelease+"/"+store] = func(t *testing.T) { checkEighthRelease(t, store) }
 	}
+	for _, store := range []string{"trio-records", "kv", "redis"} {
+		checks[ninthRelease+"/"+store] = func(t *testing.T) { checkNinthRelease(t, store) }
+	}
 	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
 	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
 	checks[thirdRelease+"/votes file"] = checkVotesFile

@@ -28,6 +28,7 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	t.Run(sixthRelease, func(t *testing.T) { upgradePrepaidBalances(t, sixthRelease, true) })
 	t.Run(seventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, seventhRelease, true) })
 	t.Run(eighthRelease, func(t *testing.T) { upgradePrepaidBalances(t, eighthRelease, true) })
+	t.Run(ninthRelease, func(t *testing.T) { upgradePrepaidBalances(t, ninthRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {

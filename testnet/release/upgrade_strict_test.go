@@ -116,7 +116,7 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 func TestReleasesShareTheRaftLog(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	for _, release := range []string{sixthRelease, seventhRelease, eighthRelease} {
+	for _, release := range []string{sixthRelease, seventhRelease, eighthRelease, ninthRelease} {
 		t.Run(release, func(t *testing.T) { shareRaftLog(t, release) })
 	}
 }

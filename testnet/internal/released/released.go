@@ -14,7 +14,7 @@ import (
 )
 
 // Last is the newest release. Tests that need an earlier one run only in the full tier.
-const Last = "3b61665"
+const Last = "5c23f0f"
 
 // building keeps parallel tests from building the same release twice.
 var building sync.Mutex
