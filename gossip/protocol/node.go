@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Config describes a node. All fields but MaxSilence, WallAhead and Rejoin are required.
+// Config describes a node. All fields but MaxSilence, WallAhead, Rejoin and Data are required.
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
@@ -24,6 +24,9 @@ type Config struct {
 	// Rejoin is called when this node learns that it was evicted, before it joins again. absentSince is zero if it is not known. If Rejoin returns
 	// false, the node ends with ErrForgotten instead. It must not block or call this node.
 	Rejoin func(absentSince time.Time) bool
+
+	// Data returns what the node has from its stores, and a number that rises while it reads them. It must not block. nil means OwnData.
+	Data func() (data Data, progress uint64)
 
 	// Package gossip sets the following fields once it is listening.
 	Addr      string          // IP:port at which peers reach this node

@@ -29,6 +29,7 @@ type View struct {
 
 	IsHeldBack bool // package gossip keeps the node from joining, and PhaseNote has the cause
 	AwaitsSync bool // a full sync is due or under way, which it can be in the phase Synced too
+	Load       Load
 }
 
 // Member is an entry of the roster, and what this node knows about the link to it.

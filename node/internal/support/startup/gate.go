@@ -21,6 +21,8 @@ const (
 // once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
 type Gate struct {
 	holds atomic.Bool // false while the gate is open, so that Wait can return without locking
+	data  atomic.Pointer[Data]
+	used  atomic.Bool
 
 	mu       sync.Mutex
 	log      *slog.Logger // nil unless Close was called
