@@ -20,6 +20,7 @@ import (
 const (
 	maxInbox      = 4096     // most received frames that wait to be processed
 	maxInboxBytes = 32 << 20 // limit on the total size of the waiting frames
+	bulkFrame     = 64 << 10 // frames of this size wait in a queue of their own
 	probeInterval = 1500 * time.Millisecond
 	probeTimeout  = 700 * time.Millisecond
 	tcpTimeout    = 5 * time.Second
@@ -153,9 +154,13 @@ func (r *runner) NotifyMsg(b []byte) {
 		r.receiveCall(b)
 		return
 	}
+	inbox := r.inbox
+	if len(b) >= bulkFrame {
+		inbox = r.bulk
+	}
 	if r.inboxBytes.Add(int64(len(b))) <= maxInboxBytes {
 		select {
-		case r.inbox <- received{append([]byte(nil), b...), time.Now()}:
+		case inbox <- received{append([]byte(nil), b...), time.Now()}:
 			return
 		default:
 		}

@@ -177,6 +177,9 @@ func (r *runner) publish(n *protocol.Node) {
 	if why := r.notJoining.Load(); why != nil {
 		v.PhaseNote, v.IsHeldBack = *why, true
 	}
+	if r.missesSeeds(v) {
+		v.Load.Source = protocol.Unreachable
+	}
 	r.g.view.Store(v)
 }
 

@@ -31,6 +31,9 @@ type cluster struct {
 	lose  map[[2]string]int  // for each link, how many of the next packets with items to drop
 	seq   uint64             // for unique writers
 	setup func(*Config)      // adjusts the config of each node that is started; may be nil
+
+	streamRate int               // bytes a second that the streams on one link share; 0: unlimited
+	streams    map[[2]string]int // how many are under way on each link
 }
 
 type link struct {
@@ -55,7 +58,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newCluster(t testing.TB, seed uint64) *cluster {
 	return &cluster{t: t, now: epoch, mark: epoch, wires: map[time.Time][]func(){}, rng: rand.New(rand.NewPCG(seed, 1)),
-		cuts: map[[2]string]bool{}, lose: map[[2]string]int{}}
+		cuts: map[[2]string]bool{}, lose: map[[2]string]int{}, streams: map[[2]string]int{}}
 }
 
 // start starts a node that knows the saved roster, and joins the others that it reaches.
@@ -212,6 +215,10 @@ func (n *testNode) transmit(m Message) {
 			n.carryOut()
 		})
 	}
+	if m.Stream && !lost && c.streamRate > 0 {
+		c.after(delay, func() { c.trickle(way, m) })
+		return
+	}
 	copies := 1
 	if c.link.duplicate > 0 && c.rng.Float64() < c.link.duplicate {
 		copies = 2
@@ -221,6 +228,25 @@ func (n *testNode) transmit(m Message) {
 			c.after(delay, func() { c.arrive(m) })
 		}
 	}
+}
+
+// trickle delivers a stream at its share of streamRate, unless that takes longer than a receiver waits.
+func (c *cluster) trickle(way [2]string, m Message) {
+	left, deadline := len(m.Frame), c.now.Add(5*time.Second)
+	c.streams[way]++
+	var step func()
+	step = func() {
+		if left > 0 && c.now.Before(deadline) {
+			left -= c.streamRate / 100 / c.streams[way]
+			c.after(10*time.Millisecond, step)
+			return
+		}
+		c.streams[way]--
+		if left <= 0 && !c.cuts[way] {
+			c.arrive(m)
+		}
+	}
+	step()
 }
 
 // after schedules f to run after d, at the earliest in the next millisecond.
@@ -341,6 +367,9 @@ func describe(b []byte) string {
 }
 
 func itemText(b []byte) string {
+	if len(b) > 10*maxPacket {
+		return fmt.Sprintf("%d bytes of items", len(b))
+	}
 	var parts []string
 	for ; len(b) > 0; b = b[12:] {
 		parts = append(parts, fmt.Sprintf("k%d=%d", binary.BigEndian.Uint32(b), binary.BigEndian.Uint64(b[4:])))

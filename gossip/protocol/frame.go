@@ -27,7 +27,7 @@ const (
 	flagStream = 1 // the frame was sent by stream, so its transit time does not measure the link
 
 	maxPacket  = 1200      // largest frame that is sent as a packet, in bytes
-	maxChunk   = 256 << 10 // bytes of items in a stream, unless a single item is larger
+	maxChunk   = 256 << 10 // bytes of items in an audit, and in a stream until its window has adapted
 	maxAddr    = 64
 	minRoom    = 64 // no more items are added to a packet with fewer free bytes than this
 	crcSize    = 4
@@ -51,6 +51,7 @@ const (
 	kindAuditSums
 	kindAuditDiff
 	kindAuditReply
+	kindReport
 )
 
 // head is a frame without its sections.
@@ -78,6 +79,7 @@ type frame struct {
 	auditSums   *auditMessage
 	auditDiff   *auditMessage
 	auditReply  []byte // nil if the frame has no such section
+	report      *report
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -176,6 +178,8 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditDiff = r.auditDiff()
 	case kindAuditReply:
 		f.auditReply = r.rest()
+	case kindReport:
+		f.report = r.report()
 	default: // skip a section that a later version has added
 		r.b = nil
 	}

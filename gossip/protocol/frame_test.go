@@ -11,7 +11,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// sample is a frame with every section.
+// sample is a frame with every section of the first release.
 func sample() *frame {
 	return &frame{
 		head: head{flags: flagStream, cluster: hashName("openclaw"), node: "edge-1", writer: 0x1122334455667788,
@@ -52,6 +52,9 @@ func encode(f *frame) []byte {
 	}
 	if f.auditReply != nil {
 		b = appendSection(b, kindAuditReply, f.auditReply)
+	}
+	if f.report != nil {
+		b = appendSection(b, kindReport, f.report.encode())
 	}
 	return appendChecksum(b)
 }
@@ -109,6 +112,8 @@ func FuzzDecodeFrame(f *testing.F) {
 	f.Add(whole[:len(whole)-crcSize])
 	bare := encode(&frame{head: sample().head})
 	f.Add(bare[:len(bare)-crcSize])
+	reporting := encode(&frame{head: sample().head, report: &report{holdsOwn, 1, 2, 3, 300}})
+	f.Add(reporting[:len(reporting)-crcSize])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeFrame(b)
 		sealed := appendChecksum(bytes.Clone(b))
@@ -118,7 +123,7 @@ func FuzzDecodeFrame(f *testing.F) {
 		}
 		again := encode(got)
 		rest, ok := bytes.CutPrefix(b, again[:len(again)-crcSize])
-		if !ok || len(rest) > 0 && kind(rest[0]) <= kindAuditReply { // sections of a later version are skipped
+		if !ok || len(rest) > 0 && kind(rest[0]) <= kindReport { // sections of a later version are skipped
 			t.Errorf("took  %x\nwrote %x", sealed, again)
 		}
 	})
@@ -128,7 +133,7 @@ func FuzzDecodeFrame(f *testing.F) {
 func TestSectionsOfALaterVersionAreSkipped(t *testing.T) {
 	h := head{cluster: 1, node: "a", writer: 1}
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))
-	b = appendSection(b, kindAuditReply+1, []byte("something new"))
+	b = appendSection(b, kindReport+1, []byte("something new"))
 	f, err := decodeFrame(appendChecksum(b))
 	if err != nil || len(f.items) != 1 {
 		t.Errorf("%+v, %v", f, err)

@@ -17,6 +17,8 @@ type sentFrame struct {
 	seq    uint64
 	at     time.Time // when it was sent; zero: its stream is still being written
 	stream bool
+	begun  time.Time // when a stream with items was started
+	bytes  int       // the size of those items
 
 	ids   []uint32  // IDs of the items in the frame
 	since time.Time // when the oldest of these changes happened
@@ -66,12 +68,15 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 		switch {
 		case a.has(s.seq):
 			delivered = delivered || len(s.ids) > 0
+			if s.bytes > 0 {
+				p.streamArrived(&s, now)
+			}
 			return true
 		case s.seq > a.newest || s.at.IsZero() || asOf.Sub(s.at) < patience:
 			return false
 		}
 		lost = lost || len(s.ids) > 0
-		s.requeue()
+		p.lose(&s)
 		return true
 	})
 	if delivered {
@@ -97,10 +102,11 @@ func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	rtt := max(time.Microsecond, arrived.Sub(s.at)-h.acks.delay)
 	skew := time.UnixMicro(int64(h.wall)).Add(rtt / 2).Sub(arrived)
 	if !p.measured || (skew-p.skew).Abs() > time.Second { // start over if a clock was set
-		p.rtt = rtt
+		p.rtt, p.minRTT = rtt, rtt
 		p.skew = skew
 		p.measured = true
 	}
+	p.minRTT = min(p.minRTT, rtt)
 	p.rtt += (rtt - p.rtt) / 8
 	p.skew += (skew - p.skew) / 8
 }

@@ -115,6 +115,7 @@ func (n *Node) Join(now time.Time) {
 			n.resumes = me.Writer
 		}
 		n.startSync()
+		n.updateLoad()
 	}
 	n.merge([]Entry{{Node: n.cfg.Node, Region: n.cfg.Region, Addr: n.cfg.Addr, Writer: n.cfg.Writer, Counter: n.roster.next(), State: Joined}})
 }

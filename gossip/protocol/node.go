@@ -69,6 +69,7 @@ type Node struct {
 	phase     Phase
 	phaseNote string
 	sync      syncState
+	load      loadState
 	audit     auditState
 
 	leaveAt   time.Time // when Leave was called; zero if it was not
@@ -105,8 +106,10 @@ func (n *Node) Tick(now time.Time) {
 	n.drain(true)
 	n.queueChanges()
 	if n.phase != Joining {
+		n.updateLoad()
 		idle := n.isIdle()
 		for _, p := range n.peers {
+			n.countItems(p)
 			if p.more || !now.Before(p.next) && !n.skipsRound(p, idle) {
 				n.sendRound(p)
 			}

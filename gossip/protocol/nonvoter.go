@@ -33,6 +33,6 @@ func (n *Node) removesUs(e Entry) bool {
 func (n *Node) rejoin() {
 	n.log(slog.LevelInfo, "joining again: the cluster removed this non-voting member while it was unreachable")
 	n.sync.needed, n.sync.rejoined = true, true
-	n.sync.itemsAt = n.now.Add(-syncPeerTimeout) // restart any sync that is in progress
+	n.abandonSync()
 	n.Join(n.now)
 }

@@ -36,9 +36,13 @@ type peer struct {
 	syncDue      bool           // see syncFromAll
 	missedSync   bool           // the peer was unreachable when our sync ended, and has been since
 	refusedItems bool           // since our last audit, the peer has sent items that we could not accept yet
+	report       report         // from its newest packet
+	holdsSince   time.Time      // when report.holds last changed
+	fetched      fetched
 
 	provenAt time.Time // send time of our newest frame that the peer has acknowledged
 	rtt      time.Duration
+	minRTT   time.Duration
 	skew     time.Duration // the peer's wall clock minus ours
 	measured bool          // rtt and skew are known
 
@@ -49,11 +53,14 @@ type peer struct {
 	relayPending map[*peer]*queue // changes by sender, held until we know whether the peer receives them directly
 	scanSince    time.Time        // when a scan began that queues all items from scanCursor on; zero if none is running
 	scanCursor   uint64           // cursor for State.Scan
-	seq          uint64           // sequence number of our newest frame to the peer
-	inFlight     []sentFrame      // frames that the peer has not acknowledged yet
-	losses       int              // losses in a row
-	pausedUntil  time.Time        // after repeated losses, no items are sent before this time
-	syncRequest  uint64           // ID of the full sync that we are requesting from the peer, or 0
+	serving      serving
+	droppedSince time.Time // the oldest change that was dropped during the peer's sync, after which all items are queued again; or zero
+	window       window
+	seq          uint64      // sequence number of our newest frame to the peer
+	inFlight     []sentFrame // frames that the peer has not acknowledged yet
+	losses       int         // losses in a row
+	pausedUntil  time.Time   // after repeated losses, no items are sent before this time
+	syncRequest  uint64      // ID of the full sync that we are requesting from the peer, or 0
 }
 
 // bitset is a set of members, by their index in the roster: bit i%8 of byte i/8.
@@ -70,7 +77,8 @@ func (n *Node) newPeer(e Entry) *peer {
 		interval = n.cfg.RoundRegion
 	}
 	offset := time.Duration(uint64(hashName(e.Node)) * uint64(interval) >> 32)
-	return &peer{Entry: e, version: n.cfg.Announced(e), interval: interval, next: n.now.Add(offset), seq: n.seq, relayPending: make(map[*peer]*queue)}
+	return &peer{Entry: e, version: n.cfg.Announced(e), interval: interval, next: n.now.Add(offset), seq: n.seq,
+		window: firstWindow, relayPending: make(map[*peer]*queue)}
 }
 
 // commonVersion returns the highest Version that both this node and p support.
@@ -87,6 +95,8 @@ func (p *peer) queueAll(now time.Time) {
 	p.backlog = queue{}
 	p.large = queue{}
 	p.scanSince, p.scanCursor = now, 0
+	p.serving = serving{since: now}
+	p.droppedSince = time.Time{}
 }
 
 // queued returns the number of items in p's queues.
@@ -95,12 +105,6 @@ func (p *peer) queued() int { return len(p.fresh.ids) + len(p.backlog.ids) + len
 // relaysFrom returns the peers whose changes are pending, always in the same order.
 func (p *peer) relaysFrom() []*peer {
 	return slices.SortedFunc(maps.Keys(p.relayPending), func(a, b *peer) int { return cmp.Compare(a.Writer, b.Writer) })
-}
-
-// syncServed reports whether p has acknowledged everything that it asked for.
-func (p *peer) syncServed() bool {
-	return p.syncing && p.scanSince.IsZero() && len(p.backlog.ids)+len(p.large.ids) == 0 &&
-		!slices.ContainsFunc(p.inFlight, func(s sentFrame) bool { return len(s.ids) > 0 && s.queue != &p.fresh })
 }
 
 // streams returns the number of streams that p has not acknowledged.
@@ -115,7 +119,7 @@ func (p *peer) streams() (n int) {
 
 // waitingSince returns the time of the oldest change that p has not acknowledged, or the zero time if there is none.
 func (p *peer) waitingSince() (oldest time.Time) {
-	waiting := []time.Time{p.scanSince, p.fresh.since, p.backlog.since, p.large.since}
+	waiting := []time.Time{p.scanSince, p.droppedSince, p.fresh.since, p.backlog.since, p.large.since}
 	for i := range p.inFlight {
 		waiting = append(waiting, p.inFlight[i].since)
 	}

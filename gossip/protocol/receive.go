@@ -38,7 +38,9 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 	if !n.hearsNow(p) && (!p.heardAt.IsZero() || p.Counter > n.roster[n.cfg.Node].Counter) {
 		p.steadySince = now
 	}
-	p.heardAt = arrived
+	if arrived.After(p.heardAt) { // large frames may have waited longer
+		p.heardAt = arrived
+	}
 	if newest {
 		p.newestAt = arrived
 		n.updatePeer(p, f)
@@ -94,8 +96,11 @@ func (n *Node) sendRemoval(e Entry) {
 func (n *Node) updatePeer(p *peer, f *frame) {
 	p.rosterHash = f.rosterHash
 	p.founders = f.founders
-	p.syncing = f.syncRequest != 0
-	if p.syncing && f.syncRequest != p.syncID {
+	if f.flags&flagStream == 0 { // streams carry neither requests nor reports
+		p.syncing = f.syncRequest != 0
+		n.noteReport(p, f)
+	}
+	if f.syncRequest != 0 && f.syncRequest != p.syncID {
 		p.syncID, p.syncSince = f.syncRequest, n.now
 		p.queueAll(n.now)
 	}
@@ -109,7 +114,7 @@ func (n *Node) receiveSections(p *peer, f *frame) {
 		n.syncDone(p, f.syncDone)
 	}
 	for _, items := range f.items {
-		n.receiveItems(p, f.seq, items)
+		n.receiveItems(p, f, items)
 	}
 	if f.auditSums != nil {
 		n.compareSums(p, f.auditSums)
@@ -123,17 +128,20 @@ func (n *Node) receiveSections(p *peer, f *frame) {
 }
 
 // receiveItems merges items from p. If the state cannot take them yet, their frame counts as lost, so p sends them again.
-func (n *Node) receiveItems(p *peer, seq uint64, items []byte) {
+func (n *Node) receiveItems(p *peer, f *frame, items []byte) {
 	changed, err := n.unpack(items)
 	n.changed(changed, p)
 	switch {
 	case errors.Is(err, ErrNotYet):
-		p.received.remove(seq)
+		p.received.remove(f.seq)
 		p.refusedItems = true
 		if n.phase == Synced { // p may fail before it resends them, and other nodes do not send us what they expect p to send
 			n.auditSoon()
 		}
-	case p.syncRequest != 0:
+	case p.syncRequest == 0:
+	case f.flags&flagStream != 0 && p.report.syncID == 0:
+		n.noteChunk(p, items, len(changed))
+	case !n.lacks(p): // a first load does not take new changes for progress
 		n.sync.itemsAt = n.now
 	}
 }

@@ -113,6 +113,11 @@ func (n *Node) limitQueues(p *peer) {
 	}
 	if p.queued() > maxQueued {
 		n.drop(DropBacklog)
+		p.droppedSince = p.waitingSince()
+		p.fresh = queue{}
+	}
+	// A sync finishes first. If each overflow restarted it, a busy node would never get to the end.
+	if !p.droppedSince.IsZero() && (!p.syncing || p.queued() > maxQueued) {
 		p.queueAll(n.now)
 	}
 }

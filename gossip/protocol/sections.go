@@ -2,7 +2,8 @@ package protocol
 
 import "encoding/binary"
 
-// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go. Items run to the end of the body.
+// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go, and the report in progress.go.
+// Items run to the end of the body.
 //
 //	sync request, sync done   id (8)
 //	items                     items

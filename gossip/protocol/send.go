@@ -11,20 +11,21 @@ const (
 	// packetsPerTick limits what one peer gets in one tick to some 1 MB/s at the default round, as more would
 	// overflow its socket's receive buffer. A larger backlog goes by stream.
 	packetsPerTick = 50
-	maxStreams     = 8    // most unacknowledged streams to one peer; the backlog may use half of them
-	scanBatch      = 4096 // items that State.Scan returns at a time
+	bytesPerTick   = 1 << 20 // no more streams are packed from one queue in a tick, so that heartbeats stay on time
+	scanBatch      = 4096    // items that State.Scan returns at a time
 )
 
 // draft is a frame that is being written.
 type draft struct {
 	sentFrame
-	b []byte
+	b      []byte
+	report []byte // the last section, which send appends
 }
 
 func (d *draft) section(k kind, body []byte) { d.b = appendSection(d.b, k, body) }
 
 // room returns the largest section body, in bytes, that still fits into the packet.
-func (d *draft) room() int { return maxPacket - crcSize - sectionMax - len(d.b) }
+func (d *draft) room() int { return maxPacket - crcSize - sectionMax - len(d.b) - len(d.report) }
 
 // newFrame starts a frame to p with room for size bytes.
 func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
@@ -37,7 +38,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 	if p.received.newest > 0 {
 		h.acks.delay = max(0, n.now.Sub(p.newestAt))
 	}
-	if n.phase == Synced {
+	if n.phase == Synced && (p.version > 0 || n.load.holds == holdsAll) { // without a report, founders mean holdsAll
 		h.founders = n.sync.founders
 	}
 	n.header = n.cfg.State.Header(n.header[:0], p.Node)
@@ -45,11 +46,16 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 		n.log(slog.LevelError, "frame header is too long; sending the frame without it", "bytes", len(h.header), "max", MaxHeader)
 		h.header = nil
 	}
-	return &draft{sentFrame{seq: p.seq, at: n.now, stream: flags&flagStream != 0}, appendHead(make([]byte, 0, size), &h)}
+	d := &draft{sentFrame: sentFrame{seq: p.seq, at: n.now, stream: flags&flagStream != 0}, b: appendHead(make([]byte, 0, size), &h)}
+	if !d.stream {
+		d.report = n.reportFor(p)
+	}
+	return d
 }
 
 // send hands a finished frame to the caller of this node.
 func (n *Node) send(p *peer, d *draft) {
+	d.b = append(d.b, d.report...)
 	p.track(d.sentFrame)
 	n.out.Messages = append(n.out.Messages, Message{To: p.Entry, Seq: d.seq, Stream: d.stream, Silent: n.silent(p), Items: len(d.ids), Frame: appendChecksum(d.b)})
 }
@@ -139,9 +145,16 @@ func (n *Node) sendBacklog(p *peer) {
 		return
 	}
 	for _, q := range [...]*queue{&p.large, &p.fresh, &p.backlog} {
-		for n.scan(p); len(q.ids) > 0 && (q == &p.large || n.needsStream(p, q)) && p.streams() < maxStreams/2; n.scan(p) {
+		crowdedOut := q == &p.backlog && p.syncing && p.more && len(p.fresh.ids) > 0 // new changes fill all packets
+		for packed := 0; packed < bytesPerTick; {
+			n.scan(p)
+			byStream := q == &p.large || crowdedOut || n.needsStream(p, q)
+			if len(q.ids) == 0 || !byStream || !p.mayStream(q) {
+				break
+			}
 			q.compact()
-			items, count := n.pack(p, q, maxChunk)
+			items, count := n.pack(p, q, p.window.chunk())
+			packed += len(items)
 			if !n.sendStream(p, kindItems, items, q, count) {
 				q.take(count) // drop the items, which are too large for any frame
 			}
@@ -152,7 +165,7 @@ func (n *Node) sendBacklog(p *peer) {
 // sendStream sends one section by stream, with the first count items of q. It reports false if the section is too large, or too many
 // streams are under way.
 func (n *Node) sendStream(p *peer, k kind, body []byte, q *queue, count int) bool {
-	if p.streams() >= maxStreams {
+	if p.streams() >= p.window.streams()+spareStreams {
 		n.drop(DropOutbox)
 		return false
 	}
@@ -164,6 +177,7 @@ func (n *Node) sendStream(p *peer, k kind, body []byte, q *queue, count int) boo
 	d.section(k, body)
 	d.at = time.Time{}
 	if q != nil {
+		d.begun, d.bytes = n.now, len(body)
 		d.take(q, count)
 	}
 	n.send(p, d)
@@ -184,16 +198,17 @@ func (n *Node) StreamEnded(now time.Time, m Message, written bool) {
 	case written:
 		p.inFlight[i].at = now
 	default:
-		p.inFlight[i].requeue()
+		p.lose(&p.inFlight[i])
 		p.inFlight = slices.Delete(p.inFlight, i, i+1)
 	}
 }
 
 // scan continues to queue all items for p, until there are enough for the next stream.
 func (n *Node) scan(p *peer) {
-	for !p.scanSince.IsZero() && float64(len(p.backlog.ids))*n.itemSize < maxChunk {
+	for !p.scanSince.IsZero() && float64(len(p.backlog.ids))*n.itemSize < float64(max(maxChunk, p.window.chunk())) {
 		n.ids, p.scanCursor = n.cfg.State.Scan(p.scanCursor, n.ids[:0], scanBatch)
 		p.backlog.add(n.ids, p.scanSince)
+		p.serving.scanned += len(n.ids)
 		if p.scanCursor == 0 {
 			p.scanSince = time.Time{}
 		}
@@ -212,7 +227,7 @@ func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
 		return nil, 0
 	}
 	since := q.since
-	if p.founders == 0 { // p has not finished its first sync
+	if p.founders == 0 || p.report.holds != holdsAll { // p has not finished its first load
 		since = time.Time{}
 	}
 	if s, ok := n.cfg.State.(TimedState); ok {

@@ -12,8 +12,8 @@ import (
 // If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them. It also finds changes that a
 // member on the other side of a partition delivered to the peer before that member knew of this node.
 const (
-	syncPeerTimeout = 5 * time.Second  // another peer is asked if no items arrive for this long
-	syncTimeout     = 15 * time.Second // the node continues without its initial sync after this long
+	syncPeerTimeout = 5 * time.Second  // another peer is asked if no items arrive for this long; see syncState.patience
+	syncTimeout     = 15 * time.Second // the node continues without its initial sync after this long; a first load, after this long without progress
 	syncAlone       = 10 * time.Second // replaces syncTimeout if no peer is reachable
 	versionPatience = 2 * time.Second  // how long the end of a peer's sync is delayed while it has not announced a version
 	syncPreferred   = 3 * time.Second  // for this long after joining, only peers that have the cluster's state are asked
@@ -28,6 +28,12 @@ type syncState struct {
 	itemsAt  time.Time // when that peer last sent items
 	founders founders  // the clusters whose state this node has; 0 if it has only its own changes
 	offered  founders  // the peer's founders at the time of the request
+	worth    holding   // what the peer held at that time
+	doneBy   string    // the peer whose sync has ended last
+
+	// patience is added to syncPeerTimeout for a peer that is heard. It grows with each change of peers, which starts over and would otherwise keep a
+	// slow sync from ending.
+	patience time.Duration
 
 	askedAt map[string]time.Time // when each node was last asked, by name
 }
@@ -67,22 +73,38 @@ func (n *Node) startSync() {
 	n.sync.needed = true
 }
 
+// endSyncing ends the phase Syncing if nothing is left to wait for.
+func (n *Node) endSyncing() {
+	s := &n.sync
+	if n.phase != Syncing {
+		return
+	}
+	age := n.now.Sub(s.started)
+	isAlone := s.peer == nil && n.bestSyncPeer(true) == nil
+	switch {
+	case s.doneBy != "" && (n.load.From == "" || n.load.data == ReadingData):
+		n.phase = Synced
+		n.noteSynced("initial sync")
+		return
+	case n.load.Source == Delivering:
+		return
+	case age > syncTimeout:
+		n.phaseNote = "initial sync timed out; continuing in the background"
+	case age > syncPreferred && isAlone && !slices.ContainsFunc(n.peers, (*peer).mayVote):
+		n.phaseNote = "only non-voting members are listed, and none is reachable"
+	case age > syncAlone && isAlone:
+		n.phaseNote = "no member is reachable; the initial sync starts when one is"
+	default:
+		return
+	}
+	n.phase = Synced
+	n.log(slog.LevelWarn, "initial sync incomplete", "reason", n.phaseNote)
+}
+
 func (n *Node) tickSync() {
 	s := &n.sync
-	age := n.now.Sub(s.started)
-	if n.phase == Syncing {
-		switch {
-		case age > syncTimeout:
-			n.phase, n.phaseNote = Synced, "initial sync timed out; continuing in the background"
-		case age > syncPreferred && s.peer == nil && n.bestSyncPeer(true) == nil && !slices.ContainsFunc(n.peers, (*peer).mayVote):
-			n.phase, n.phaseNote = Synced, "only non-voting members are listed, and none is reachable"
-		case age > syncAlone && s.peer == nil && n.bestSyncPeer(true) == nil:
-			n.phase, n.phaseNote = Synced, "no member is reachable; the initial sync starts when one is"
-		}
-		if n.phase == Synced {
-			n.log(slog.LevelWarn, "initial sync incomplete", "reason", n.phaseNote)
-		}
-	}
+	n.endSyncing()
+	s.needed = s.needed || slices.ContainsFunc(n.peers, func(p *peer) bool { return !n.silent(p) && n.offer(p) != holdsNothing })
 	if n.phase == Synced && len(n.peers) == 0 {
 		s.needed, s.peer = false, nil
 	}
@@ -98,18 +120,37 @@ func (n *Node) tickSync() {
 			s.founders = founderOf(first)
 		}
 	}
-	if !s.needed || s.peer != nil && n.now.Sub(s.itemsAt) < syncPeerTimeout && n.byName[s.peer.Node] == s.peer {
+	if !s.needed {
 		return
 	}
-	if p := n.bestSyncPeer(age > syncPreferred); p != nil {
+	if p := n.bestSyncPeer(n.now.Sub(s.started) > syncPreferred); p != nil && n.shouldAsk(p) {
 		n.requestSync(p)
 	}
 }
 
-// bestSyncPeer returns the peer to request a full sync from, or nil. It prefers a peer with state that this node lacks, then the least recently asked
-// one, then one in our region. Unless the parameter any is true, it considers only peers with state that this node lacks.
+// shouldAsk reports whether a new request to p, the best peer, should replace the present one.
+func (n *Node) shouldAsk(p *peer) bool {
+	s := &n.sync
+	switch {
+	case s.peer == nil || n.byName[s.peer.Node] != s.peer:
+		return true
+	case s.worth < holdsStored && n.offer(p) >= holdsStored:
+		return true
+	case p == s.peer: // it still has the request
+		return false
+	case n.silent(s.peer):
+		return n.now.Sub(s.itemsAt) >= syncPeerTimeout
+	}
+	return n.now.Sub(s.itemsAt) >= syncPeerTimeout+s.patience
+}
+
+// bestSyncPeer returns the peer to request a full sync from, or nil. It prefers the best offer for a first load, then a peer with state that this node
+// lacks, then the least recently asked one, then one in our region. Unless the parameter any is true, it considers only peers with the cluster's state.
 func (n *Node) bestSyncPeer(any bool) (best *peer) {
 	better := func(p, q *peer) bool {
+		if a, b := n.offer(p), n.offer(q); a != b {
+			return a > b
+		}
 		if n.hasMore(p) != n.hasMore(q) {
 			return n.hasMore(p)
 		}
@@ -120,7 +161,7 @@ func (n *Node) bestSyncPeer(any bool) (best *peer) {
 	}
 	for _, p := range n.peers {
 		eligible := !n.silent(p) && (!n.sync.rejoined || p.mayVote())
-		useful := any || n.hasMore(p)
+		useful := any || n.hasMore(p) || n.offer(p) == holdsAll
 		if eligible && useful && (best == nil || better(p, best)) {
 			best = p
 		}
@@ -134,15 +175,24 @@ func (n *Node) requestSync(p *peer) {
 		clear(s.askedAt)
 	}
 	s.askedAt[p.Node] = n.now
-	if s.peer != nil {
-		s.peer.syncRequest = 0
-		n.auditSoon()
-	}
+	n.abandonSync()
 	s.peer = p
-	s.offered = p.founders
+	s.offered, s.worth = p.founders, p.report.holds
 	s.itemsAt = n.now
 	p.syncRequest = uint64(n.now.UnixNano()) | 1
 	p.next = n.now // send the request at the next tick
+}
+
+// abandonSync withdraws the present request, if there is one.
+func (n *Node) abandonSync() {
+	s := &n.sync
+	if s.peer == nil {
+		return
+	}
+	s.peer.syncRequest = 0
+	s.peer = nil
+	s.patience += syncPeerTimeout
+	n.auditSoon()
 }
 
 // syncDone handles p's report that it has delivered all items for the sync request with this ID.
@@ -160,11 +210,19 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	for _, q := range n.peers {
 		q.missedSync = !n.hearsNow(q)
 	}
-	if n.phase == Syncing {
-		n.phaseNote = "initial sync completed from " + p.Node
-	} else {
-		n.phaseNote = "full resync completed from " + p.Node
+	s.doneBy = p.Node
+	s.patience = 0
+	p.fetched = fetched{}
+	n.load.got = max(n.load.got, s.worth)
+	n.load.advancedAt = n.now
+	if n.phase == Synced {
+		n.noteSynced("full resync")
 	}
-	n.phase = Synced
-	n.log(slog.LevelInfo, n.phaseNote, "took", n.now.Sub(s.started).Round(time.Millisecond))
+	n.updateLoad()
+	n.endSyncing()
+}
+
+func (n *Node) noteSynced(what string) {
+	n.phaseNote = what + " completed from " + n.sync.doneBy
+	n.log(slog.LevelInfo, n.phaseNote, "took", n.now.Sub(n.sync.started).Round(time.Millisecond))
 }

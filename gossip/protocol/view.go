@@ -50,7 +50,8 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		AwaitsSync: n.sync.needed, Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
+		AwaitsSync: n.sync.needed, Load: n.load.Load,
+		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {
