@@ -9,7 +9,7 @@ import (
 )
 
 // A node in a cluster can take long to start, and its program sends traffic elsewhere until it is ready. An isolated node has only its own data to
-// load, and no other node can serve its callers. So its decisions wait for the start: see startup.Gate.
+// load, and no other node can serve its callers. So its Go calls wait for the start: see startup.Gate.
 
 // isolated reports whether the node has no gossip port, so that no other node can find it.
 func (n *Node) isolated() bool { return n.cfg.Gossip == "" && n.cfg.Transport == nil }

@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/listen"
 	"github.com/openclaw/edge/node/redis"
@@ -104,6 +105,7 @@ func (n *Node) serve(ctx context.Context) error {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
+	context.AfterFunc(ctx, n.start.Stop)
 	watch := s.reload.watcher()
 	g.Go(func() error { return watch(ctx) })
 	if n.cfg.NoListen && n.cfg.DeferAPI {
@@ -264,10 +266,14 @@ func (s *server) httpServer(h http.Handler) *http.Server {
 		WriteTimeout:   scrapeTimeout + callTimeout, // counted from the request's header
 		IdleTimeout:    idleTimeout,
 		ConnState:      listen.NoteIdle,
-		ConnContext:    listen.ConnContext,
+		ConnContext:    connContext,
 		MaxHeaderBytes: maxHeader,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
+}
+
+func connContext(ctx context.Context, c net.Conn) context.Context {
+	return startup.WithConn(listen.ConnContext(ctx, c), c)
 }
 
 // shutdown lets calls under way finish, and cuts off those that do not.

@@ -36,6 +36,13 @@ const (
 	// node does nothing, and responds with 428 and the timeout to use in the same header.
 	HeaderTimeout = "X-RateLimit-Timeout"
 
+	// HeaderRequireReady is a request header. With the value 1, a node that is not ready does nothing, and responds at once with 503 and HeaderNotReady.
+	HeaderRequireReady = "X-RateLimit-Require-Ready"
+	HeaderNotReady     = "X-RateLimit-Not-Ready"
+
+	// HeaderPartial says why an export or a backup may lack data.
+	HeaderPartial = "X-RateLimit-Partial"
+
 	// HeaderActor is a request header: the person or service that the audit log names for the request. It may be percent-encoded, and is not verified.
 	HeaderActor = "X-Actor"
 )

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,6 +26,8 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -45,6 +48,7 @@ import (
 type Service struct {
 	Config
 	decisions  decision.Service
+	start      *startup.Gate
 	rules      atomic.Pointer[ruleSet]
 	results    *prometheus.CounterVec
 	unmatched  map[string]prometheus.Counter // by what is missing
@@ -83,6 +87,7 @@ func New(cfg Config, registry prometheus.Registerer) *Service {
 			Help: "Envoy descriptors whose limit override was ignored because the limit does not set sized_by: caller.",
 		}),
 	}
+	e.start = private.Of(cfg.Limiter).StartGate()
 	missing := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "openclaw_envoy_unmatched_total",
 		Help: "Envoy descriptors that were allowed because no domain, rule or limit matched.",
@@ -110,8 +115,11 @@ func (e *Service) Replace(domains map[string][]config.EnvoyRule) {
 }
 
 // ShouldRateLimit is envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit. It returns an
-// error only for what Envoy would not send, and for an unconfirmed credit in a request that no limit denies: where Envoy fails open, an error admits.
+// error only for what Envoy would not send, while the node is loading, and for an unconfirmed credit in a request that no limit denies: where Envoy fails open, an error admits.
 func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
+	if e.start.IsLoading() && !e.start.AwaitData(ctx, nil, patienceOf(ctx)) {
+		ctx = startup.WithDeclined(ctx)
+	}
 	return e.decide(ctx, q, access.Open, func(who access.Who) error { return e.refusal(ctx, who) })
 }
 
@@ -159,6 +167,37 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 			}
 		}
 	}
+	if startup.IsDeclined(ctx) {
+		return e.decline(parts, takes)
+	}
+	e.start.Use()
+	return e.execute(ctx, parts, takes)
+}
+
+// patienceOf returns how long a call may wait for a loading node. It leaves Envoy the time to ask another.
+func patienceOf(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline) / 2
+	}
+	return startup.MaxWait
+}
+
+// decline answers a prepared request to a loading node, and changes nothing. See decision.Decline.
+func (e *Service) decline(parts []part, takes []decision.Result) (*ratelimitv3.RateLimitResponse, error) {
+	all, err := decision.DeclineAll(&e.decisions, takes)
+	if err != nil || !slices.ContainsFunc(parts, func(p part) bool { return p.rule != nil && p.extra == nil }) { // usage must not look counted
+		return nil, statusOf(decision.ErrLoading)
+	}
+	for i := range parts {
+		if p := &parts[i]; p.is(decision.Credit) {
+			e.decisions.Undecide(p.result)
+		}
+	}
+	return e.answer(parts, &all), nil
+}
+
+// execute carries out a prepared request.
+func (e *Service) execute(ctx context.Context, parts []part, takes []decision.Result) (*ratelimitv3.RateLimitResponse, error) {
 	unconfirmed := e.credit(ctx, parts)
 	all := e.decisions.TakeAll(takes)
 	denied := !all.Allowed

@@ -19,6 +19,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -32,6 +34,7 @@ import (
 type API struct {
 	Config
 	decisions decision.Service
+	start     *startup.Gate
 	accounts  *account.Service
 	waits     *waiting.Service
 	requests  *prometheus.CounterVec
@@ -122,6 +125,7 @@ func New(cfg Config) *API {
 		s.ignored.WithLabelValues(operation)
 	}
 	s.waits, _ = cfg.Waits.(*waiting.Service) // a typed field would make its methods public
+	s.start = private.Of(cfg.Limiter).StartGate()
 	s.buildRoutes()
 	return s
 }

@@ -14,6 +14,7 @@ import (
 func (s *API) backup(t *transfer) (int, error) {
 	t.w.Header().Set("Content-Type", "application/octet-stream")
 	t.w.Header().Set("Cache-Control", "no-store")
+	s.warnIfPartial(t.w) // it may be the last copy, so it does not fail
 	if t.r.Method == http.MethodHead {
 		return http.StatusOK, nil
 	}

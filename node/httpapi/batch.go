@@ -30,24 +30,9 @@ const batchHelp = `expected {"takes":[{"limit":"per-user","key":"alice","cost":1
 // takeBatch is POST /v1/take. It answers 200 if every take was allowed, and otherwise 429, with the
 // body of each take in order: {"allowed":false,"takes":[…]}.
 func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	in, err := readBatch(w, r)
+	in, results, err := s.prepareBatch(w, r)
 	if err != nil {
 		return 0, err
-	}
-	reqs, results, limits := make([]decision.Request, len(in.Takes)), make([]decision.Result, len(in.Takes)), 0
-	set := s.Limiter.InForce()
-	for i, t := range in.Takes {
-		reqs[i].Set = set
-		if err = s.parseInBatch(&reqs[i], t); err == nil {
-			err = s.decisions.Prepare(&reqs[i], &results[i])
-		}
-		if err != nil {
-			decision.LogMissingKey(&s.decisions, &reqs[i], err)
-			return 0, fmt.Errorf("takes[%d]: %w", i, err)
-		}
-		if limits += len(results[i].Asks()); limits > maxTakes {
-			return 0, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
-		}
 	}
 	if headerKey(r) != "" {
 		s.reportIgnored(w, "take", []string{idempotencyHeader})
@@ -70,6 +55,30 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	s.decisions.TakeEach(results)
 	all := decision.Join(results)
 	return s.writeBatch(w, &all, results), nil
+}
+
+// prepareBatch reads a batch and prepares its takes. It takes nothing.
+func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request) (batch, []decision.Result, error) {
+	in, err := readBatch(w, r)
+	if err != nil {
+		return in, nil, err
+	}
+	reqs, results, limits := make([]decision.Request, len(in.Takes)), make([]decision.Result, len(in.Takes)), 0
+	set := s.Limiter.InForce()
+	for i, t := range in.Takes {
+		reqs[i].Set = set
+		if err = s.parseInBatch(&reqs[i], t); err == nil {
+			err = s.decisions.Prepare(&reqs[i], &results[i])
+		}
+		if err != nil {
+			decision.LogMissingKey(&s.decisions, &reqs[i], err)
+			return in, nil, fmt.Errorf("takes[%d]: %w", i, err)
+		}
+		if limits += len(results[i].Asks()); limits > maxTakes {
+			return in, nil, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
+		}
+	}
+	return in, results, nil
 }
 
 // isMistaken tells whether a prepared take costs too much through the caller's fault, and not because the customer has a small plan. That

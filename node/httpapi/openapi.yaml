@@ -7,6 +7,13 @@ info:
     The HTTP API of a distributed rate limiter. Any node of a cluster serves every endpoint. Every GET endpoint also supports HEAD.
     The optional request header X-Actor names a person or service in the audit log.
 
+    ## Unready nodes
+
+    A node that is loading its data holds a request for up to 3 s, or a quarter of `X-RateLimit-Timeout`, and then returns 503 without applying it.
+    A take or reservation of a strict limit is denied as `undecided` instead, and a check gets no response.
+    With the request header `X-RateLimit-Require-Ready: 1`, any unready node at once returns 503 with `X-RateLimit-Not-Ready: 1`, and changes nothing.
+    Neither applies to the endpoints that show or operate the node itself.
+
     ## Parameters
 
     Parameters shown in the query string can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up.
@@ -1186,6 +1193,8 @@ paths:
       summary: Export the totals of all subjects as CSV
       tags: [ratings]
       security: *operator
+      parameters:
+        - &partial {name: partial, in: query, schema: *boolean, description: "Export data that is known to be incomplete, instead of returning 503. The response header X-RateLimit-Partial has the reason."}
       responses: {"200": {description: "The columns subject, up and down, sorted by subject.", content: {text/csv: {}}}, default: *error}
     post:
       operationId: importRatings
@@ -1235,6 +1244,7 @@ paths:
       parameters:
         - &from {name: from, in: query, description: The value of next on the previous page., schema: *string}
         - {name: orphaned, in: query, description: List only entries that the config no longer covers., schema: *boolean}
+        - *partial
       responses:
         "200": {description: "Up to 10,000 customers.", content: {application/json: {schema: {type: object, required: [customers], properties: {customers: *customers, next: *integer}}}}}
         default: *error
@@ -1279,7 +1289,7 @@ paths:
         or after the window has ended. With `strict_unavailable`, the node reaches no leader, and the usage may be out of date.
       tags: [customers]
       security: *operator
-      parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from]
+      parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from, *partial]
       responses:
         "200": {description: One page., content: {application/json: {schema: {type: object, required: [keys, usage], properties: {keys: *strings, usage: *usage, next: *string, strict_unavailable: *string}}}}}
         default: *error
@@ -1289,7 +1299,7 @@ paths:
       summary: Download a backup
       tags: [operations]
       security: *operator
-      responses: {"200": {description: The backup file., content: {application/octet-stream: {}}}, default: *error}
+      responses: {"200": {description: "The backup file. If the data is known to be incomplete, the header X-RateLimit-Partial has the reason.", content: {application/octet-stream: {}}}, default: *error}
   /-/restore:
     post:
       operationId: restore

@@ -41,6 +41,7 @@ type route struct {
 type method struct {
 	handle      handler
 	who         access.Who
+	use         dataUse
 	ok, limited prometheus.Counter
 }
 
@@ -83,7 +84,7 @@ func (s *API) buildRoutes() {
 		{"PUT", "/-/plans/{customer}", access.Operator, s.confirmable(s.setCustomer)},
 		{"DELETE", "/-/plans/{customer}", access.Operator, s.confirmable(s.clearCustomer)},
 		{"POST", "/-/erase/{customer}", access.Operator, s.confirmable(s.erase)},
-		{"GET", "/-/plans", access.Operator, s.customers},
+		{"GET", "/-/plans", access.Operator, s.complete(s.customers)},
 		{"POST", "/-/plans", access.Operator, s.confirmable(s.bulk(s.importPlans))},
 		{"POST", "/v1/take", access.Open, s.takeBatch},
 		{"GET", "/v1/ratings", access.Reads, s.ranking},
@@ -91,7 +92,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/rating-lookup", access.Reads, s.lookUpRatings},
 		{"GET", "/v1/ranking", access.Reads, s.rankingPage},
 		{"POST", "/-/ratings", access.Operator, s.importRatings},
-		{"GET", "/-/ratings", access.Operator, s.bulk(s.exportRatings)},
+		{"GET", "/-/ratings", access.Operator, s.complete(s.bulk(s.exportRatings))},
 		{"GET", "/-/votes/{rater}", access.Operator, s.listVotes},
 		{"DELETE", "/-/votes/{rater}", access.Operator, s.withdrawVotes},
 		{"GET", "/v1/limits", access.Reads, s.limits},
@@ -112,7 +113,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/-/refill", access.Operator, s.refill},
 		{"POST", "/-/failover", access.Operator, s.failover},
 		{"POST", "/-/snapshot", access.Operator, s.snapshot},
-		{"GET", "/-/usage", access.Operator, s.exportUsage},
+		{"GET", "/-/usage", access.Operator, s.complete(s.exportUsage)},
 		{"GET", "/-/backup", access.Operator, s.bulk(s.backup)},
 		{"POST", "/-/restore", access.Operator, s.restore},
 	} {
@@ -126,7 +127,7 @@ func (s *API) buildRoutes() {
 		}
 		for _, name := range methods {
 			count := func(status string) prometheus.Counter { return s.requests.WithLabelValues(status, it.pattern, name) }
-			s.routes[i].methods[name] = &method{it.handler, it.who, count("200"), count("429")}
+			s.routes[i].methods[name] = &method{it.handler, it.who, dataUseOf(it.method, it.pattern, it.who), count("200"), count("429")}
 		}
 	}
 }
@@ -149,9 +150,13 @@ func (s *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m := at.methods[r.Method]
 	status, err := 0, s.admit(at, m, w, r)
 	if err == nil {
-		status, err = s.handle(m, w, r, rest)
+		status, err = s.handle(at, m, w, r, rest)
 	}
 	if err != nil {
+		if mustHangUp(at, r, err) && connOf(w, r) != nil {
+			s.count(at, m, r.Method, http.StatusServiceUnavailable)
+			panic(http.ErrAbortHandler)
+		}
 		status = s.refuse(w, err)
 	}
 	s.count(at, m, r.Method, status)
@@ -160,7 +165,7 @@ func (s *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // handle turns a panic of the handler into an error, which is logged and answered with 500. net/http would drop the connection, and log at
 // debug level.
-func (s *API) handle(m *method, w http.ResponseWriter, r *http.Request, rest string) (status int, err error) {
+func (s *API) handle(at *route, m *method, w http.ResponseWriter, r *http.Request, rest string) (status int, err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			if s.Panics != nil {
@@ -169,7 +174,7 @@ func (s *API) handle(m *method, w http.ResponseWriter, r *http.Request, rest str
 			err = fmt.Errorf("panic: %v\n%s", fault, debug.Stack())
 		}
 	}()
-	return m.handle(w, r, rest)
+	return s.serveWithData(at, m, w, r, rest)
 }
 
 // find is the route of a path. One without a brace has a single path.

@@ -6,7 +6,7 @@
 // other kind, such as one that is malformed, or has Connection: close, Transfer-Encoding or Expect.
 //
 // A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
-// when the handler returns.
+// when the handler returns. A panic with http.ErrAbortHandler closes the connection instead.
 //
 //	lane.go      the listener
 //	session.go   one connection, with or without TLS

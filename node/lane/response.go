@@ -2,6 +2,7 @@ package lane
 
 import (
 	"bytes"
+	"net"
 	"net/http"
 	"net/textproto"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 // answer is an http.ResponseWriter that buffers the whole response, and encodes it as net/http does.
 type answer struct {
+	conn   net.Conn
 	header http.Header
 	status int
 	body   []byte
@@ -45,6 +47,9 @@ func (w *answer) insert(name string, start int) {
 	}
 	w.fields[i] = f
 }
+
+// NetConn returns the connection, so that a handler that waits can tell whether the client has gone.
+func (w *answer) NetConn() net.Conn { return w.conn }
 
 func (w *answer) Header() http.Header { return w.header }
 

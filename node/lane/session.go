@@ -26,7 +26,7 @@ type session struct {
 }
 
 func newSession(l *Listener, c net.Conn) *session {
-	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{header: http.Header{}},
+	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{conn: c, header: http.Header{}},
 		deadline: deadline{c: c, Config: &l.Config}}
 	s.stream = s.socket
 	if l.TLS != nil {
@@ -39,7 +39,7 @@ func newSession(l *Listener, c net.Conn) *session {
 // connection has ended.
 func (s *session) serve() (next net.Conn) {
 	defer func() {
-		if fault := recover(); fault != nil {
+		if fault := recover(); fault != nil && fault != http.ErrAbortHandler { //nolint:errorlint // as in net/http
 			s.Log.Error("http: panic in handler", "fault", fault, "stack", string(debug.Stack()))
 			next = nil
 		}

@@ -88,6 +88,7 @@ func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials
 // chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its
 // Retry-After says. Without memory for the bucket, it uses no overflow bucket, which would ban other keys. It returns what it has added.
 func (n *Limiter) chargeBan(l *Limit, key string, tokens int64, cause denials.Cause) (charged crdt.Milli) {
+	n.start.Use()
 	if lockedFor, _ := n.lockout(l, key); lockedFor > 0 {
 		return 0
 	}
@@ -102,6 +103,11 @@ func (n *Limiter) chargeBan(l *Limit, key string, tokens int64, cause denials.Ca
 	level := b.LevelAt(&l.Definition, r)
 	if hasToken(l, level) {
 		charged = min(crdt.Milli(tokens)*crdt.Token, max(crdt.Token, level+l.Withheld))
+	}
+	if n.start.IsLoading() && !hasToken(l, level-charged) { // the customer's plan may not have arrived, so no ban starts
+		charged = 0
+	}
+	if charged > 0 {
 		b.Advance(&l.Definition, r)
 		b.DiscardSurplus()
 		b.Charge(&l.Definition, r, charged, b.OwnSlot())

@@ -18,6 +18,7 @@ import (
 // Charge records tokens that have already been used, even if the bucket has fewer left. If it returns an error, which is ErrUnknownLimit or an
 // *api.Refusal, nothing was charged. For a spending chain on a node, the result's Level, Used and Debt are sums over the chain.
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
+	n.start.Use()
 	a, err := n.askBucket(limit, key, cost)
 	if err == nil {
 		err = n.MayCharge(a.Limit)
@@ -64,6 +65,7 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 
 // creditHere credits up to a.Cost tokens to this node's copy of the bucket, and sets a.Cost to the number actually credited.
 func (n *Limiter) creditHere(a *Ask) {
+	n.start.Use()
 	d := &a.Decision
 	r := d.Limit.Reading()
 	amount := crdt.Milli(d.Cost) * crdt.Token
@@ -98,6 +100,7 @@ func (n *Limiter) AdjustAt(l *Limit, key string, more int64) { n.adjustAt(l, key
 
 // adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and how many whole tokens of it fit there, or into a ban.
 func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
+	n.start.Use()
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return 0, false
 	}
@@ -121,6 +124,7 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 // AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if the given time is
 // before the window's start.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
+	n.start.Use()
 	l := n.Find(name)
 	if l == nil || more == 0 || l.Previous() == nil || at.Before(l.Previous().Start()) {
 		return
@@ -189,6 +193,7 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 // It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases understand it. Unlike a top-up through the node's
 // API, it is not idempotent and is not written to disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
+	n.start.Use()
 	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ import (
 //
 // The parts of a composite key are joined by |. If a key has the wrong number of parts, blocks and exemptions are checked against its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
-	n.start.Wait()
+	n.start.WaitToRead()     // TryTake and Draw record the use
 	set := n.store.InForce() // avoids a call, as Limiter.InForce is not inlined
 	d.Limit, d.Cost = set.Find(name), cost
 	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
@@ -98,7 +98,7 @@ func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 // askBucket is like AskOne, for operations such as Look, Charge and Credit. These need a bucket, so it rejects a concurrency limit. They also apply
 // to blocked customers and to amounts above the capacity, so it clears Blocked and TooLarge.
 func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
-	n.start.Wait()
+	n.start.WaitToRead()
 	a, k, err := newAsk(n.InForce(), name, text, cost)
 	switch {
 	case err != nil:

@@ -112,6 +112,9 @@ func longestWait(asks []Ask) (wait time.Duration) {
 // startLockout locks out the key of an ask, unless a client is still waiting for a retry time that it was given earlier. wait is how long the request
 // would have to wait without a lockout.
 func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
+	if n.start.IsLoading() { // the customer's plan may not have arrived
+		return
+	}
 	l := a.Limit
 	r := l.Locks.Reading()
 	b := n.store.Open(l.Locks, l.Shown(a.Key), store.Create)
@@ -156,6 +159,9 @@ func nextLockout(l *Limit, b *crdt.Bucket, r crdt.Instant, wait time.Duration) t
 // noteRetry records that a client was told to retry the ask's key after wait. It ignores a retry time within two ticks of the recorded one, because
 // repeated denials differ by that much, and the change is not worth sending to peers.
 func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
+	if n.start.IsLoading() { // a wrong retry time would prevent lockouts after the load
+		return
+	}
 	locks := a.Limit.Locks
 	r := locks.Reading()
 	b := n.store.Open(locks, a.Limit.Shown(a.Key), store.Create)

@@ -25,6 +25,7 @@ func (r *Refunds) Fields() [4]*int64 {
 
 // Refund credits up to the given number of tokens to a key's bucket for a reservation. It adds the requested and credited amounts to *record.
 func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
+	n.start.Use()
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	b := n.store.Open(l.For(key), key, store.Find)
 	defer b.Close()
@@ -181,6 +182,7 @@ func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 // than was requested if the bucket has refilled, and the credited amount is not replicated. So TakeBack assumes that the other nodes credited the
 // same fraction as this node did, according to the parameter record. See crdt.Bucket.TakeBack.
 func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
+	n.start.Use()
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
 	if record.credited < record.asked {
 		amount = crdt.Milli(float64(amount) / float64(record.asked) * float64(record.credited))

@@ -11,6 +11,7 @@ import (
 // ResetKey clears a key's usage of a limit, its lockout and its count of earlier lockouts. Top-ups are kept. For a caller-sized limit, it clears the
 // key's buckets of all rates.
 func (n *Limiter) ResetKey(l *Limit, key string) {
+	n.start.Use()
 	n.reset(l, key)
 	if l.Sized() {
 		for _, rate := range n.ratesOf(l, key) {
@@ -30,6 +31,7 @@ func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true)
 // For a strict limit, it calls Share first to fetch the leader's buckets, and again to send back the result. A new kind of Operation would need only
 // one call, but a leader of an older release would not understand it.
 func (n *Limiter) EndLockouts(asks []Ask) error {
+	n.start.Use()
 	if !n.Share(asks, nil) {
 		return errUndecided
 	}

@@ -22,6 +22,7 @@ type batchCoordinator interface {
 // Takes that need the coordinator are queued and sent together. An ordinary (non-strict) take may overtake them only if it shares no bucket with
 // them. Otherwise it joins the queue, and is decided locally if the coordinator does not respond.
 func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
+	n.start.Use()
 	q := takeQueue{n: n}
 	q.coordinator, _ = n.cfg.Coordinator.(batchCoordinator)
 	for asks, allowed := range takes {

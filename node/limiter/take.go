@@ -71,6 +71,7 @@ func (d *Decision) pass() { d.Allowed, d.Level = true, d.Limit.Capacity-d.Limit.
 // TryTake does no I/O, reads no system clock, and does not allocate for a key that already has a bucket. It needs no account lookup either, because
 // the bucket caches the customer's plan and block.
 func (n *Limiter) TryTake(d *Decision, key string) bool {
+	n.start.Use()
 	if !d.Limit.Plain(d.Cost) {
 		return false
 	}

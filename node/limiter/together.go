@@ -50,6 +50,7 @@ func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 //
 // If a limit is strict, Draw waits for the coordinator.
 func (n *Limiter) Draw(asks []Ask) (ok bool) {
+	n.start.Use()
 	if !NeedsCoordinator(asks) {
 		if ok = n.DrawHere(asks); ok || !NeedsCoordinator(asks) {
 			return ok
@@ -63,6 +64,7 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 // DrawHere is Draw from this node's buckets. If a spending chain turns out to reach a strict quota, it returns false, having done nothing but
 // make NeedsCoordinator true.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
+	n.start.Use()
 	if n.involvesChain(asks) {
 		return n.drawChains(asks)
 	}

@@ -13,13 +13,14 @@ type command struct {
 	name    string
 	who     access.Who
 	minArgs int
+	decides bool                            // it needs the node's data
 	run     func(t *session, args [][]byte) // appends exactly one reply
 }
 
 // findCommand returns the decision or connection command of this name, in any letter case.
 func findCommand(name []byte) (c command, found bool) {
 	if d := findDecisionCommand(name); d != nil {
-		return command{name: d.name, who: d.who, run: d.run}, true
+		return command{name: d.name, who: d.who, decides: true, run: d.run}, true
 	}
 	for i := range connectionCommands {
 		if is(name, connectionCommands[i].name) {
@@ -36,9 +37,12 @@ func (t *session) dispatch(words [][]byte) {
 	switch {
 	case found && (c.name != "GET" || !isHTTP(words)):
 		if t.admit(&c, words[1:]) {
-			if t.tx.open && c.name != "QUIT" {
+			switch {
+			case t.tx.open && c.name != "QUIT":
 				t.enqueue(c.name, words)
-			} else {
+			case c.decides && t.tx.queued == 0 && !t.awaitData(): // EXEC waits for its whole transaction
+				t.decline(&c, words[1:])
+			default:
 				t.execute(&c, words[1:])
 			}
 			return

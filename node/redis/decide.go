@@ -281,7 +281,12 @@ func example(op decision.Op, name string, keys []string) string {
 // decide decides t.req. It returns false if it has replied with an error. A denial is never sent as an error, because clients fail open on errors.
 func (t *session) decide() bool {
 	service := t.decisions()
-	err := service.Do(&t.req, &t.res)
+	var err error
+	if t.declines {
+		err = decision.Decline(&service, &t.req, &t.res)
+	} else {
+		err = service.Do(&t.req, &t.res)
+	}
 	if err != nil {
 		t.refuse(err)
 	}

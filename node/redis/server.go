@@ -6,6 +6,7 @@
 //	decide.go       TAKE and the other decision commands
 //	connection.go   HELLO, AUTH and the rest of a client's handshake
 //	transaction.go  MULTI, EXEC and DISCARD
+//	loading.go      holds and declines commands while the node is loading
 //	metrics.go      request metrics
 //	reader.go       decodes commands
 //	writer.go       encodes replies

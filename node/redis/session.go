@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
 // maxReplies is how many bytes of replies are collected before they are sent.
@@ -25,6 +27,9 @@ type session struct {
 	quit       bool       // the connection ends after the current command
 	tx         transaction
 
+	start    *startup.Gate
+	declines bool // the current command must not be applied; see decline
+
 	out    []byte // replies that have not been sent
 	broken bool   // a write has failed, so later replies are dropped
 
@@ -40,6 +45,7 @@ var clockOrigin = time.Now()
 
 // serve answers commands until the connection ends. Commands that arrive together are answered with one write.
 func (t *session) serve(ctx context.Context) {
+	t.start = private.Of(t.Limiter).StartGate()
 	r := &reader{src: t.conn}
 	for !t.quit {
 		words, err := r.next()

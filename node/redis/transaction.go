@@ -107,6 +107,8 @@ func (t *session) runTransactionCommand(name string, args [][]byte) outcome {
 		tx.reset()
 		t.say("OK")
 		return resultOK
+	case !t.awaitData():
+		t.quit = true
 	default:
 		t.runQueued()
 		return resultOK

@@ -219,6 +219,7 @@ func (c *planShowCmd) Run(s *session) error { return c.put(s, "GET", nil) }
 
 type planListCmd struct {
 	Orphaned bool `help:"List only entries whose key, plan, limit or prefix length is no longer in the config. Remove them with \"openclaw-edge plan clear\"."`
+	Partial  bool `help:"List even if the node knows that its data is incomplete."`
 }
 
 func (*planListCmd) Examples() string {
@@ -233,6 +234,9 @@ func (c *planListCmd) Run(s *session) error {
 	filter, nobody := "", "no customer has a plan, block or override"
 	if c.Orphaned {
 		filter, nobody = "&orphaned=true", "no orphaned entries"
+	}
+	if c.Partial {
+		filter += "&partial=true"
 	}
 	var all []api.Customer
 	for from, more := uint32(0), true; more; more = from > 0 {

@@ -36,8 +36,12 @@ func (c *ratingsCmd) exportFile(s *session) error {
 	if file == "-" && s.json {
 		return usageError{errors.New("--export - prints CSV, and cannot be combined with -o json")}
 	}
+	path := "/-/ratings"
+	if c.Partial {
+		path += "?partial=true"
+	}
 	var totals bytes.Buffer
-	if _, err := s.download("/-/ratings", &totals); err != nil {
+	if _, err := s.download(path, &totals); err != nil {
 		return err
 	}
 	if file == "-" {

@@ -24,6 +24,8 @@ type ratingsCmd struct {
 	DryRun bool    `help:"With --import, check the file and change nothing."`
 	Add    bool    `help:"With --import, add totals to subjects that have other votes. This cannot be undone."`
 	Export *string `placeholder:"FILE" help:"Write the totals of all subjects to a CSV file, or - for standard output. Requires the operator token."`
+
+	Partial bool `help:"With --export, export even if the node knows that its data is incomplete."`
 }
 
 func (*ratingsCmd) Help() string {
@@ -51,6 +53,8 @@ func (c *ratingsCmd) checkFlags() error {
 		return errors.New("--worst requires --top N")
 	case c.Disliked && (c.Top == 0 || c.Worst):
 		return errors.New("--disliked requires --top N, and cannot be combined with --worst")
+	case c.Partial && c.Export == nil:
+		return errors.New("--partial requires --export FILE")
 	case c.Withdraw && c.Rater == nil:
 		return errors.New("--withdraw requires --rater NAME")
 	case (c.DryRun || c.Add) && c.Import == nil:

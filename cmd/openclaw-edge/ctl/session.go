@@ -35,6 +35,8 @@ type session struct {
 	confirm  bool        // see confirmFlag
 	actor    string
 
+	warnedOfPartial bool // an export has many pages
+
 	base    string // http://HOST:PORT
 	timeout time.Duration
 	who     *identity
@@ -170,6 +172,10 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	resp, err := s.http.Do(req)
 	if err != nil {
 		return nil, s.unreachable(err)
+	}
+	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.warnedOfPartial {
+		s.warnedOfPartial = true
+		s.warn("this node's data may be incomplete: %s", missing)
 	}
 	return resp, nil
 }

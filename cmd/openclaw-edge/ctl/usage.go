@@ -21,6 +21,8 @@ type usageCmd struct {
 	Window string   `enum:"current,previous" placeholder:"current|previous" help:"Quota window to show: current, or previous for the last completed window (default current)."`
 	All    bool     `help:"List all customers who have used the limit. Requires --limit and the operator token."`
 	Limit  string   `complete:"limits" placeholder:"NAME" help:"With --all, the limit to list."`
+
+	Partial bool `help:"With --all, export even if the node knows that its data is incomplete."`
 }
 
 func (*usageCmd) Help() string {
@@ -48,9 +50,14 @@ func (c *usageCmd) Run(s *session) error {
 		return usageError{errors.New(`--all requires --limit NAME; run "openclaw-edge limits" to list the names`)}
 	case c.All:
 		query.Set("limit", c.Limit)
+		if c.Partial {
+			query.Set("partial", "true")
+		}
 		return s.meant(exportUsage(s, query), c.Limit, s.limitNames)
 	case len(c.Keys) == 0:
 		return usageError{errors.New("specify a customer, such as org=acme, or use --all --limit NAME")}
+	case c.Partial:
+		return usageError{errors.New("--partial requires --all")}
 	case c.Limit != "":
 		return usageError{errors.New("--limit requires --all")}
 	}

@@ -15,6 +15,9 @@ func (s *Service) Refund(req *Request, res *Result) error {
 	if err := s.Prepare(req, res); err != nil {
 		return err
 	}
+	if s.Start != nil {
+		s.Start.Use()
+	}
 	if done, err := s.once(limiter.OpRefund, req, res); done {
 		res.allow()
 		return err

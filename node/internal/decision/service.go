@@ -25,6 +25,7 @@
 //	audit.go        audit log events for credits and resets
 //	denials.go      the denial log
 //	idempotency.go  making a retry count once
+//	loading.go      declining a request while the node is loading
 //	sequence.go     executing several requests with one call to the leader of strict limits
 package decision
 
@@ -58,7 +59,7 @@ type Service struct {
 func (s *Service) set(req *Request) *limit.InForce {
 	if req.Set == nil {
 		if s.Start != nil {
-			s.Start.Wait()
+			s.Start.WaitToRead()
 		}
 		req.Set = s.Limiter.InForce()
 	}
@@ -269,6 +270,9 @@ func (s *Service) notALimit(req *Request) error {
 
 // Execute carries out a request that Prepare has accepted.
 func (s *Service) Execute(req *Request, res *Result) error {
+	if s.Start != nil && req.Op != Read {
+		s.Start.Use()
+	}
 	if req.Op == Reset && len(res.Asks()) > 0 {
 		res.nothingFound = !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return s.hasStateToReset(a.Limit, a.Key, req.LockoutOnly) })
 	}

@@ -17,12 +17,16 @@ const (
 	startWithin = 5 * time.Second
 )
 
-// Gate holds calls until a node has started. Each of its two timeouts is shared by all calls, so a node that does not start delays its program only
+// Gate holds calls until a node has started: those from the network in AwaitData, and Go calls in Wait.
+// Each of the two timeouts of Wait is shared by all calls, so a node that does not start delays its program only
 // once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
 type Gate struct {
 	holds atomic.Bool // false while the gate is open, so that Wait can return without locking
-	data  atomic.Pointer[Data]
+	data  atomic.Pointer[published]
 	used  atomic.Bool
+
+	waiting  atomic.Int32 // calls in AwaitData
+	stopping atomic.Bool
 
 	mu       sync.Mutex
 	log      *slog.Logger // nil unless Close was called
@@ -56,8 +60,14 @@ func (g *Gate) Open() {
 	}
 }
 
-// Wait returns when the gate is open. On an open gate, it costs one atomic load.
+// Wait holds a Go call that may change data until the gate is open.
 func (g *Gate) Wait() {
+	g.WaitToRead()
+	g.Use()
+}
+
+// WaitToRead returns when the gate is open. On an open gate, it costs one atomic load.
+func (g *Gate) WaitToRead() {
 	if g.holds.Load() {
 		g.wait()
 	}

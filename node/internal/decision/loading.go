@@ -1,0 +1,51 @@
+package decision
+
+import (
+	"net/http"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// ErrLoading declines a call to a node that is loading. Released clients recognize the words "nothing was", and try their next node.
+var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	Detail: "this node is still loading its data; nothing was changed; retry when /readyz returns 200, or on another node"}
+
+// Decline replaces Service.Do on a node that is loading, and changes nothing. It returns ErrLoading, except that it denies a take or a reservation of
+// a strict limit as undecided, because callers may fail open on an error.
+func Decline(s *Service, req *Request, res *Result) error {
+	if !req.Op.takes() || !s.MayBeStrict(req) {
+		return ErrLoading
+	}
+	if err := s.Prepare(req, res); err != nil {
+		return err
+	}
+	if !limiter.NeedsCoordinator(res.Asks()) {
+		return ErrLoading
+	}
+	s.withholdVerdict(res)
+	if req.IdempotencyKey != "" {
+		res.Key = KeyFirst // clients repeat an undecided request on another node only if its key counts
+	}
+	return nil
+}
+
+// DeclineAll is Decline for several prepared takes. If one is strict, all are undecided. It returns the result of the whole.
+func DeclineAll(s *Service, parts []Result) (Result, error) {
+	if all := Join(parts); !limiter.NeedsCoordinator(all.Asks()) {
+		return Result{}, ErrLoading
+	}
+	for i := range parts {
+		s.withholdVerdict(&parts[i])
+	}
+	return Join(parts), nil
+}
+
+// withholdVerdict makes a prepared result undecided, and drops what Prepare has concluded from plans that may be incomplete.
+func (s *Service) withholdVerdict(res *Result) {
+	res.Customer, res.BlockNote = "", ""
+	for i := range res.Asks() {
+		res.Asks()[i].TooLarge = false
+	}
+	s.Undecide(res)
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package startup
+
+func hasHungUp(uintptr) bool { return false }
