@@ -12,6 +12,7 @@ groups:
             avg_over_time(openclaw_token_bucket_refill_rate[1m])
               < 0.2 * avg_over_time(openclaw_token_bucket_config_refill_rate[1m])
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 1m
         labels:
           severity: critical

@@ -25,6 +25,7 @@ groups:
         expr: |
           (max_over_time(openclaw_ready[1m]) == 0)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 1m
         labels:
           severity: critical
@@ -33,6 +34,19 @@ groups:
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) returns 503 from /readyz, so load balancers send it no traffic. It has lost its majority, cannot finish starting, or cannot apply the limits of its cluster."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnotready
+
+      - alert: OpenClawLoadStalled
+        expr: |
+          (min_over_time(openclaw_load_stalled[1m]) == 1)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} has stopped loading its data"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is not ready, because its data is not arriving. The body of /readyz gives the reason. Do not stop another node."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawloadstalled
 
       # Fires if no node is scraped at all, or none of a job that had nodes in the last 24 hours.
       - alert: OpenClawAbsent

@@ -20,6 +20,7 @@ groups:
           openclaw:node:spare_voters
             and on (job, instance) min_over_time(openclaw_cluster_impaired_voters[1m]) > 0
             and on (job, instance) last_over_time(openclaw_cluster_impaired_voters[1m] offset 1m)
+            unless on (job, instance) openclaw:node:loading
 
       # Present for each cluster that has a majority, but misses voters and would lose it with one more. It is absent
       # during a partition and for two minutes afterwards, because that has its own incident.
@@ -33,6 +34,7 @@ groups:
         expr: |
           (last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0) * (last_over_time(openclaw_cluster_impaired_voters[1m]) > bool 0)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
 
       # Present for each node that has had no majority for a minute, keeps losing it, or lacks it while its peers report a
       # partition. Prometheus must have seen that over a minute ago, so that it has tried to scrape all other nodes since.
@@ -60,11 +62,13 @@ groups:
 
       # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes. It must also
       # have been for over one of the last three, or a brief pause after a repaired partition would page again.
+      # A region in which a replacement is loading is not lost.
       - record: openclaw:region:lost
         expr: |
           openclaw:region:unreachable == 1
             and sum_over_time(openclaw:region:unreachable[10m]) > 10
             and sum_over_time(openclaw:region:unreachable[3m]) > 4
+            unless on (job, edge_cluster, region) openclaw:node:loading_voter
 
       # A node that has only just appeared is no proof that a majority has existed elsewhere.
       - alert: OpenClawRegionCutOff
@@ -127,11 +131,15 @@ groups:
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnosparevoter
 
+      # It does not fire while a node is loading for each missing voter.
       - alert: OpenClawMajorityAtRisk
         expr: |
           group by (job, namespace, edge_cluster) (openclaw:node:degraded)
             and on (job, edge_cluster) openclaw:cluster:no_spare_voter
             unless on (job, edge_cluster) openclaw:region:lost
+            unless on (job, edge_cluster) count by (job, edge_cluster) (openclaw:node:loading_voter) >= max by (job, edge_cluster) (
+              min_over_time(openclaw_cluster_impaired_voters[1m]) * on (job, instance) group_left (edge_cluster) (openclaw:node:degraded == bool 0)
+            )
         for: 14m
         keep_firing_for: 2m # if the majority is lost next, that incident opens before this one resolves
         labels:

@@ -40,6 +40,19 @@ groups:
       - record: openclaw:node:non_voter
         expr: max by (job, instance) (last_over_time(openclaw_cluster_non_voter[1d])) == 1
 
+      # Present for each node that was loading its data in the last minute, while a node of its cluster is ready. The symptoms
+      # of such a load do not page, and OpenClawLoadStalled does if it stops. A node that keeps starting over is left out.
+      - record: openclaw:node:loading
+        expr: |
+          (max_over_time(openclaw_loading[1m]) == 1 or max_over_time(openclaw_load_stalled[1m]) == 1)
+            * on (job, instance) group_left (region, edge_cluster) openclaw:node:info_with_namespace
+            and on (job, edge_cluster) (openclaw:node:info_with_namespace and on (job, instance) last_over_time(openclaw_ready[1m]) == 1)
+            unless on (job, instance) changes(process_start_time_seconds[1h]) > 3
+
+      # The part of `openclaw:node:loading` that will vote.
+      - record: openclaw:node:loading_voter
+        expr: openclaw:node:loading unless on (job, instance) openclaw:node:non_voter
+
       # Number of voting nodes per cluster that were scraped in the last minute. A node that restarts with a new
       # version or address counts once.
       - record: openclaw:job:nodes_up

@@ -65,6 +65,7 @@ groups:
                 or last_over_time(process_start_time_seconds[1m])
             ) > 6 * (last_over_time(openclaw_snapshot_interval_seconds[1m]) > 0)
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 2m
         labels:
           severity: critical

@@ -8,6 +8,7 @@ groups:
         expr: |
           (max_over_time(openclaw_strict_available[1m]) == 0 unless min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 1m
         labels:
           severity: critical
@@ -22,6 +23,7 @@ groups:
         expr: |
           (min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 1m
         labels:
           severity: critical
@@ -39,6 +41,7 @@ groups:
               / sum by (job, instance) (rate(openclaw_strict_request_duration_seconds_count[1m])) > 0.5
                 unless on (job, instance) max_over_time(openclaw_strict_available[1m]) == 0
           ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:loading
         for: 2m
         labels:
           severity: critical
