@@ -31,7 +31,7 @@ services:
     healthcheck:
       test: [CMD, openclaw-edge, health, --ready]
       interval: 2s
-      start_period: 30s
+      start_period: 1h # a large node loads for minutes; the first success ends this period
 
 volumes:
   edge-data:

@@ -119,6 +119,11 @@ containers:
       {{- with include "openclaw-edge.internal.redisPort" . }}
       - {name: redis, containerPort: {{ . }}}
       {{- end }}
+    startupProbe: # a node replays its journal before it listens; the rest of its load delays only readiness
+      exec: {command: [/usr/bin/openclaw-edge, health]}
+      periodSeconds: 1
+      timeoutSeconds: 5
+      failureThreshold: 3600
     livenessProbe:
       exec: {command: [/usr/bin/openclaw-edge, health]}
       timeoutSeconds: 5
