@@ -134,10 +134,13 @@ func (s *Service) flush(l *link) {
 		s.spawn(func() {
 			ctx, cancel := context.WithTimeout(s.calls, forgetAfter)
 			defer cancel()
-			_, _ = s.call(ctx, to, batch) // the next renewal repairs a loss
+			response, _ := s.call(ctx, to, batch) // the next renewal repairs a loss
 			s.mu.Lock()
 			defer s.unlock()
 			l.calls--
+			if string(response) == stillLoading {
+				s.skipWhileLoading(to)
+			}
 		})
 	}
 	if l.calls == 0 {
@@ -165,6 +168,9 @@ func (s *Service) Receive(call []byte) ([]byte, error) {
 	defer s.unlock()
 	for i := 0; i < len(messages) && !s.closed; i++ {
 		s.handle(&from, &messages[i])
+	}
+	if s.givesUpQueues() {
+		return []byte(stillLoading), nil
 	}
 	return nil, nil
 }

@@ -39,7 +39,7 @@ func (s *Service) ownerOf(b bucket) uint64 {
 // followOwners moves the callers whose queues have a new owner, the most urgent first. Caller holds mu.
 func (s *Service) followOwners() {
 	current := ownership{
-		candidates: slices.DeleteFunc(s.reachable(), func(m gossip.Member) bool { return m.NonVoter }),
+		candidates: slices.DeleteFunc(s.reachable(), func(m gossip.Member) bool { return m.NonVoter || s.loading[m.Writer] }),
 		edition:    s.cfg.Decisions.Limiter.Edition(),
 		isMixed:    s.isMixed(),
 	}

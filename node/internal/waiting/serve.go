@@ -66,8 +66,7 @@ func (s *Service) lookEvery() time.Duration {
 // process was suspended, because the callers may have left meanwhile, or been served by another owner.
 func (s *Service) mayGrant() bool {
 	wasSuspended := s.ticking && time.Since(s.ticked) > renewEvery || time.Since(s.resumed) < time.Second
-	isLoading := s.cfg.Decisions.Start != nil && s.cfg.Decisions.Start.IsLoading()
-	return !wasSuspended && !s.isStopping && s.hasStarted && !isLoading
+	return !wasSuspended && !s.isStopping && s.hasStarted && !s.isLoading()
 }
 
 // screen prepares a queued job and reports whether it keeps waiting. If the job needs no turn, screen removes it from the queue and executes

@@ -73,6 +73,7 @@ type Service struct {
 	lastID    uint64
 	room      room
 	ownership ownership
+	loading   map[uint64]bool // by writer ID; see skipWhileLoading
 	renewed   time.Time
 
 	queues   map[bucket]*queue
@@ -90,7 +91,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	s := &Service{
 		cfg: cfg, started: time.Now(), metrics: newMetrics(), pauses: pauses{until: map[uint64]time.Time{}}, links: map[uint64]*link{},
-		callers: map[uint64]*caller{}, room: room{batches: map[batchID]*batch{}, queues: map[bucket]int{}},
+		loading: map[uint64]bool{}, callers: map[uint64]*caller{}, room: room{batches: map[batchID]*batch{}, queues: map[bucket]int{}},
 		queues: map[bucket]*queue{}, jobs: map[jobID]*job{}, tickets: map[ticketID]*ticket{}, underWay: map[bucket]int64{},
 		epochs: map[uint64]time.Time{}, claimants: map[bucket]map[*queue]bool{}, undelivered: map[jobID]time.Time{},
 	}
