@@ -26,7 +26,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -87,7 +86,7 @@ func New(cfg Config, registry prometheus.Registerer) *Service {
 			Help: "Envoy descriptors whose limit override was ignored because the limit does not set sized_by: caller.",
 		}),
 	}
-	e.start = private.Of(cfg.Limiter).StartGate()
+	e.start = decision.GateOf(cfg.Limiter)
 	missing := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "openclaw_envoy_unmatched_total",
 		Help: "Envoy descriptors that were allowed because no domain, rule or limit matched.",

@@ -19,7 +19,6 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
@@ -125,7 +124,7 @@ func New(cfg Config) *API {
 		s.ignored.WithLabelValues(operation)
 	}
 	s.waits, _ = cfg.Waits.(*waiting.Service) // a typed field would make its methods public
-	s.start = private.Of(cfg.Limiter).StartGate()
+	s.start = decision.GateOf(cfg.Limiter)
 	s.buildRoutes()
 	return s
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
 // awaitData reports whether the node may decide a command or a transaction. Commands that arrive together share one wait.
 func (t *session) awaitData() bool {
+	if t.start == nil {
+		t.start = decision.GateOf(t.Limiter)
+	}
 	if t.start.IsLoading() {
 		waited := time.Since(clockOrigin) - t.began
 		if !t.start.AwaitData(context.Background(), t.conn, startup.MaxWait-waited) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/access"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
@@ -27,8 +26,8 @@ type session struct {
 	quit       bool       // the connection ends after the current command
 	tx         transaction
 
-	start    *startup.Gate
-	declines bool // the current command must not be applied; see decline
+	start    *startup.Gate // set by the first awaitData
+	declines bool          // the current command must not be applied; see decline
 
 	out    []byte // replies that have not been sent
 	broken bool   // a write has failed, so later replies are dropped
@@ -45,7 +44,6 @@ var clockOrigin = time.Now()
 
 // serve answers commands until the connection ends. Commands that arrive together are answered with one write.
 func (t *session) serve(ctx context.Context) {
-	t.start = private.Of(t.Limiter).StartGate()
 	r := &reader{src: t.conn}
 	for !t.quit {
 		words, err := r.next()

@@ -4,6 +4,8 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -48,4 +50,12 @@ func (s *Service) withholdVerdict(res *Result) {
 		res.Asks()[i].TooLarge = false
 	}
 	s.Undecide(res)
+}
+
+// GateOf returns the gate of a front end's limiter. A front end may be built without a limiter, and is then never loading.
+func GateOf(l *limiter.Limiter) *startup.Gate {
+	if l == nil {
+		return new(startup.Gate)
+	}
+	return private.Of(l).StartGate()
 }

@@ -1,0 +1,35 @@
+package ctl
+
+import (
+	"crypto/sha256"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+func TestPartialDataIsRequestedAndReported(t *testing.T) {
+	t.Chdir(t.TempDir())
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderPartial, "Redis has not been read")
+		body := []byte("{}")
+		if r.URL.Path == "/-/backup" {
+			sum := sha256.Sum256(body)
+			body = append(body, sum[:]...)
+		} else if r.URL.Query().Get("partial") != "true" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		w.Write(body)
+	}))
+	defer node.Close()
+	for _, line := range []string{"usage --all --limit api --partial", "plan list --partial", "ratings --export - --partial", "backup edge.backup"} {
+		var errs strings.Builder
+		code := run(t.Context(), append(strings.Fields(line), "--addr", node.URL), io.Discard, &errs)
+		if code != 0 || strings.Count(errs.String(), "Redis has not been read") != 1 {
+			t.Errorf("%s: exit code %d, %q", line, code, errs.String())
+		}
+	}
+}
