@@ -31,7 +31,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../concepts.md#strict-limits)."},
 	{"Waiting", "wait", "A duration series appears after the first wait that has its labels."},
 	{"Ratings", "ratings_", ""},
-	{"Customer data", "customer_ data_", ""},
+	{"Customer data", "customer_ data_dropped", ""},
 	{"Webhooks", "webhook_", "These metrics stay at 0 unless [`webhook`](../guides/webhooks.md) is configured."},
 	{"JSON Web Tokens", "jwt_", "These metrics exist only if [`jwt`](jwt.md) is configured, and the age only with discovery or `jwks_url`."},
 	{"HTTP API", "http_ untrusted_", "A latency series appears after the first request that has its labels."},
@@ -39,7 +39,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 	{"Redis port", "redis_", "These metrics exist only if the node runs with `--redis`. A command queued in a transaction is counted when it runs."},
 	{"Cluster and gossip", "cluster_ gossip_ replication_ clock_", "Series with a `peer` label exist only while the node has peers."},
 	{"Snapshot stores", "store_ snapshot_ reconcile_ disk_ journal_", "Operation counts, latencies, and counts of bytes and values exist only for the stores that are configured."},
-	{"Node", "build_ ready config_ failover_ connections_ handler_ memory_", ""},
+	{"Node", "build_ ready load data_incomplete config_ failover_ connections_ handler_ memory_", ""},
 	{"TLS", "tls_", "These metrics exist only if `tls` is configured."},
 	{"Exporter", "exporter_", "`openclaw-edge exporter` serves these metrics on port 9101. `target` is the node's address from `--nodes`, and `node` is its name. " +
 		"A node that does not respond has no series for readiness, group or disagreement."},

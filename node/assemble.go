@@ -166,7 +166,7 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 		Protocol: gossip.Protocol{
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
 			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
-			Rejoin: n.membership.Rejoin,
+			Rejoin: n.membership.Rejoin, Data: n.life.offer,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
 		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,

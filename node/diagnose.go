@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/lifecycle"
@@ -24,11 +25,14 @@ func (n *Node) memberFacts() *findings.State {
 	s := &findings.State{
 		Node: n.cfg.Node, WaitsFor: n.life.waitsFor(v), Lease: n.cfg.Lease, Paused: n.pauses.recent(time.Now()),
 		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.membership.Voters(), OtherKey: n.gossip.OtherKey(),
+		IsStalled: n.life.status().Data() == lifecycle.Stalled, IsReceiving: v.Load.Source == protocol.Delivering,
 	}
 	switch s.WaitsFor {
 	case lifecycle.Stores:
-		s.Detail = n.storage.Progress()
-	case lifecycle.Admission, lifecycle.PeerData:
+		s.Detail = n.restoreProgress()
+	case lifecycle.PeerData:
+		s.Detail = syncProgress(v.Load)
+	case lifecycle.Admission:
 		s.Detail = v.PhaseNote
 	case lifecycle.Limits:
 		s.Detail = fmt.Sprint(n.CannotObey())
@@ -88,6 +92,7 @@ func (n *Node) facts() *findings.State {
 	if !stats.LastOnDisk.IsZero() {
 		s.DiskAge = max(time.Nanosecond, time.Since(stats.LastOnDisk))
 	}
+	s.Skipped = n.life.skippedSources(n.gossip.View())
 	s.UnknownWriters = n.storage.UnknownWriters(stats)
 
 	s.Join = n.gossip.Seeds()

@@ -144,6 +144,7 @@ func (c *lifeCycle) run(ctx context.Context) error {
 	leaving.end()
 
 	c.enter(lifecycle.Saving)
+	c.finishStart(saving.ctx)
 	saving.end()
 	return all.Wait()
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/persist"
 )
@@ -19,6 +20,7 @@ func (n *Node) newStorage() *storage.Service {
 		Gossip: n.gossip, Refill: n.refill,
 		Journal: n.journal, Committer: n.committer, Strict: n.strict, LogStore: n.logStore, Copier: n.copier,
 		Logger: n.log, Dropped: n.dropped, StillStopping: n.notifyStillStopping,
+		HasData: func() bool { return n.life.status().Data() == lifecycle.HasData },
 	})
 }
 

@@ -95,9 +95,10 @@ func (c *lifeCycle) tick(now time.Time) {
 	// The limiter denies all quotas until its first Tick. An isolated node delays that Tick until it has loaded its data, or it would allow quota that was
 	// spent before the restart.
 	status := c.status()
-	if status.Reached(lifecycle.Syncing) || !n.isolated() {
+	if status.Reached(lifecycle.Syncing) || status.Data() == lifecycle.HasData || !n.isolated() {
 		n.Limiter.Tick(status.CaughtUp())
 	}
+	c.tellCallers(v)
 	if status.IsSettled() {
 		n.start.Open() // only now, because the calls that have waited need the limiter's Tick
 	}
@@ -109,6 +110,10 @@ func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
 	defer c.mu.Unlock()
 	if c.caughtUp() {
 		c.resumeClocks()
+	}
+	if !c.hasLoaded() {
+		c.machine.Load(c.stored(), v.Load.Source, !c.node.isolated() && c.node.gossip.Searching() != "")
+		c.publish()
 	}
 	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {
 		switch c.machine.Step(now, c.progress(v)) {
@@ -129,7 +134,8 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 	n := c.node
 	p := lifecycle.Progress{
 		Conditions: c.conditions(v),
-		IsLoaded:   !n.storage.Restoring() && n.strict.Replayed(),
+		IsLoaded:   c.isRestored(),
+		HasUsage:   n.start.WasUsed(),
 		IsSynced:   v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime(),
 	}
 	if c.caughtUp() {

@@ -140,6 +140,14 @@ type StoreStats struct {
 	WrittenBytes uint64
 	Deleted      uint64 // values
 	Failing      bool   // the last write or the last other call has failed
+	Load         Load
+}
+
+// Load is how far a starting node has read a store.
+type Load struct {
+	Read, Listed int           // values; obsolete ones are listed, but not read
+	Idle         time.Duration // since the start, or since Read last rose
+	HasEnded     bool          // the store was read, or given up
 }
 
 // Results of a reconcile, the keys of Stats.Reconciles.

@@ -45,7 +45,7 @@ var layers = map[string][]string{
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
 	"node/internal/diagnostics/findings": {"node/api", "node/internal/lifecycle"},
-	"node/internal/lifecycle":            {"node/api"},
+	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},
 	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
 	"node/middleware": {"node/api", "node/internal/support/fallback", "node/internal/request/forwarded", "node/internal/support/guarded"},
@@ -70,7 +70,7 @@ var layers = map[string][]string{
 	"node/internal/support/bitset":      {},
 	"node/internal/diagnostics/dropped": {},
 	"node/internal/durable":             {"crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/internal/durable/numbered", "node/refill", "node/replica", "persist/datafile"},
-	"node/internal/storage":             {"node/internal/delta", "crdt/...", "gossip", "persist/...", "node/config", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/store", "node/internal/store/history", "node/internal/strict/...", "node/internal/support/private", "node/limit", "node/limiter", "node/rating", "node/refill", "node/replica", "node/reserve"},
+	"node/internal/storage":             {"node/internal/lifecycle", "node/internal/delta", "crdt/...", "gossip", "persist/...", "node/config", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/store", "node/internal/store/history", "node/internal/strict/...", "node/internal/support/private", "node/limit", "node/limiter", "node/rating", "node/refill", "node/replica", "node/reserve"},
 	"node/internal/store/counter":       {"crdt"},
 	"node/internal/store/history":       {"node/internal/store/counter", "crdt", "node/internal/settings/datachange", "persist/datafile"},
 	"node/internal/durable/backup":      {"crdt"},

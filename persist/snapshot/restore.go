@@ -27,6 +27,10 @@ const (
 // Restore reads all stores at the same time, and joins everything into the State. It returns when all have been read, or ctx has ended. The error
 // names the stores that were not read completely. Run reads these again, and also stores that may have shown old values. Call it once, before Run.
 func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
+	return m.restore(ctx, func(r role) error { return m.readStore(ctx, r, func() {}) })
+}
+
+func (m *Manager) restore(ctx context.Context, read func(role) error) (persist.Restored, error) {
 	if err := m.acquire(ctx); err != nil {
 		return persist.Restored{}, fmt.Errorf("persist: restore: %w", err)
 	}
@@ -37,7 +41,7 @@ func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
 	var failed [roles]error
 	for r := range roles {
 		if m.targets[r] != nil {
-			reading.Go(func() { failed[r] = m.readStore(ctx, r, func() {}) })
+			reading.Go(func() { failed[r] = read(r) })
 		}
 	}
 	reading.Wait()
@@ -104,6 +108,7 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
 	if err == nil {
+		m.noteListed(t, listed)
 		between()
 		err = m.fetch(ctx, r, listed, func(e persist.Entry) bool {
 			_, k, err := m.parse(e.Key)
@@ -210,6 +215,7 @@ func (m *Manager) get(ctx context.Context, r role, plan reading, between func())
 			} else {
 				m.join(r, v, l)
 			}
+			m.noteRead(m.targets[r], v.Key)
 			between()
 			return ctx.Err()
 		})

@@ -40,6 +40,7 @@ type target struct {
 	nextRead  time.Time               // when to reread the store, unless readFully is set
 	readFully bool                    // the store has returned all values that it held when this node started
 	writers   []string                // see persist.Stats.Writers; guarded by Manager.statsMu
+	awaited   map[string]bool         // see noteListed; guarded by Manager.statsMu
 
 	isShortOfSpace  bool // for deltas, in the present save
 	reconcileFailed bool // the latest one, in this store

@@ -7,9 +7,10 @@
 //	Draining ──▶ Withdrawing ──▶ Leaving ──▶ Saving         the stop, driven by Machine.Stop
 //
 // Phases only advance. An unfinished start goes on during the stop, because only a node that has caught up may save the usage that it has counted.
+// If it has any, it stops waiting for its sources in Saving.
 //
-// A node is ready from Serving until Leaving, as long as it has the majority that its limits need, can apply the cluster's limits, and has JWT keys
-// or has failed to fetch them. Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
+// A node is ready from Serving until Leaving, as long as it awaits no Data, has the majority that its limits need, can apply the cluster's limits,
+// and has JWT keys or has failed to fetch them. Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
 package lifecycle
 
 import "time"
@@ -35,6 +36,9 @@ type Status struct {
 	start     Phase
 	stop      Phase // zero until Draining
 	isBlocked bool  // the wait for a vote is suspended until there is a majority
+
+	data       Data
+	isComplete bool
 }
 
 // Phase returns the present phase: that of the stop, once it has begun.
@@ -57,8 +61,9 @@ func (s Status) IsSettled() bool { return s.Reached(Serving) || s.isBlocked }
 // Progress is what moves a start forward.
 type Progress struct {
 	Conditions
-	IsLoaded bool // the snapshots, the journal and the Raft log have been read, or that has timed out
+	IsLoaded bool // the snapshots, the journal and the Raft log have been read, or given up
 	IsSynced bool // the node has the cluster's data, refill clock and time of day, or no peer has responded in time
+	HasUsage bool // calls may have changed the data before the node caught up
 	Prospects
 }
 
@@ -90,10 +95,12 @@ func (m *Machine) Status() Status { return m.status }
 // Step makes at most one transition of the start. The caller carries it out, and calls Step again with new facts until it returns None.
 func (m *Machine) Step(now time.Time, p Progress) Transition {
 	t := None
+	hasSynced := p.IsSynced && m.status.data != Loading
+	mustSave := p.HasUsage && m.status.Reached(Saving)
 	switch phase := m.status.start; {
 	case phase == Restoring && p.IsLoaded:
 		t = Loaded
-	case phase == Syncing && p.IsSynced:
+	case phase == Syncing && (hasSynced || mustSave):
 		t = CaughtUp
 		m.beginVoteWait(now)
 	case phase == AwaitingVote:

@@ -39,6 +39,8 @@ func (s *state) checkpoint() (saved func()) {
 	if cfg.Journal == nil {
 		return func() {}
 	}
+	s.service.marking.Do(s.service.markIncomplete)
+	isComplete := cfg.HasData()
 	truncateLog, truncateJournal := cfg.LogStore.Checkpoint(), cfg.Journal.Checkpoint()
 	return func() {
 		values, ok := s.service.snapshots.LocalValues(cfg.Writer)
@@ -49,6 +51,9 @@ func (s *state) checkpoint() (saved func()) {
 		err := truncateLog(raftlog.Snapshot{Writer: cfg.Writer, Values: values})
 		truncateJournal()
 		s.checkpointFailed = err != nil
+		if isComplete {
+			s.service.markComplete()
+		}
 	}
 }
 

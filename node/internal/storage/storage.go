@@ -3,6 +3,7 @@
 //
 //	storage.go   the Service and its life cycle
 //	stores.go    opening the configured stores
+//	load.go      the restore, and whether the disk has a complete copy
 //	state.go     the node's data as a snapshot.State
 //	delta.go     its deltas
 //	kinds.go     the kinds of data that snapshots and backups treat specially
@@ -21,11 +22,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
@@ -41,14 +40,6 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/snapshot"
-)
-
-const (
-	restoreTimeout = 30 * time.Second
-
-	// largeRestore is the number of bytes read above which a restore returns its garbage to the operating system immediately. On a node with few
-	// requests, the next collection would be minutes away, and the process would keep the memory.
-	largeRestore = 4 << 20
 )
 
 // Config holds the parts of a node that a Service uses. All are required, except Journal.
@@ -75,7 +66,8 @@ type Config struct {
 
 	Logger        *slog.Logger
 	Dropped       *dropped.Recorder
-	StillStopping func() // called every few seconds while the final snapshot is being written
+	HasData       func() bool // see lifecycle.HasData
+	StillStopping func()      // called every few seconds while the final snapshot is being written
 }
 
 // Service saves a node's data to its stores, and restores it:
@@ -94,7 +86,12 @@ type Service struct {
 	state     *state
 	snapshots *snapshot.Manager
 
+	awaitsShared context.Context // until SkipShared
+	skipShared   context.CancelFunc
+
 	restored atomic.Bool
+	marking  sync.Once     // of markIncomplete
+	isMarked atomic.Bool   // incompleteFile exists
 	intact   atomic.Bool   // see checkSnapshot
 	begun    chan struct{} // closed by Begin
 
@@ -104,7 +101,9 @@ type Service struct {
 
 // New returns a disabled Service. It opens nothing.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, metrics: newMetrics(), begun: make(chan struct{})}
+	s := &Service{cfg: cfg, metrics: newMetrics(), begun: make(chan struct{})}
+	s.awaitsShared, s.skipShared = context.WithCancel(context.Background())
+	return s
 }
 
 // Open opens the configured stores, and enables the Service if there are any. It accesses the disk, but not the network. Call it once, before Run.
@@ -157,7 +156,9 @@ func (s *Service) Run(ctx context.Context) error {
 	select {
 	case <-s.begun:
 	case <-ctx.Done():
-		return nil // the stored data is unchanged, and there is nothing to add to it
+		if !s.cfg.Limiter.CaughtUp() {
+			return nil // the stored data is unchanged, and there is nothing to add to it
+		}
 	}
 	final, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
@@ -175,29 +176,6 @@ func (s *Service) Run(ctx context.Context) error {
 	}()
 	<-ctx.Done()
 	return s.awaitLast(done)
-}
-
-func (s *Service) restore(ctx context.Context) {
-	defer s.restored.Store(true)
-	limited, cancel := context.WithTimeout(ctx, restoreTimeout)
-	defer cancel()
-	_, _ = s.snapshots.Restore(limited) // it logs what it could not read, and the Manager's Run retries that
-	s.checkSnapshot()
-	s.state.records.EndRestore()
-	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
-		s.loadLog()
-	}
-	if s.snapshots.Stats().Restored.Bytes > largeRestore {
-		debug.FreeOSMemory()
-	}
-}
-
-// Restoring reports whether the Service is enabled, and its restore has neither finished nor timed out.
-func (s *Service) Restoring() bool { return s.Enabled() && !s.restored.Load() }
-
-// Progress describes how far the restore is, as the reason why the node is not ready. The Service must be enabled.
-func (s *Service) Progress() string {
-	return fmt.Sprintf("restoring: %d of %d segments", s.snapshots.Stats().Restored.Segments, len(s.state.Specs()))
 }
 
 // Begin allows snapshots. Call it once, when the node has caught up.
@@ -239,9 +217,6 @@ func (s *Service) Unread(local bool) []string {
 	if !s.Enabled() {
 		return nil
 	}
-	own := s.stores.Primary
-	if s.stores.Shared {
-		own = s.stores.Disk
-	}
+	own := s.ownStore()
 	return slices.DeleteFunc(s.snapshots.Stats().Unread, func(name string) bool { return local && (own == nil || name != own.Name()) })
 }

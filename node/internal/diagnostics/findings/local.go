@@ -39,6 +39,13 @@ func (d *diagnosis) checkStores(isStarted bool) {
 			d.add(d.failingStore(store))
 		}
 	}
+	if len(d.Skipped) > 0 {
+		d.add(finding{
+			id: "data_incomplete", severity: warning, nodes: []string{d.Node},
+			problem: "data may be missing, because this node has started without that of " + list(d.Skipped),
+			action:  "this node adds their data as it arrives, without a restart; if this lasts, check that it reaches them",
+		})
+	}
 	if isStarted && len(d.UnknownWriters) > 0 {
 		d.add(finding{
 			id: "unknown_writers", severity: warning, nodes: d.UnknownWriters,

@@ -33,6 +33,10 @@ func (s *State) notReady() finding {
 	if state := s.WaitsFor.State(); state == api.Joining || state == api.Syncing {
 		f.problem = string(state) + ": " + f.problem
 	}
+	isLoading := s.WaitsFor == lifecycle.Stores || s.WaitsFor == lifecycle.PeerData && (s.IsReceiving || s.IsStalled)
+	if isLoading {
+		return s.loading(f)
+	}
 	switch s.WaitsFor {
 	case lifecycle.Majority:
 		if s.isResuming() {
@@ -53,6 +57,23 @@ func (s *State) notReady() finding {
 		s.adviseOnGossip(&f)
 	}
 	return f
+}
+
+// loading completes the finding of a node that reads its stores, or the data of a peer.
+func (s *State) loading(f finding) finding {
+	if !s.IsStalled {
+		f.action, f.isLogged = "wait until this node is ready before you stop another one", false
+		return f
+	}
+	stalled := finding{
+		id: "load_stalled", severity: critical, alert: "OpenClawLoadStalled", nodes: f.nodes,
+		problem: f.problem + ", and nothing more arrives, so this node decides without all its data",
+		action:  "keep the other nodes running; check that they can open TCP connections to this node's gossip port, and that it can apply their limits",
+	}
+	if s.WaitsFor == lifecycle.Stores {
+		stalled.action = "keep the other nodes running; check this node's disk"
+	}
+	return stalled
 }
 
 // adviseOnGossip completes the finding of a starting node that waits for its peers.

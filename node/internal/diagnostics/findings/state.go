@@ -28,6 +28,10 @@ type State struct {
 	Lease    time.Duration
 	Paused   time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
 
+	IsReceiving bool     // a peer is delivering its data
+	IsStalled   bool     // see lifecycle.Stalled
+	Skipped     []string // the sources of data that the start has gone on without
+
 	Members      []Member // sorted by name; includes this node once it has joined
 	Broken       []Link
 	Majority     bool

@@ -1,0 +1,55 @@
+package lifecycle
+
+import (
+	"testing"
+
+	"github.com/openclaw/edge/gossip/protocol"
+)
+
+func TestDataFollowsItsSources(t *testing.T) {
+	for name, c := range map[string]struct {
+		stored Stored
+		peers  protocol.Source
+		want   Data
+	}{
+		"the disk comes first":           {Stored{ReadsDisk: true}, protocol.Delivered, Loading},
+		"a stuck disk":                   {Stored{ReadsDisk: true, IsDiskStuck: true}, protocol.Delivered, Stalled},
+		"a copy needs no other source":   {Stored{HasCopy: true, ReadsShared: true, LacksStore: true}, protocol.Delivering, HasData},
+		"a peer replaces a hung store":   {Stored{ReadsShared: true, LacksStore: true}, protocol.Delivered, HasData},
+		"empty peers replace no store":   {Stored{ReadsShared: true, LacksStore: true}, protocol.NotNeeded, Loading},
+		"a store replaces no peer":       {Stored{HasValues: true}, protocol.Delivering, Loading},
+		"peers may still be found":       {Stored{}, protocol.Searching, Loading},
+		"nothing arrives":                {Stored{}, protocol.Stalled, Stalled},
+		"dead peers":                     {Stored{}, protocol.Unreachable, NoSource},
+		"a store that was given up":      {Stored{LacksStore: true}, protocol.NotNeeded, NoSource},
+		"a new cluster has all its data": {Stored{}, protocol.NotNeeded, HasData},
+	} {
+		m := &Machine{status: Status{start: Serving}}
+		m.Load(c.stored, c.peers, false)
+		isReady := m.Status().WaitsFor(voter) == Nothing
+		if got := m.Status().Data(); got != c.want || isReady != (c.want == NoSource || c.want == HasData) {
+			t.Errorf("%s: %d, ready: %v; want %d", name, got, isReady, c.want)
+		}
+	}
+}
+
+func TestOnlyANodeThatNeverHadItsDataLoadsAgain(t *testing.T) {
+	for first, want := range map[protocol.Source]Data{protocol.Unreachable: Loading, protocol.NotNeeded: HasData} {
+		var m Machine
+		m.Load(Stored{}, first, false)
+		m.Load(Stored{}, protocol.Delivering, false)
+		if got := m.Status().Data(); got != want {
+			t.Errorf("after source %d: %d, want %d", first, got, want)
+		}
+	}
+}
+
+func TestAFounderLoadsIfItsFormerClusterFindsIt(t *testing.T) {
+	var m Machine
+	m.Load(Stored{}, protocol.NotNeeded, true)
+	alone := m.Status()
+	m.Load(Stored{}, protocol.Delivering, false)
+	if alone.Data() != HasData || alone.Offers(Stored{}) != protocol.NoData || m.Status().Data() != Loading {
+		t.Errorf("alone: %+v, then: %+v", alone, m.Status())
+	}
+}

@@ -1,0 +1,152 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/support/startup"
+)
+
+// This file gathers the facts for lifecycle.Data, and tells gossip, callers and operators the result.
+
+// hasLoaded reports whether lifecycle.Data is final, so that the stores need not be asked.
+func (c *lifeCycle) hasLoaded() bool {
+	s := c.status()
+	return s.CaughtUp() && s.IsComplete() && s.Data() == lifecycle.HasData
+}
+
+func (c *lifeCycle) isRestored() bool { return !c.node.storage.Restoring() && c.node.strict.Replayed() }
+
+// stored returns the argument for Machine.Load.
+func (c *lifeCycle) stored() lifecycle.Stored {
+	s, _ := c.node.storage.Stored()
+	replaysLog := !s.ReadsShared && !c.status().Reached(lifecycle.Syncing) && !c.isRestored()
+	s.ReadsDisk = s.ReadsDisk || replaysLog
+	return s
+}
+
+// offer implements protocol.Config.Data.
+func (c *lifeCycle) offer() (protocol.Data, uint64) {
+	if c.hasLoaded() {
+		return protocol.OwnData, 0
+	}
+	stored, values := c.node.storage.Stored()
+	return c.status().Offers(stored), values
+}
+
+// tellCallers updates the gate through which all calls pass.
+func (c *lifeCycle) tellCallers(v *gossip.View) {
+	s := c.status()
+	c.node.start.Set(startup.Data{IsStarting: !s.CaughtUp(), IsLoading: s.Data() == lifecycle.Loading, Missing: c.missing(v)})
+}
+
+// missing says why the node's data is known to be partial, or returns "".
+func (c *lifeCycle) missing(v *gossip.View) string {
+	if c.status().Data() == lifecycle.HasData {
+		if isBehind(v) && v.Load.Items < v.Load.Total {
+			return "this node is still fetching the changes that it has missed"
+		}
+		return ""
+	}
+	stored := c.stored()
+	isCutShort := v.Load.Items < v.Load.Total || !c.node.refill.State.Load().Majority
+	switch {
+	case stored.LacksStore:
+		return "this node has not read all of its snapshots"
+	case v.Load.Source == protocol.Stalled, v.Load.Source == protocol.Unreachable && isCutShort && !stored.HasValues:
+		return "this node has started without data, and has not received that of the other members"
+	}
+	return ""
+}
+
+// skippedSources names the stores and peers that the start has gone on without, until they or a peer have delivered.
+func (c *lifeCycle) skippedSources(v *gossip.View) (names []string) {
+	if !c.caughtUp() || v.Load.Source == protocol.Delivered {
+		return nil
+	}
+	stats := c.node.storage.Stats()
+	for i, store := range c.node.storeHealth(stats) {
+		if slices.Contains(stats.Unread, stats.Stores[i].Name) {
+			names = append(names, store.Name)
+		}
+	}
+	if v.Load.Source == protocol.Unreachable || isBehind(v) {
+		names = append(names, "the other members")
+	}
+	return names
+}
+
+// isBehind reports whether a node that has its own data has not finished its sync yet.
+func isBehind(v *gossip.View) bool {
+	return v.AwaitsSync && v.Load.Source == protocol.NotNeeded && !v.Founded
+}
+
+// restoreProgress says how far the stores have been read.
+func (n *Node) restoreProgress() string {
+	var parts []string
+	stats := n.storage.Stats()
+	for i, store := range n.storeHealth(stats) {
+		switch load := stats.Stores[i].Load; {
+		case load.HasEnded:
+		case load.Listed == 0:
+			parts = append(parts, "waiting for "+store.Name)
+		default:
+			parts = append(parts, fmt.Sprintf("%d of %d segments from %s", load.Read, load.Listed, store.Name))
+		}
+	}
+	if parts == nil {
+		return "restoring: finishing"
+	}
+	return "restoring: " + strings.Join(parts, ", ")
+}
+
+// syncProgress says how far the first sync is.
+func syncProgress(l protocol.Load) string {
+	switch {
+	case l.From == "":
+		return "fetching state from other members"
+	case l.Total == 0:
+		return fmt.Sprintf("fetching state from %s: %d items so far", l.From, l.Items)
+	}
+	return fmt.Sprintf("fetching state from %s: %d of about %d items", l.From, l.Items, max(l.Items, l.Total))
+}
+
+// finishStart lets a stopping node save the usage that it has acknowledged before it caught up. The start ends as if its peers and shared stores had
+// timed out, so the final snapshot is an ordinary one: it contains all of the disk, and replaces nothing that was not read.
+func (c *lifeCycle) finishStart(ctx context.Context) {
+	if !c.node.start.WasUsed() {
+		return
+	}
+	c.node.storage.SkipShared()
+	for c.node.storage.Enabled() && !c.caughtUp() && ctx.Err() == nil && !c.stored().IsDiskStuck {
+		time.Sleep(c.step())
+	}
+}
+
+func (c *lifeCycle) metrics() []prometheus.Collector {
+	oneIf := func(holds bool) float64 {
+		if holds {
+			return 1
+		}
+		return 0
+	}
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "openclaw_loading", Help: "1 while the node loads its data, and declines calls.",
+		}, func() float64 { return oneIf(c.node.start.IsLoading()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "openclaw_load_stalled", Help: "1 if the node's disk or a reachable member has data that the node lacks, and nothing arrives.",
+		}, func() float64 { return oneIf(c.status().Data() == lifecycle.Stalled) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "openclaw_data_incomplete", Help: "1 if the node has started without a store or members that may have more data.",
+		}, func() float64 { return oneIf(len(c.skippedSources(c.node.gossip.View())) > 0) }),
+	}
+}
