@@ -112,7 +112,11 @@ func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
 		c.resumeClocks()
 	}
 	if !c.hasLoaded() {
-		c.machine.Load(c.stored(), v.Load.Source, !c.node.isolated() && c.node.gossip.Searching() != "")
+		stored := c.stored()
+		if !stored.ReadsDisk {
+			c.node.files.ResumeShares(stored.HasCopy)
+		}
+		c.machine.Load(stored, v.Load.Source, !c.node.isolated() && c.node.gossip.Searching() != "")
 		c.publish()
 	}
 	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {

@@ -30,6 +30,9 @@ type Registry struct {
 	// otherwise nil. SeriesOf may be nil, and is for use within this module.
 	SeriesOf func(l, owner *Limit) (uint32, *Counts)
 
+	// Shares holds the shares of the node's previous run, as ShareOf has returned them. It is for use within this module.
+	Shares map[string]float64
+
 	preceding map[string][]string // see Preceding; of the set that is being built
 	now       time.Time           // read once for each set, so that all plans of a limit are in one window
 	indices   map[string]int      // Limit.Index by limit name
@@ -190,7 +193,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	default:
 		l.start, l.spendable = was.start, was.spendable
 	}
-	l.setWindow(now, g.authority())
+	l.setWindow(now, g.authority(), g.Shares)
 	l.Early, l.TimeOfDay = l.early(tick), g.Time
 	return l, nil
 }
@@ -205,7 +208,7 @@ func (g *Registry) setSeries(l, owner *Limit) {
 // authority returns the partition state that determines which share of each quota this node may spend.
 func (g *Registry) authority() *refill.Authority {
 	if !g.Time.Known() {
-		return new(refill.Authority) // without the time, the window is unknown, so nothing may be spent
+		return new(refill.Authority) // without the time, the window is unknown, so the node gets no new share
 	}
 	return g.Refill.State.Load()
 }

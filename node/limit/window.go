@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -116,15 +117,22 @@ func (l *Limit) HeldAt(gen uint32, at time.Time) bool {
 }
 
 // setWindow sets the limit's window to the one that contains now, and updates the share of the quota that this side of a partition may spend. That
-// share never shrinks within a window.
-func (l *Limit) setWindow(now time.Time, a *refill.Authority) {
+// share never shrinks within a window. kept holds the shares from before a restart.
+func (l *Limit) setWindow(now time.Time, a *refill.Authority, kept map[string]float64) {
 	before := l.start
 	l.Present, l.start, l.end, l.until = l.Span(now, l.zone)
 	if !l.start.Equal(before) {
 		l.spendable = 0
 	}
-	l.spendable = max(l.spendable, a.Speeds[l.Policy])
+	window, share := ShareOf(l)
+	l.spendable = max(share, a.Speeds[l.Policy], kept[window])
 	l.Withheld = l.withheld()
+}
+
+// ShareOf returns the fraction of a quota that this node may spend, and a name for its current window that is the same after a restart. It is for use
+// within this module.
+func ShareOf(l *Limit) (window string, share float64) {
+	return fmt.Sprintf("%s %v %d %d", l.Name, l.Policy, l.start.Unix(), l.end.Unix()), l.spendable
 }
 
 // withheld returns the part of a quota that the other side of a partition may spend.

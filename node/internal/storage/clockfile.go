@@ -35,16 +35,24 @@ type clockFile struct {
 	Manifest bool `json:"manifest"` // the writer keeps the journal's manifest up to date
 }
 
-// ReadClock returns the refill state that an earlier run has saved, and reports whether there is a readable one.
+// savedClock is the content of clockFile.Refill.
+type savedClock struct {
+	refill.Saved
+	Shares savedShares `json:"shares,omitzero"`
+}
+
+// ReadClock returns the refill state that an earlier run has saved, and reports whether there is a readable one. It keeps that run's shares for
+// ResumeShares.
 func (f *Files) ReadClock() (refill.Saved, bool) {
 	k, ok := f.readClockFile("clock")
 	if synced, found := f.readClockFile(VotesFile); found && synced.Progress.After(k.Progress) {
-		return synced, true
+		k, ok = synced, true
 	}
-	return k, ok
+	f.readShares(k.Shares)
+	return k.Saved, ok
 }
 
-func (f *Files) readClockFile(name string) (k refill.Saved, ok bool) {
+func (f *Files) readClockFile(name string) (k savedClock, ok bool) {
 	path := f.cfg.Settings.DataFile(name)
 	if path == "" {
 		return k, false
@@ -65,10 +73,10 @@ func (f *Files) readClockFile(name string) (k refill.Saved, ok bool) {
 		aside = "not kept: " + failed.Error()
 	}
 	f.cfg.Logger.Error("cannot read the refill clock file; using the refill clock of the peers", "kept", aside, "err", err)
-	return refill.Saved{}, false
+	return savedClock{}, false
 }
 
-func decodeClock(raw []byte) (k refill.Saved, _ error) {
+func decodeClock(raw []byte) (k savedClock, _ error) {
 	var file clockFile
 	if err := json.Unmarshal(raw, &file); err != nil {
 		return k, err
@@ -124,7 +132,7 @@ func (f *Files) writeClockFile(name string, k refill.Saved, write func(string, [
 	}
 	horizon := reserve.Strict{R: f.cfg.Reservations}.Horizon()
 	k.Steps, k.Horizon = limit.SaveSteps(f.cfg.Limiter.InForce()), &horizon
-	known, err := json.Marshal(k)
+	known, err := json.Marshal(savedClock{k, f.shares.toSave()})
 	if err != nil {
 		return err
 	}

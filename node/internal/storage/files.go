@@ -37,12 +37,14 @@ type FilesConfig struct {
 	Dropped      *dropped.Recorder
 }
 
-// Files saves the refill clock, the votes and the limits in the data directory. Nothing waits for its writes while the node runs.
+// Files saves the refill clock, the votes, the shares of quotas and the limits in the data directory. Nothing waits for its writes while the node runs.
 type Files struct {
 	cfg  FilesConfig
 	wake chan struct{}
 	// since is the start of the oldest write that has not succeeded yet; nil: there is none.
 	since atomic.Pointer[time.Time]
+
+	shares shares
 
 	clockUnsaved bool // the last write of the clock failed; owned by the goroutine of writeFiles
 }
@@ -66,12 +68,14 @@ func (f *Files) Stalled() time.Duration {
 	return 0
 }
 
-// SaveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if the number of voters has changed. The log of strict limits saves
-// its voters immediately, and after a crash the refill clock must have the same voters. The parameter is the refill state of the previous tick.
+// SaveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if a share or the number of voters has changed. The log of strict
+// limits saves its voters immediately, and after a crash the refill clock must have the same voters. Call it on every tick, with
+// the refill state of the previous tick.
 func (f *Files) SaveSoon(before *refill.Authority) {
 	had, _ := before.Votes()
 	voters, _ := f.cfg.Refill.State.Load().Votes()
-	if voters != had || f.cfg.Refill.Unsaved() || f.cfg.History.Unsaved() {
+	hasNewShares := f.noteShares()
+	if voters != had || hasNewShares || f.cfg.Refill.Unsaved() || f.cfg.History.Unsaved() {
 		select {
 		case f.wake <- struct{}{}:
 		default:

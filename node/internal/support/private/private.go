@@ -51,6 +51,8 @@ type Limiter interface {
 	Compatibility() *compat.Level
 	// SetProxies sets the trusted proxies, which Count leaves out. It must be called before the limiter is used.
 	SetProxies(proxies []netip.Prefix)
+	// ResumeShares lets a node that was away only briefly spend what its previous run could. The map is from limit.ShareOf, and must not change.
+	ResumeShares(shares map[string]float64)
 
 	// Charge adds tokens to a key's usage, like limiter.Limiter.AdjustAt. It also reports whether the charge went to an overflow bucket, and if so,
 	// how many tokens fit there.
