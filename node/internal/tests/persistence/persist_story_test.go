@@ -101,7 +101,7 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	}
 }
 
-// While a store hangs, the node is not ready and reports why, but answers takes. It then continues without the store, and still merges the store's
+// While a store hangs, the node is not ready and reports why, but answers Go calls. It then continues without the store, and still merges the store's
 // data when that arrives.
 func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -116,7 +116,7 @@ func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 		m.Launch()
 		began := time.Now()
 		time.Sleep(5 * time.Second)
-		if ok, why := m.Ready(); ok || why != "restoring: 0 of 232 segments" {
+		if ok, why := m.Ready(); ok || !strings.HasPrefix(why, "restoring: waiting for Cloudflare KV") {
 			t.Errorf("%v: %q", ok, why)
 		}
 		if m.CaughtUp() {
