@@ -51,7 +51,7 @@ var layers = map[string][]string{
 	"node/middleware": {"node/api", "node/internal/support/fallback", "node/internal/request/forwarded", "node/internal/support/guarded"},
 
 	"node/internal/decision":            {"node/internal/diagnostics/audit", "node/internal/diagnostics/denials", "node/internal/request/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/request/match", "node/internal/support/private", "node/internal/settings/ratetext", "node/internal/support/startup", "node/internal/settings/compat"},
-	"node/internal/store":               {"node/internal/delta", "node/internal/store/counter", "crdt", "crdt/reservations", "gossip", "node/agreement", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/internal/peerapi"},
+	"node/internal/store":               {"node/internal/delta", "node/internal/store/counter", "crdt", "crdt/reservations", "gossip", "node/agreement", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/internal/peerapi", "persist/snapshot"},
 	"node/internal/strict/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/account/ledger", "node/internal/strict/...", "node/plan", "node/internal/peerapi"},
 	"node/internal/decision/view":       {"crdt", "node/internal/request/key", "node/internal/request/match", "node/api", "node/hotkeys", "node/internal/decision", "node/internal/diagnostics/denials", "node/internal/support/private", "node/limiter"},
 	"node/internal/decision/headers":    {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -112,10 +114,20 @@ func readWebhook(w http.ResponseWriter, r *http.Request) (firing bool, err error
 	return firing, nil
 }
 
+// snapshotTimeout is how long a requested snapshot may take, unless the caller announces that it waits longer.
+const snapshotTimeout = 20 * time.Second
+
 // snapshot is POST /-/snapshot: a round now. 200 means that everything up to the request is stored.
 func (s *API) snapshot(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), 20*time.Second)
+	timeout := snapshotTimeout
+	if ms, err := strconv.ParseInt(r.Header.Get(timeoutHeader), 10, 64); err == nil {
+		timeout = max(timeout, time.Duration(min(max(ms, 0), math.MaxInt32))*time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
+	conn, until := http.NewResponseController(w), time.Now().Add(timeout+answerTimeout)
+	_ = conn.SetReadDeadline(until) // see newTransfer
+	_ = conn.SetWriteDeadline(until)
 	if err := s.Snapshot(ctx); err != nil {
 		return 0, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: err.Error()}
 	}

@@ -1358,6 +1358,7 @@ paths:
       summary: Save a snapshot now
       tags: [operations]
       security: *operator
+      parameters: [{name: X-RateLimit-Timeout, in: header, description: "The milliseconds that the snapshot may take, if more than 20,000.", schema: *integer}]
       responses:
         "200":
           description: Everything before this request is stored.

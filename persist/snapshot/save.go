@@ -47,6 +47,7 @@ func (m *Manager) Run(ctx context.Context) {
 func (m *Manager) work(ctx context.Context) {
 	switch {
 	case !m.nextSave.After(m.nextReread) && !m.nextSave.After(m.nextReconcile):
+		ctx = m.dueAt(ctx, m.nextSave) // the previous task may have delayed it
 		m.nextSave = time.Now().Add(about(m.cfg.Every))
 		_ = m.save(ctx, false) // the next save retries after a failure
 	case !m.nextReread.After(m.nextReconcile):
@@ -69,12 +70,13 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 	}
 	defer m.release()
 	m.verifyPrimary(ctx)
-	return m.save(ctx, true)
+	return m.save(urgentFrom(ctx, time.Now()), true)
 }
 
 // save writes to each store the segments that it lacks or has lost. The parameter asked is true if a caller is waiting for the snapshot.
 func (m *Manager) save(ctx context.Context, asked bool) error {
 	begin := time.Now()
+	ctx = m.dueAt(ctx, begin)
 	saved := m.checkpoint()
 	m.noteErasures()
 	m.beginDeltas()

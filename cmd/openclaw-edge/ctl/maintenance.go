@@ -2,8 +2,10 @@ package ctl
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -83,6 +85,8 @@ func (*snapshotCmd) Run(s *session) error {
 	var body struct {
 		Store api.StoreState `json:"store"`
 	}
+	s.header = http.Header{}
+	s.header.Set(api.HeaderTimeout, strconv.FormatInt(s.timeout.Milliseconds(), 10))
 	if _, err := s.ask("POST", "/-/snapshot", &body); err != nil {
 		return err
 	}

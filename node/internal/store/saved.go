@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/persist/snapshot"
 )
 
 const (
@@ -18,6 +19,7 @@ const (
 	packAtOnce  = 16       // how many segments one walk over the table packs; each needs memory for a batch
 
 	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few processors, requests wait while it works.
+	// An urgent snapshot and the one at shutdown do not sleep.
 	workAtOnce = 150 * time.Microsecond
 )
 
@@ -126,7 +128,7 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 	began := time.Now()
 	p.copyStrides(walk, visit, func() bool {
 		p.addCopies()
-		if worked := time.Since(began); worked > workAtOnce && !p.store.cfg.Refill.Stopping() { // the snapshot at shutdown does not sleep
+		if worked := time.Since(began); worked > workAtOnce && !p.store.cfg.Refill.Stopping() && !snapshot.IsUrgent(ctx) {
 			time.Sleep(2 * worked)
 			began = time.Now()
 		}
