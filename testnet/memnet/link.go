@@ -18,6 +18,8 @@ type Link struct {
 	Reorder float64
 	// SlowStart makes each stream send ten packets in its first round trip, and twice as many in each further one, as TCP does.
 	SlowStart bool
+	// StreamRate is the most bytes a second that each stream carries; 0: no limit. It does not affect packets.
+	StreamRate int
 }
 
 // reorderAtLeast is what a reordered packet waits on top, on links without delay.

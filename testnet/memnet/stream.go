@@ -47,6 +47,7 @@ type half struct {
 	unread  int     // bytes in queue and arrived
 	ended   bool    // the FIN arrived
 	flight  flight
+	busy    time.Duration // until when Link.StreamRate is used up
 	stalled time.Duration
 	waiting bool // since stalled, for a cut to heal
 }
@@ -93,6 +94,14 @@ func (n *Network) connect(from, to *transport) (near, far *conn) {
 	return near, far
 }
 
+// chunkSize returns how many bytes may arrive at once. A narrow stream delivers some four times a second. The mutex is held.
+func (h *half) chunkSize() int {
+	if rate := h.from.net.link(h.lane).StreamRate; rate > 0 {
+		return min(segment, max(1, rate/4))
+	}
+	return segment
+}
+
 // put writes a chunk behind the others; the mutex is held.
 func (h *half) put(c chunk) {
 	n := h.from.net
@@ -105,6 +114,10 @@ func (h *half) put(c chunk) {
 	}
 	if link.SlowStart {
 		delay += h.flight.wait(n.now(), len(c.body), 2*link.Delay)
+	}
+	if link.StreamRate > 0 {
+		h.busy = max(h.busy, n.now()) + time.Duration(len(c.body))*time.Second/time.Duration(link.StreamRate)
+		delay += h.busy - n.now()
 	}
 	c.at = n.now() + delay // or later: it does not overtake those before it
 	h.unread += len(c.body)
@@ -202,7 +215,7 @@ func (c *conn) Write(b []byte) (done int, err error) {
 		case done == len(b):
 			return done, nil
 		case room > 0:
-			next := done + min(len(b)-done, room, segment)
+			next := done + min(len(b)-done, room, c.out.chunkSize())
 			c.out.put(chunk{body: bytes.Clone(b[done:next])})
 			done = next
 		default:

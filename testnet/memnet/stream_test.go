@@ -280,3 +280,20 @@ func TestACutOfTCPSparesPacketsAndTheStreamsOfTheOtherSide(t *testing.T) {
 		}
 	})
 }
+
+func TestANarrowStreamDeliversSteadily(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		network.Default(memnet.Link{StreamRate: 1000})
+		near, far, _, _ := dialed(t, network)
+		if _, err := near.Write(make([]byte, 5000)); err != nil {
+			t.Fatal(err)
+		}
+		for range 5 {
+			began := time.Now()
+			if _, err := io.ReadFull(far, make([]byte, 1000)); err != nil || time.Since(began) != time.Second {
+				t.Errorf("1,000 bytes took %v: %v", time.Since(began), err)
+			}
+		}
+	})
+}

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 var sample = []string{
 	"TestThreeNodesAndAPartition", "TestOneOfThreeIsCutOff", "TestSimulation", "TestQuotasAndGroups", "TestUsageEqualsTheLedger",
 	"TestStrictLimitsHoldUnderRandomFaults", "TestStrictLimitsHoldWhenNodesStart", "TestStrictHistoriesAreLinearizable",
+	"TestReplacingAllNodesOverSlowLinksLosesNothing", "TestASlowStoreLosesNothing", "TestSlowDisksLoseNothing",
 }
 
 // play runs a story in virtual time, on links of 5 ms.
