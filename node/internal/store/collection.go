@@ -120,7 +120,6 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 			}
 			here.MarkSent(c.sender.drainedAt)
 			here.dirty = clean
-			here.flags &^= deferred
 			segments.add(here.entry)
 			c.store.mark(here)
 			ids = append(ids, id)

@@ -132,12 +132,7 @@ func (h *Handle) markChange() {
 	if l := h.Limit; l != nil {
 		charged := now.taken - h.opened.taken
 		returned := max(0, -charged, h.opened.used-now.used)
-		level := h.LevelAt(&l.Definition, l.Reading())
-		if returned > 0 {
-			h.store.NoteUse(max(charged, returned), level-returned)
-		} else if h.store.isUrgent(charged, level) {
-			h.store.wakeOrDefer(h.row, l, charged, level)
-		}
+		h.store.NoteUse(max(charged, returned), h.LevelAt(&l.Definition, l.Reading())-returned)
 	}
 }
 

@@ -196,7 +196,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		return 0, false, s.handleUnknownSlot(here, l, in.Taken)
 	}
 	if learnt {
-		s.noteMerge(here)
+		s.resave(here)
 	}
 	return here.id(), learnt, nil
 }

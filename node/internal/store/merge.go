@@ -136,7 +136,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 		s.echo(here)
 	}
 	if learnt {
-		s.noteMerge(here)
+		s.resave(here)
 	}
 	return here, learnt
 }

@@ -1,12 +1,9 @@
 package store
 
 import (
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/gossip"
 )
 
 // fewUses is how many more uses of the same size a bucket must have room for, or its change is urgent. It exceeds what three nodes can allow between
@@ -16,50 +13,7 @@ const fewUses = 64
 // NoteUse is called after a local change has been marked for gossip. used is the amount that it has taken or returned, and left is the level without that
 // amount. If that is little, gossip is woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
 func (s *Store) NoteUse(used, left crdt.Milli) {
-	if s.isUrgent(used, left) {
-		s.wakeGossip()
-	}
-}
-
-func (s *Store) isUrgent(used, left crdt.Milli) bool {
-	return used > 0 && left/fewUses < used && s.draft == nil
-}
-
-// wakeOrDefer is called after an urgent take or charge has been marked for gossip.
-//
-// In a busy limit, a bucket's first one in a round waits, because most keys get no second one. That needs half of the capacity to be left, and room for
-// every other node of the region to do the same, and for one more take. That one is sent at once, and the peers respond with theirs; see noteMerge.
-func (s *Store) wakeOrDefer(b row, l *Limit, used, left crdt.Milli) {
-	mayWait := !b.is(deferred) && left >= l.Capacity/2 && int64(left/used) >= s.regionSize.Load()
-	if mayWait && !s.firstTakes[l.Index%len(s.firstTakes)].allow(s.cfg.Refill.Local.Load()) {
-		b.flags |= deferred
-		return
-	}
-	s.wakeGossip()
-}
-
-// firstTakeBudget is how many takes of a limit are sent at once although they could wait. That lets another node refund them right away.
-type firstTakeBudget struct{ fullAt atomic.Int64 }
-
-const (
-	firstTakeEvery = int64(100 * time.Millisecond)
-	firstTakeBurst = 200
-)
-
-// allow spends one take of the budget. Concurrent calls may spend the same one.
-func (b *firstTakeBudget) allow(now int64) bool {
-	fullAt := max(now, b.fullAt.Load())
-	if fullAt-now >= firstTakeBurst*firstTakeEvery {
-		return false
-	}
-	b.fullAt.Store(fullAt + firstTakeEvery)
-	return true
-}
-
-// noteMerge is called when another copy has added something to a bucket.
-func (s *Store) noteMerge(b row) {
-	s.resave(b)
-	if b.is(deferred) {
+	if used > 0 && left/fewUses < used && s.draft == nil {
 		s.wakeGossip()
 	}
 }
@@ -96,20 +50,6 @@ func (s *Sender) BeginDrain(now time.Time, isRound bool) {
 		s.epoch = now.Add(-1)
 	}
 	s.drainedAt, s.isFlush = now.Sub(s.epoch), !isRound
-	if isRound {
-		s.store.regionSize.Store(regionSize(s.store.cfg.View()))
-	}
-}
-
-// regionSize counts the members in this node's region, including itself.
-func regionSize(v *gossip.View) (count int64) {
-	self := slices.IndexFunc(v.Members, func(m gossip.Member) bool { return m.Node == v.Self })
-	for i := range v.Members {
-		if self < 0 || v.Members[i].Region == v.Members[self].Region {
-			count++
-		}
-	}
-	return count
 }
 
 // BeginPack says that the peer of the next calls of Pack has all changes that were drained before since, unless that is zero.

@@ -50,9 +50,6 @@ type table struct {
 	cfg    Config
 	urgent chan struct{} // see NoteUse
 
-	regionSize atomic.Int64         // the members in this node's region, as of the last gossip round
-	firstTakes [256]firstTakeBudget // by Limit.Index; further limits share them
-
 	catalog  catalog
 	reach    reach
 	editing  sync.Mutex                      // held during an edit, which a sweep must not see half done

@@ -74,7 +74,6 @@ type entryFlags uint8
 const (
 	setAside entryFlags = 1 << iota // the bucket is set aside, and has a note in shard.notes
 	buried                          // it has a tombstone, and no snapshot has copied it since
-	deferred                        // an urgent use waits for the next gossip round; see Store.wakeOrDefer
 )
 
 func (e *entry) is(flag entryFlags) bool { return e.flags&flag != 0 }

@@ -50,9 +50,7 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	left, o, changed := s.take(b, own, r, want)
 	if o == Allowed {
 		b.touch(changed)
-		if s.isUrgent(want, left) {
-			s.wakeOrDefer(b, own, want, left)
-		}
+		s.NoteUse(want, left)
 		sh.counting(l.Index).allowed++
 	} else {
 		sh.count(l, o)
@@ -231,9 +229,7 @@ func (s *Store) CloseAll(draws []Draw) {
 		d := &draws[i]
 		if d.changed != clean {
 			d.row.touch(d.changed)
-			if s.isUrgent(d.used, d.left) {
-				s.wakeOrDefer(d.row, d.Limit, d.used, d.left)
-			}
+			s.NoteUse(d.used, d.left)
 			if d.Shared {
 				d.Outcome = Overflow
 			}

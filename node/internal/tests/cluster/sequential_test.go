@@ -94,10 +94,10 @@ func keepBusy(nodes []*harness.Operator, next *int, count int) {
 	}
 }
 
-func TestAFirstTakeCanBeReturnedOnAnotherNodeBesideABusyLimit(t *testing.T) {
+func TestAFirstTakeCanBeReturnedOnAnotherNodeInABusyLimit(t *testing.T) {
 	inOneRegion(t, 5, func(nodes []*harness.Operator) {
 		keys := 0
-		takeOthers(nodes, "bucket", &keys, 200*time.Millisecond)
+		takeOthers(nodes, "quota", &keys, 200*time.Millisecond)
 		for i := range 25 {
 			key := fmt.Sprint(i)
 			nodes[0].MustTake("quota", key, 1)
@@ -109,7 +109,6 @@ func TestAFirstTakeCanBeReturnedOnAnotherNodeBesideABusyLimit(t *testing.T) {
 	})
 }
 
-// In a busy limit, a node's first take may wait for the next round, so the order of the nodes must not matter.
 func TestSequentialRequestsToRandomNodesGetExactlyTheLimit(t *testing.T) {
 	seeds.Run(t, 30, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -217,21 +216,6 @@ func TestOnlyUsesOfNearlyEmptyBucketsCostExtraFrames(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		})
-		for _, use := range []string{"bucket", "quota", "sliding", "group", "charge", "ban"} {
-			keepBusy(nodes, &keys, 210)
-			time.Sleep(500 * time.Millisecond) // those keys take several rounds, whose frames must not count
-			keepBusy(nodes, &keys, 6)
-			time.Sleep(50 * time.Millisecond)
-			first := framesPerSecond(func() {
-				for i := range 100 {
-					sequentialUses[use](nodes[0], fmt.Sprint(use, i))
-					time.Sleep(10 * time.Millisecond)
-				}
-			})
-			if first > 42+2*11 { // ten first takes a second are sent at once
-				nodes[0].T.Errorf("%s: %.0f frames per second for the first uses of small buckets", use, first)
-			}
-		}
 		takeOthers(nodes, "other", &keys, time.Second)
 		small := framesPerSecond(func() { takeOthers(nodes, "other", &keys, time.Second) })
 		if denials > 42 || large > 42 || small < 400 || small > 500+42 {
