@@ -66,6 +66,7 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 		`openclaw_cluster_spare_voters{`:                    alive - (rolloutPods/2 + 1),
 		`openclaw_cluster_impaired_voters{`:                 max(0, rolloutPods-alive),
 		`openclaw_ready{`:                                   ready,
+		`openclaw_load_stalled{`:                            0,
 		`openclaw_token_bucket_refill_rate{`:                ready,
 		`openclaw_token_bucket_config_refill_rate{`:         1,
 		`openclaw_token_bucket_live_keys{`:                  ready,
