@@ -60,7 +60,7 @@ func (c *lifeCycle) missing(v *gossip.View) string {
 	isCutShort := v.Load.Items < v.Load.Total || !c.node.refill.State.Load().Majority
 	switch {
 	case stored.LacksStore:
-		return "this node has not read all of its snapshots"
+		return "this node has not read the snapshots in " + strings.Join(c.node.unreadStores(), " and ")
 	case v.Load.Source == protocol.Stalled, v.Load.Source == protocol.Unreachable && isCutShort && !stored.HasValues:
 		return "this node has started without data, and has not received that of the other members"
 	}
@@ -72,14 +72,19 @@ func (c *lifeCycle) skippedSources(v *gossip.View) (names []string) {
 	if !c.caughtUp() || v.Load.Source == protocol.Delivered {
 		return nil
 	}
-	stats := c.node.storage.Stats()
-	for i, store := range c.node.storeHealth(stats) {
+	names = c.node.unreadStores()
+	if v.Load.Source == protocol.Unreachable || isBehind(v) {
+		names = append(names, "the other members")
+	}
+	return names
+}
+
+func (n *Node) unreadStores() (names []string) {
+	stats := n.storage.Stats()
+	for i, store := range n.storeHealth(stats) {
 		if slices.Contains(stats.Unread, stats.Stores[i].Name) {
 			names = append(names, store.Name)
 		}
-	}
-	if v.Load.Source == protocol.Unreachable || isBehind(v) {
-		names = append(names, "the other members")
 	}
 	return names
 }
