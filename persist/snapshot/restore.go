@@ -97,6 +97,7 @@ func (m *Manager) makeWay(ctx context.Context, r role) {
 	m.release()
 	<-m.token // reacquire the lock; this wait need not watch ctx, because a Snapshot that holds the lock ends with its own context
 	if now := time.Now(); !now.Before(m.nextSave) {
+		ctx = m.dueAt(ctx, m.nextSave)
 		m.nextSave = now.Add(about(m.cfg.Every))
 		_ = m.save(ctx, false)
 	}
