@@ -10,7 +10,9 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/client"
@@ -27,6 +29,26 @@ func clientInOutage(t *testing.T, onFailure client.Fallback) (*client.Client, *c
 		t.Fatal(err)
 	}
 	return c, fake
+}
+
+// clientThatLearns returns a client whose node asks for attributes once, and then fails.
+func clientThatLearns(t *testing.T, needs string) *client.Client {
+	var asked atomic.Bool
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Swap(true) {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		w.Header().Set(api.HeaderNeeds, needs)
+		problem := api.Problem{Status: http.StatusPreconditionRequired, Detail: "more attributes"}
+		problem.Write(w)
+	}))
+	t.Cleanup(node.Close)
+	c, err := client.New(client.Config{Nodes: []string{node.URL}, OnFailure: client.FailOpenOnOutage, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }
 
 // fallbackStep is a step of the decisions in testdata/fallback.json. The default size is twoRequests, and 10.0.0.0/8 is trusted.
@@ -75,6 +97,7 @@ func TestFallbackDecisions(t *testing.T) {
 	var table struct {
 		Decisions []struct {
 			Name  string
+			Needs string // what a node asks for just before the outage
 			Steps []fallbackStep
 		}
 	}
@@ -83,6 +106,9 @@ func TestFallbackDecisions(t *testing.T) {
 	}
 	for _, scenario := range table.Decisions {
 		c, _ := clientInOutage(t, client.FailOpenOnOutage)
+		if scenario.Needs != "" {
+			c = clientThatLearns(t, scenario.Needs)
+		}
 		for i, step := range scenario.Steps {
 			for _, want := range step.Want {
 				if d := step.decide(c); d.Allowed != want || d.Err == nil || d.Problem.Degraded == want {
@@ -93,12 +119,12 @@ func TestFallbackDecisions(t *testing.T) {
 	}
 }
 
-func TestFallbackWithConfiguredKeysAllowsUnixSocket(t *testing.T) {
+func TestFallbackAllowsUnixSocket(t *testing.T) {
 	c, _ := clientInOutage(t, client.FailOpen)
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.RemoteAddr = "@"
-	for range 3 {
-		if d := c.DecideRequest(r, "api", middleware.Config{ConfiguredKeys: true, Fallback: twoRequests}); !d.Allowed {
+	for i := range 6 {
+		if d := c.DecideRequest(r, "api", middleware.Config{ConfiguredKeys: i < 3, Fallback: twoRequests}); !d.Allowed {
 			t.Fatalf("got %+v", d)
 		}
 	}

@@ -124,6 +124,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 			return out, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
 		}
 	}
+	out.Needs = g.knownNeeds()
 	if no := (*CallError)(nil); errors.As(err, &no) {
 		return out, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
 	}

@@ -133,7 +133,7 @@ func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) D
 		d.Refund()
 		d = Decision{Problem: unavailable, Err: ended}
 	case err != nil && g.fallsBack(err):
-		d = g.decideLocally(header, g.fallbackKey(r, key, keys), err)
+		d = g.decideLocally(header, g.fallbackKey(r, key, keys, taken.Needs), err)
 	case err != nil:
 		d = g.decisionFor(err, keys)
 	case taken.DeniedBy != "":

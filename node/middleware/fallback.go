@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
@@ -53,7 +54,7 @@ func (g *Guard) decideLocally(header http.Header, key string, outage error) Deci
 }
 
 // fallbackKey returns the key of a request's local bucket, given the results of keysOf. It returns "" if the request must not be limited.
-func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string) string {
+func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string, needs []string) string {
 	if g.Key != nil {
 		return key
 	}
@@ -78,23 +79,34 @@ func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string)
 		g.warnOnce("the fallback allows all requests from an untrusted proxy, because its clients would share one bucket", "list it in TrustedProxies")
 		return ""
 	}
-	if g.ConfiguredKeys && g.isProxy(r, client) {
-		g.warnOnce("the fallback allows all requests from a proxy that does not name its clients", "make it send X-Forwarded-For, and list it in TrustedProxies")
+	if g.hidesVisitors(r, client, needs) {
+		g.warnOnce("the fallback allows all requests from a proxy or private address that names no client",
+			"set Key, or make the proxy send X-Forwarded-For, and list it in TrustedProxies")
 		return ""
 	}
 	return string(api.AppendNet(nil, client, api.Subscriber))
 }
 
-// isProxy reports whether the client is a trusted proxy, a Unix socket, or a private peer that sends a proxy's headers.
-func (g *Guard) isProxy(r *http.Request, client netip.Addr) bool {
-	if forwarded.Trusts(g.TrustedProxies, client) {
+// hidesVisitors reports whether the client's address may stand for many visitors. A private peer may be a visitor or a proxy that adds no header,
+// so it keeps its bucket only if the nodes also count by address.
+func (g *Guard) hidesVisitors(r *http.Request, client netip.Addr, needs []string) bool {
+	peer, _ := forwarded.Peer(r)
+	isPeer := client == peer && !forwarded.Replaced(r).IsValid()
+	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil && isPeer { // a Unix socket
 		return true
 	}
-	if peer, _ := forwarded.Peer(r); client != peer || forwarded.Replaced(r).IsValid() {
-		return false
+	mayBeProxy := forwarded.Trusts(g.TrustedProxies, client) || isPeer && forwarded.IsPrivate(client)
+	return mayBeProxy && !g.countsByAddress(needs)
+}
+
+var addressNeeds = []string{api.AttrPeer, api.AttrHeader + "x-forwarded-for", forwarded.AttrKeyed}
+
+// countsByAddress reports whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for.
+func (g *Guard) countsByAddress(needs []string) bool {
+	for _, name := range needs {
+		if !slices.Contains(addressNeeds, name) {
+			return false
+		}
 	}
-	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil { // a Unix socket
-		return true
-	}
-	return forwarded.IsPrivate(client) && (r.Header.Get("X-Real-IP") != "" || r.Header.Get("Forwarded") != "")
+	return !g.ConfiguredKeys || slices.Contains(needs, api.AttrPeer)
 }

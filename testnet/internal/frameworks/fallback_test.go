@@ -46,8 +46,8 @@ func TestFallback(t *testing.T) {
 				t.Run(s.Name, func(t *testing.T) { play(t, apps[flavor], s, true, n) })
 			}
 		}
-		if log := apps[flavor].log.String(); strings.Count(log, "the fallback allows") != 1 {
-			t.Errorf("want one warning of the untrusted proxy:\n%s", log)
+		if log := apps[flavor].log.String(); strings.Count(log, "the fallback allows") != 2 {
+			t.Errorf("want one warning of the untrusted proxy, and one of the private peer:\n%s", log)
 		}
 	}
 	recovery := func(t *testing.T, flavor string) {

@@ -91,7 +91,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                 return unidentified();
             const keylessPreflight = preflight && (incomplete || !custom);
             if (result.degraded && decideLocally && !keylessPreflight) {
-                const local = decideLocally(custom && who, incoming);
+                const local = decideLocally(custom && who, incoming, learned.get(subject) ?? []);
                 return { ...verdictOf(local.result), refund: local.refund };
             }
             if (!custom && !result.degraded)

@@ -66,13 +66,15 @@ function localDecider(option, { client, limit, trust, configured }) {
     const buckets = Reflect.get(client, symbols_js_1.fallbackBuckets);
     if (!buckets)
         throw new TypeError('openclaw-edge: fallback requires onFailure: "open", because it allows requests that no node has decided');
-    return (own, incoming) => {
-        const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, configured);
+    return (own, incoming, needs) => {
+        const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, countsByAddress(needs, configured));
         return key ? buckets.take(limit, key, size) : { result: (0, result_js_1.degradedResult)(limit, true) };
     };
 }
+const addressNeeds = new Set(["peer", "header.x-forwarded-for", "idempotency_key"]);
+const countsByAddress = (needs, configured) => needs.every((name) => addressNeeds.has(name)) && (!configured || needs.includes("peer"));
 const joinKeys = (keys) => (Object.values(keys).some(Boolean) ? JSON.stringify(keys, Object.keys(keys).toSorted()) : "");
-function visitorKey(incoming, trust, configured) {
+function visitorKey(incoming, trust, byAddress) {
     const address = incoming.client || incoming.peer;
     if (!address) {
         (0, options_js_1.warnOnce)("the fallback allows all requests that have neither a key nor an address; set the option peer");
@@ -80,8 +82,8 @@ function visitorKey(incoming, trust, configured) {
     else if ((0, unlisted_js_1.isUnlistedProxy)(incoming)) {
         (0, options_js_1.warnOnce)(`the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; list it in ${trust}`);
     }
-    else if (configured && (0, unlisted_js_1.isProxyPeer)(incoming)) {
-        (0, options_js_1.warnOnce)(`the fallback allows all requests from a proxy that does not name its clients; make it send X-Forwarded-For, and list it in ${trust}`);
+    else if ((0, unlisted_js_1.hidesVisitors)(incoming, byAddress)) {
+        (0, options_js_1.warnOnce)(`the fallback allows all requests from a proxy or private address that names no client; set key to a function, or make the proxy send X-Forwarded-For, and list it in ${trust}`);
     }
     else {
         return (0, address_js_1.addressKey)((0, address_js_1.withoutPort)(address));

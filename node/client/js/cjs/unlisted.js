@@ -2,7 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.detectProxy = detectProxy;
 exports.isUnlistedProxy = isUnlistedProxy;
-exports.isProxyPeer = isProxyPeer;
+exports.hidesVisitors = hidesVisitors;
 const address_js_1 = require("./address.js");
 const options_js_1 = require("./options.js");
 const manyVisitors = 20;
@@ -33,13 +33,11 @@ function isUnlistedProxy(incoming) {
     const address = (0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(incoming.client || incoming.peer));
     return (0, address_js_1.isPrivate)(address) && behind(address, incoming) !== undefined;
 }
-function isProxyPeer({ client, peer, unix, trustsPeer, isReplaced, header }) {
+function hidesVisitors({ client, peer, unix, trustsPeer, isReplaced }, byAddress) {
     const address = (0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(client || peer));
     if (address !== (0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(peer)) || isReplaced?.())
         return false;
-    if (unix || trustsPeer?.())
-        return true;
-    return (0, address_js_1.isPrivate)(address) && [...header("x-real-ip"), ...header("forwarded")].some(Boolean);
+    return unix || (!byAddress && ((0, address_js_1.isPrivate)(address) || trustsPeer?.()));
 }
 function behind(address, { peer, header }) {
     const chain = [...(0, address_js_1.hopsOf)(header("x-forwarded-for")), peer].map(address_js_1.plainAddress);

@@ -137,7 +137,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
       const keylessPreflight = preflight && (incomplete || !custom);
       if (result.degraded && decideLocally && !keylessPreflight) {
-        const local = decideLocally(custom && who, incoming);
+        const local = decideLocally(custom && who, incoming, learned.get(subject) ?? []);
         return { ...verdictOf(local.result), refund: local.refund };
       }
       if (!custom && !result.degraded) checkAddress(incoming, result, !configured && !needs);

@@ -4,7 +4,7 @@ import { addressKey, withoutPort } from "./address.js";
 import { warnOnce } from "./options.js";
 import { degradedResult } from "./result.js";
 import { fallbackBuckets } from "./symbols.js";
-import { isProxyPeer, isUnlistedProxy } from "./unlisted.js";
+import { hidesVisitors, isUnlistedProxy } from "./unlisted.js";
 
 /**
  * @typedef {{capacity: number, perSecond: number}} Size
@@ -80,34 +80,42 @@ export class Buckets {
 /**
  * Validates the option, and returns the function that decides in an outage. That gets the application's own key, if there is one.
  * @param {unknown} option @param {{client: object, limit: string, trust: string, configured: boolean}} context
- * @returns {(own: string | Record<string, string> | undefined, incoming: import("./describe.js").Incoming) => Taken}
+ * @returns {(own: string | Record<string, string> | undefined, incoming: import("./describe.js").Incoming, needs: string[]) => Taken}
  */
 export function localDecider(option, { client, limit, trust, configured }) {
   const size = parseSize(option);
   /** @type {Buckets | undefined} */
   const buckets = Reflect.get(client, fallbackBuckets);
   if (!buckets) throw new TypeError('openclaw-edge: fallback requires onFailure: "open", because it allows requests that no node has decided');
-  return (own, incoming) => {
-    const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, configured);
+  return (own, incoming, needs) => {
+    const key = (typeof own === "object" ? joinKeys(own) : own) || visitorKey(incoming, trust, countsByAddress(needs, configured));
     return key ? buckets.take(limit, key, size) : { result: degradedResult(limit, true) };
   };
 }
+
+const addressNeeds = new Set(["peer", "header.x-forwarded-for", "idempotency_key"]);
+
+/**
+ * Reports whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for.
+ * @param {string[]} needs @param {boolean} configured  The key is "config".
+ */
+const countsByAddress = (needs, configured) => needs.every((name) => addressNeeds.has(name)) && (!configured || needs.includes("peer"));
 
 /** @param {Record<string, string>} keys */
 const joinKeys = (keys) => (Object.values(keys).some(Boolean) ? JSON.stringify(keys, Object.keys(keys).toSorted()) : "");
 
 /**
  * Returns nothing if all visitors would share the key.
- * @param {import("./describe.js").Incoming} incoming @param {string} trust @param {boolean} configured  The key is "config".
+ * @param {import("./describe.js").Incoming} incoming @param {string} trust @param {boolean} byAddress
  */
-function visitorKey(incoming, trust, configured) {
+function visitorKey(incoming, trust, byAddress) {
   const address = incoming.client || incoming.peer;
   if (!address) {
     warnOnce("the fallback allows all requests that have neither a key nor an address; set the option peer");
   } else if (isUnlistedProxy(incoming)) {
     warnOnce(`the fallback allows all requests from an untrusted proxy, because its clients would share one bucket; list it in ${trust}`);
-  } else if (configured && isProxyPeer(incoming)) {
-    warnOnce(`the fallback allows all requests from a proxy that does not name its clients; make it send X-Forwarded-For, and list it in ${trust}`);
+  } else if (hidesVisitors(incoming, byAddress)) {
+    warnOnce(`the fallback allows all requests from a proxy or private address that names no client; set key to a function, or make the proxy send X-Forwarded-For, and list it in ${trust}`);
   } else {
     return addressKey(withoutPort(address));
   }

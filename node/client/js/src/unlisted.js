@@ -37,14 +37,14 @@ export function isUnlistedProxy(incoming) {
 }
 
 /**
- * Reports whether the client is the peer, and that is a trusted proxy, a Unix socket, or a private address that sends a proxy's headers.
- * @param {import("./describe.js").Incoming} incoming
+ * Reports whether the client's address may stand for many visitors. A private peer may be a visitor or a proxy that adds no header, so it keeps
+ * its bucket only if the nodes also count by address.
+ * @param {import("./describe.js").Incoming} incoming @param {boolean} byAddress
  */
-export function isProxyPeer({ client, peer, unix, trustsPeer, isReplaced, header }) {
+export function hidesVisitors({ client, peer, unix, trustsPeer, isReplaced }, byAddress) {
   const address = plainAddress(withoutPort(client || peer));
   if (address !== plainAddress(withoutPort(peer)) || isReplaced?.()) return false;
-  if (unix || trustsPeer?.()) return true;
-  return isPrivate(address) && [...header("x-real-ip"), ...header("forwarded")].some(Boolean);
+  return unix || (!byAddress && (isPrivate(address) || trustsPeer?.()));
 }
 
 /**

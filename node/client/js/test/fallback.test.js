@@ -7,7 +7,9 @@ import v8 from "node:v8";
 import vm from "node:vm";
 import { rateLimit } from "../src/express.js";
 import { Buckets, parseSize } from "../src/fallback.js";
+import { Client } from "../src/index.js";
 import { FakeClient } from "../src/testing.js";
+import { fakeNode } from "./helpers.js";
 
 const { rates, decisions } = JSON.parse(fs.readFileSync(new URL("../../testdata/fallback.json", import.meta.url), "utf8"));
 const fallback = { capacity: 2, refillRate: "1/d" };
@@ -15,6 +17,18 @@ const fallback = { capacity: 2, refillRate: "1/d" };
 function clientInOutage() {
   const client = new FakeClient();
   client.fail();
+  return client;
+}
+
+/** Returns a client whose node asks for attributes once, and then fails. */
+async function clientThatLearns(t, needs) {
+  let calls = 0;
+  const node = await fakeNode(t, (_, res) => {
+    if (calls++ > 0) res.writeHead(502).end();
+    else res.writeHead(428, { "X-RateLimit-Needs": needs }).end('{"detail": "more attributes"}');
+  });
+  const client = new Client({ nodes: [node], onFailure: "open", timeout: 60_000 });
+  t.after(() => client.close());
   return client;
 }
 
@@ -30,10 +44,10 @@ function decide(client, { peer, hops = "", limit = "api", key, keys, cost, prefl
   });
 }
 
-for (const { name, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ want: [true, true, true] }] }]) {
+for (const { name, needs, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ want: [true, true, true] }] }]) {
   test(name, async (t) => {
     t.mock.method(console, "warn", () => {});
-    const client = clientInOutage();
+    const client = needs ? await clientThatLearns(t, needs) : clientInOutage();
     for (const step of steps) {
       for (const want of step.want) {
         const { denial, result, refund } = await decide(client, step);
@@ -44,10 +58,10 @@ for (const { name, steps } of [...decisions, { name: "requests without an addres
   });
 }
 
-test("with configured keys, a Unix socket is limited only if the application names the peer", async () => {
+test("a Unix socket is limited only if the application names the peer", async () => {
   const client = clientInOutage();
   const request = { method: "GET", url: "/", headers: {}, rawHeaders: [], socket: {} };
-  for (let i = 0; i < 3; i++) assert.ok((await client.decideRequest("api", request, { key: "config", fallback })).allowed);
+  for (let i = 0; i < 6; i++) assert.ok((await client.decideRequest("api", request, { key: i < 3 ? "config" : undefined, fallback })).allowed);
   const named = { key: "config", fallback, peer: "192.0.2.1" };
   for (const want of [true, true, false]) assert.equal((await client.decideRequest("api", request, named)).allowed, want);
 });

@@ -38,6 +38,8 @@ def test_decisions(fake, scenario):
     run = asyncio.run if fake is FakeAsyncClient else lambda value: value
     client = fake()
     client.fail()
+    for key in ("config", "None"):
+        client._cluster.needs["api", key, True] = scenario.get("needs", "").replace(",", " ").split()
     for step in scenario["steps"]:
         for want in step["want"]:
             decision = run(decide(client, **step))
@@ -70,10 +72,18 @@ def test_errors_name_the_option():
     rejects(FALLBACK, "fallback requires on_failure", "closed")
 
 
-def test_with_configured_keys_a_unix_socket_is_not_limited():
+@pytest.mark.parametrize("configured", [True, False])
+def test_a_unix_socket_is_not_limited(configured):
     client = FakeClient()
     client.fail()
-    assert all(decide(client, peer="", configured=True).allowed for _ in range(3))
+    assert all(decide(client, peer="", configured=configured).allowed for _ in range(3))
+
+
+def test_with_configured_keys_a_named_unix_socket_is_not_limited():
+    client = FakeClient()
+    client.fail()
+    request = {"REQUEST_METHOD": "GET", "REMOTE_ADDR": "<local>"}  # as in Werkzeug
+    assert all(client.decide_request("api", request, key="config", fallback=FALLBACK).allowed for _ in range(3))
 
 
 def test_usage_and_refunds_stay_local():

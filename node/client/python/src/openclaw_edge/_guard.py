@@ -23,6 +23,7 @@ from ._types import Amounts, Error, Fallback, Key, Result, UnavailableError
 MAX_DESCRIPTION = 8000  # what nodes of every release and common proxies accept
 MAX_DESCRIBED = 28_000  # of a take's URL and description together; it leaves room for a JWT of 16 KiB
 NEEDS_KEY = "idempotency_key"  # among the needs: a refund requires the take's key, as in a spending chain
+ADDRESS_NEEDS = {"peer", "header.x-forwarded-for", NEEDS_KEY}
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need
 
 RequestKey = str | int | UUID | Mapping[str, str | int | UUID | None] | None
@@ -85,6 +86,12 @@ class Guard:
     @property
     def _reads_request(self) -> bool:
         return any(name != NEEDS_KEY for name in self._cluster.needs.get(self._subject, ()))
+
+    @property
+    def _counts_by_address(self) -> bool:
+        """Whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for."""
+        needs = self._cluster.needs.get(self._subject, [])
+        return ADDRESS_NEEDS.issuperset(needs) and (self._rule.key != "config" or "peer" in needs)
 
     def check(self, request: Request, argument: object) -> Steps[Pass | Problem]:
         """Returns a Pass, or the response to send instead of the application's. `argument` goes to the application's functions."""
@@ -159,13 +166,13 @@ class Guard:
                 "list it in trusted_proxies"
             )
             return None
-        if self._rule.key == "config" and self._proxies.is_proxy(request, client or _address.LOOPBACK):
+        if self._proxies.hides_visitors(request, client or _address.LOOPBACK, self._counts_by_address):
             self._cluster.warn_once(
-                "the fallback allows all requests from a proxy that does not name its clients; "
-                "make it send X-Forwarded-For, and list it in trusted_proxies"
+                "the fallback allows all requests from a proxy or private address that names no client; "
+                "set key to a function, or make the proxy send X-Forwarded-For, and list it in trusted_proxies"
             )
             return None
-        return _address.key_of(client) if client else request.peer or str(_address.LOOPBACK)
+        return _address.key_of(client) if client else request.peer
 
     def _take(self, path: str, describe: Callable[[list[str]], str]) -> Steps[tuple[Call, Response]]:
         """Repeats a take while the node asks for more of the request."""

@@ -50,15 +50,16 @@ class Proxies:
             )
         return client
 
-    def is_proxy(self, request: Request, client: Address) -> bool:
-        """Reports whether the client is a trusted proxy, a Unix socket, or a private peer that sends a proxy's headers."""
-        if is_in(client, self._trusted or ()):
+    def hides_visitors(self, request: Request, client: Address, by_address: bool) -> bool:
+        """Reports whether the client's address may stand for many visitors.
+
+        A private peer may be a visitor or a proxy that adds no header, so it keeps its bucket only if the nodes also count by address.
+        """
+        if not request.peer and client == LOOPBACK:  # a Unix socket
             return True
-        if not request.peer:
-            return client == LOOPBACK
-        if client != _address.parse(request.peer) or is_replaced(request):
-            return False
-        return is_in(client, PRIVATE) and bool(request.header("x-real-ip") or request.header("forwarded"))
+        is_peer = client == (_address.parse(request.peer) or LOOPBACK) and not is_replaced(request)
+        may_be_proxy = is_in(client, self._trusted or ()) or (is_peer and is_in(client, PRIVATE))
+        return may_be_proxy and not by_address
 
     def check(self, request: Request, client: Address, denied: bool) -> None:
         """Warns if the address that has counted as the client seems to be forged, or to be a proxy."""
