@@ -7,8 +7,8 @@
 //	              ├─ refused:            429 problem+json, Retry-After; 403 if the customer is blocked
 //	              └─ no decision:        as OnFailure says: next handler, 503, or 500 for a mistake such as an unknown limit
 //
-// A node that is down costs its callers a few timeouts, not one each. With [Config.Nodes], calls go to the first node that has not
-// failed in the last two seconds (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
+// A node that is down costs its callers a few timeouts, not one each. With [Config.Nodes], calls go to the first node that is ready
+// and has not failed (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
 // and lets one call per second through.
 //
 // In other frameworks, use [Client.DecideRequest].
@@ -141,6 +141,7 @@ type Client struct {
 	proxies forwarded.Detector // for all middleware
 	needs   sync.Map           // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
 	slow    slowCalls
+	homes   homes
 	backlog backlog
 	keys    atomic.Int32 // keysHonored or keysIgnored
 
@@ -217,6 +218,9 @@ func (c *Client) Close() {
 	deadline := time.Now().Add(observeWithin)
 	c.backlog.wait()
 	c.observer.wait(deadline)
+	for _, n := range c.nodes {
+		n.stopMonitoring()
+	}
 	c.http.CloseIdleConnections()
 	c.queues.CloseIdleConnections()
 	c.long.CloseIdleConnections()
@@ -318,7 +322,7 @@ type call struct {
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
 
-	// first, if set, is asked before the other nodes. A queue's owner may never hear of a settlement on a node that its waits have left.
+	// first, if set, has the record that the call concerns. It is asked before the other nodes, ready or not.
 	first *node
 
 	// Of a call by middleware: the value of api.HeaderRequest, and where to note what a node needs in it.
@@ -333,9 +337,11 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		call.progress = new(progress)
 	}
 	var out *T // the latest valid response
-	attempt := func(base string) error {
+	attempt := func(n *node) error {
+		base := n.base
 		resp, body, err := c.sendInTime(ctx, base, call)
 		if err == nil {
+			c.noteReadiness(n, resp)
 			call.noteNeeds(resp)
 			err = refusal(resp, body)
 		}
@@ -357,6 +363,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		}
 		if err == nil {
 			out, err = got, c.review(call, resp, body)
+			c.noteGrant(call, n, resp)
 		}
 		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !call.hadNoEffect(err)
 		if ctx.Err() != nil && !responded(err) {
@@ -407,6 +414,9 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 	}
 	if !call.takenAt.IsZero() {
 		req.Header.Set(api.HeaderAge, strconv.FormatInt(time.Since(call.takenAt).Milliseconds(), 10))
+	}
+	if call.requireReady {
+		req.Header.Set(api.HeaderRequireReady, "1")
 	}
 	if announced > 0 {
 		req.Header.Set(api.HeaderTimeout, strconv.FormatInt(announced.Milliseconds(), 10))

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -22,9 +24,6 @@ var (
 	ErrOutcomeUnknown = errors.New("client: the outcome is unknown")
 )
 
-// skipFor is how long a node gets no calls after a failure.
-const skipFor = 2 * time.Second
-
 // node is a node's address and health.
 type node struct {
 	base  string
@@ -32,10 +31,16 @@ type node struct {
 
 	liveness liveness
 
-	mu       sync.Mutex // guards the rest
-	failure  error      // the latest failure, or nil if the node is up
-	failedAt time.Time
-	probing  bool // a call is testing whether the node has recovered
+	mu      sync.Mutex    // guards the rest
+	failure error         // the latest failure, or nil if the node is up
+	probing bool          // a call is testing whether the node has recovered
+	trialAt time.Time     // when the next call may do that
+	skip    time.Duration // between such calls
+
+	hungUntil    time.Time // until this time, such a call would only wait
+	unreadyUntil time.Time
+	monitorUntil time.Time
+	monitored    bool // a check of readiness is scheduled or running
 
 	checking   bool          // a health check is running
 	unanswered time.Duration // total time that abandoned attempts have waited since an attempt last completed
@@ -63,11 +68,11 @@ func parseNodes(cfg Config) ([]*node, error) {
 }
 
 // begin starts a call to the node. If the call must skip the node, begin returns the node's latest failure. Otherwise the caller must call end. probe
-// is true if the call tests whether a failed node has recovered.
-func (n *node) begin() (probe bool, failure error) {
+// is true if the call tests whether a failed node has recovered, which requires mayProbe.
+func (n *node) begin(mayProbe bool) (probe bool, failure error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failure == nil || n.probing || n.checking || time.Since(n.failedAt) < skipFor {
+	if n.failure == nil || !mayProbe || n.probing || n.checking {
 		return false, n.failure
 	}
 	n.probing = true
@@ -75,7 +80,7 @@ func (n *node) begin() (probe bool, failure error) {
 }
 
 // end records the outcome of a call.
-func (n *node) end(probe bool, err error) {
+func (c *Client) end(n *node, probe bool, began time.Time, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if probe {
@@ -88,7 +93,10 @@ func (n *node) end(probe bool, err error) {
 		// the limits for all other keys.
 		n.failure = nil
 	default:
-		n.failure, n.failedAt = err, time.Now()
+		if probe && c.wasSlow(began) {
+			n.skip = min(2*n.skip, longestSkip)
+		}
+		c.fail(n, err, began)
 	}
 }
 
@@ -103,14 +111,14 @@ func isRejection(err error) bool {
 }
 
 // tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once, provided that an idempotency key makes that safe.
-func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base string) error) error {
+func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) error) error {
 	if err := c.nodes[0].unhealthy(); err != nil {
 		return err
 	}
 	_, err := c.breaker.Execute(func() (struct{}, error) {
 		err := c.watch(c.nodes[0], attempt)
 		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
-			if second := attempt(c.nodes[0].base); !call.once || !call.hadNoEffect(second) {
+			if second := attempt(c.nodes[0]); !call.once || !call.hadNoEffect(second) {
 				err = second
 			}
 		}
@@ -121,35 +129,16 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base strin
 
 // tryNodes calls attempt for each node that is not being skipped, until a node serves or rejects the call, or two nodes respond with errUnconfirmed.
 // If only one node was reached, a call with an idempotency key is tried on that node a second time.
-func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base string) error) error {
+func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) error) error {
 	var failures []error
 	var reached []*node // the nodes that may have applied the call
 	unconfirmed := 0
-	nodes := movedToFront(c.nodes, call.first)
-	for i := 0; i <= len(c.nodes) && unconfirmed < 2 && ctx.Err() == nil; i++ {
-		extra := i == len(c.nodes)
-		if extra && len(reached) != 1 {
-			break
-		}
-		needsKey := extra || call.once && call.inDoubt
-		if needsKey && !c.mayRetry(call) {
-			break
-		}
-		var n *node
-		var probe bool
-		var err error
-		if extra {
-			n = reached[0]
-		} else {
-			if n = nodes[i]; len(call.only) > 0 && !slices.Contains(call.only, n) {
-				continue
-			}
-			c.recheck(n)
-			probe, err = n.begin()
-		}
+	for n, turn := range c.candidates(ctx, call, &reached) {
+		err := turn.failure
 		if err == nil {
+			began := time.Now()
 			err = c.watch(n, attempt)
-			n.end(probe, err)
+			c.end(n, turn.probe, began, err)
 			if err == nil || isRejection(err) {
 				call.silent = slices.DeleteFunc(reached, func(other *node) bool { return other == n })
 				return err
@@ -157,11 +146,17 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 			if !call.unsent && !call.hadNoEffect(err) {
 				reached = append(reached, n)
 				call.silent = reached
+				if len(reached) == 1 && !call.followsUp() {
+					c.homes.set(call.key, n)
+				}
 			}
 		}
 		failures = append(failures, err)
 		if errors.Is(err, errUnconfirmed) {
 			unconfirmed++
+		}
+		if unconfirmed == 2 {
+			break
 		}
 	}
 	switch {
@@ -171,6 +166,44 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 		return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
+}
+
+// admission is the result of node.begin.
+type admission struct {
+	probe   bool
+	failure error
+}
+
+// candidates yields the nodes for a call while it may be repeated, and sets call.requireReady for each. The caller updates reached.
+func (c *Client) candidates(ctx context.Context, call call, reached *[]*node) iter.Seq2[*node, admission] {
+	home := cmp.Or(call.first, c.homes.get(call.record()))
+	nodes := movedToFront(c.nodes, home)
+	if len(call.only) > 0 {
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !slices.Contains(call.only, n) })
+	}
+	rank := func(n *node) int {
+		if n == home {
+			return rankHome
+		}
+		return n.rank()
+	}
+	return func(yield func(*node, admission) bool) {
+		trial := trialNode(nodes)
+		for n, requireReady := range c.inOrder(nodes, rank) {
+			if ctx.Err() != nil || call.once && call.inDoubt && !c.mayRetry(call) {
+				return
+			}
+			call.requireReady = requireReady && !call.followsUp()
+			probe, failure := n.begin(n == trial)
+			if !yield(n, admission{probe, failure}) {
+				return
+			}
+		}
+		if ctx.Err() == nil && len(*reached) == 1 && c.mayRetry(call) {
+			call.requireReady = false
+			yield((*reached)[0], admission{})
+		}
+	}
 }
 
 // movedToFront returns nodes with first at the front, or unchanged if first is not among them. It does not modify nodes.

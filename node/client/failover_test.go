@@ -31,10 +31,14 @@ func twoNodes(t *testing.T, nodes fakeNode) *client.Client {
 
 var alice = client.Request{Limit: "uploads", Key: "alice"}
 
+// The proxy in front of the node does not forward /readyz, so only a call can find out whether the node has recovered.
 func TestOneCallProbesAHungNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Int32
 		c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
+			if r.URL.Path == "/readyz" {
+				return answer(404, "<html>"), nil
+			}
 			if r.URL.Host == "a" {
 				hung.Add(1)
 				return hangs(r)
@@ -60,7 +64,12 @@ func TestOneCallProbesAHungNode(t *testing.T) {
 		defer cancel()
 		burst(impatient, 1, 1) // an abandoned probe proves nothing, so the next call probes again
 		burst(t.Context(), 50, 1)
-		burst(t.Context(), 50, 0)
+		for _, seconds := range []time.Duration{4, 8, 16, 30, 30} {
+			time.Sleep(seconds*time.Second - time.Millisecond)
+			burst(t.Context(), 50, 0)
+			time.Sleep(time.Millisecond)
+			burst(t.Context(), 50, 1)
+		}
 	})
 }
 
@@ -147,6 +156,9 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var last string
 			c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
+				if r.URL.Path == "/readyz" {
+					return nil, io.EOF
+				}
 				last = r.URL.RequestURI()
 				status := map[string]int{"reserve": 200, "charge": 200, "renew": tc.renew, "settle": tc.settle}[strings.Split(last, "/")[2]]
 				switch status {

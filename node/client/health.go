@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -16,9 +15,9 @@ import (
 var errUnhealthy = errors.New("client: the node has failed a health check")
 
 // watch calls attempt for n. It starts a health check once consecutive abandoned attempts have waited for a total of Config.Timeout/timeoutSlices.
-func (c *Client) watch(n *node, attempt func(base string) error) error {
+func (c *Client) watch(n *node, attempt func(*node) error) error {
 	began := time.Now()
-	err := attempt(n.base)
+	err := attempt(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !errors.Is(err, errAbandoned) {
@@ -36,6 +35,7 @@ func (c *Client) startCheck(n *node) {
 	}
 	n.checking, n.unanswered = true, 0
 	go func() {
+		began := time.Now()
 		check := call{method: http.MethodGet, path: "/healthz", failover: true, progress: new(progress)}
 		resp, _, err := c.send(context.Background(), n.base, check, c.cfg.Timeout, 0)
 		if err == nil && resp.StatusCode >= http.StatusInternalServerError {
@@ -45,24 +45,11 @@ func (c *Client) startCheck(n *node) {
 		defer n.mu.Unlock()
 		n.checking = false
 		if err != nil {
-			n.failure, n.failedAt = fmt.Errorf("%w: %w", errUnhealthy, err), time.Now()
+			c.fail(n, fmt.Errorf("%w: %w", errUnhealthy, err), began)
 		} else if errors.Is(n.failure, errUnhealthy) {
 			n.failure = nil
 		}
 	}()
-}
-
-// recheck probes an unhealthy node in the background, so that no caller spends its deadline on it. If no other node is up, a call probes it
-// instead, because that call would otherwise end as an outage even if the node has recovered.
-func (c *Client) recheck(n *node) {
-	if !errors.Is(n.latestFailure(), errUnhealthy) || !slices.ContainsFunc(c.nodes, func(other *node) bool { return other.latestFailure() == nil }) {
-		return
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if time.Since(n.failedAt) >= skipFor {
-		c.startCheck(n)
-	}
 }
 
 func (n *node) latestFailure() error {
@@ -71,11 +58,11 @@ func (n *node) latestFailure() error {
 	return n.failure
 }
 
-// unhealthy returns the error of a health check that failed less than skipFor ago, or nil.
+// unhealthy returns the error of a health check that has failed recently, or nil.
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if errors.Is(n.failure, errUnhealthy) && time.Since(n.failedAt) < skipFor {
+	if errors.Is(n.failure, errUnhealthy) && time.Now().Before(n.trialAt) {
 		return n.failure
 	}
 	return nil

@@ -40,6 +40,9 @@ type progress struct {
 	unsent  bool   // the latest attempt made no connection
 	honored bool   // the latest response shows that the node honored the idempotency key
 
+	requireReady bool  // the current attempt has api.HeaderRequireReady
+	granter      *node // the node that has applied the call
+
 	silent []*node // nodes that may have applied the call, but have not confirmed it
 	only   []*node // if not empty, the call is sent only to these nodes
 }
@@ -148,6 +151,7 @@ func (c *Client) refundLater(ctx context.Context, take call) {
 
 // refund undoes a take. Without an idempotency key, it may be called only for a take that was allowed.
 func (c *Client) refund(ctx context.Context, take call, key string) error {
+	take.first = take.granter
 	take.path, take.progress = "/v1/refund/"+strings.TrimPrefix(take.path, "/v1/take/"), &progress{key: key}
 	take.once, take.failover = key == "", take.failover || key != ""
 	_, err := ask(ctx, c, take, func(resp *http.Response, got *struct{ Again *bool }) bool {

@@ -20,6 +20,9 @@ func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var taken, refunded []string
 			c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
+				if r.URL.Path == "/readyz" {
+					return nil, io.EOF
+				}
 				if strings.HasPrefix(r.URL.Path, "/v1/refund/") {
 					if !r.URL.Query().Has("idempotency_key") && r.Header.Get("X-RateLimit-Age") == "" {
 						t.Error("a refund has neither a key nor an age")

@@ -80,7 +80,13 @@ func (c *Client) sendObservation(observation call) error {
 	case <-ctx.Done():
 		return errTooManyObservations
 	}
-	n := c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *node) bool { return n.latestFailure() == nil }))]
+	n := c.nodes[0]
+	for next := range c.inOrder(c.nodes, (*node).rank) {
+		if next.latestFailure() == nil {
+			n = next
+			break
+		}
+	}
 	resp, body, err := c.send(ctx, n.base, observation, observeWithin, 0)
 	if err != nil || resp.StatusCode == http.StatusOK {
 		return err

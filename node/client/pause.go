@@ -55,17 +55,18 @@ func (r Request) controlCall(endpoint string) (call, error) {
 
 // control sends a pause or report call, and decodes the response into out. It returns nil if only nodes without queue support respond.
 func (c *Client) control(ctx context.Context, call call, out any, valid func() bool) error {
-	attempt := func(n *node) error {
+	attempt := func(n *node, requireReady bool) error {
+		call.requireReady = requireReady
 		resp, err := c.sendQueued(ctx, n, call, out)
 		if resp == nil && ctx.Err() == nil {
-			n.avoid() // Try this node last from now on. Otherwise every report to a frozen node would occupy one of the maxGated slots for its whole timeout.
+			c.avoid(n) // Try this node last from now on. Otherwise every report to a frozen node would occupy one of the maxGated slots for its whole timeout.
 		}
 		if err == nil && (resp.StatusCode != http.StatusOK || !valid()) {
 			return unexpected(n.base, resp)
 		}
 		return err
 	}
-	err := c.gate.pass(ctx, func() error { return tryQueues(ctx, preferredFirst(c.nodes), attempt) })
+	err := c.gate.pass(ctx, func() error { return c.tryQueues(ctx, c.nodes, attempt) })
 	if errors.Is(err, errNoQueues) {
 		return nil
 	}

@@ -82,22 +82,22 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	}
 	var failure, cutOff error
 	var declined outcome // the response of a node that cannot serve the queue
-	w.nodes = preferredFirst(w.nodes)
-	err = tryQueues(ctx, slices.Clone(w.nodes), func(n *node) error {
-		if failure != nil && !time.Now().Before(giveUp) {
+	err = w.client.tryQueues(ctx, w.nodes, func(n *node, requireReady bool) error {
+		if failure != nil && !n.isUnready() && !time.Now().Before(giveUp) {
 			return failure
 		}
-		w.nodes = append(w.nodes[1:], n)
+		w.nodes = append(slices.Clone(movedToFront(w.nodes, n)[1:]), n)
+		w.call.requireReady = requireReady
 		began := time.Now()
 		if got, failure = w.ask(ctx, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
 			// 409 means that a node has undone a grant that it could not deliver, so ask again with a new idempotency key.
-			w.call.progress = &progress{key: generateKey()}
+			w.call.progress = &progress{key: generateKey(), requireReady: requireReady}
 			got, failure = w.ask(ctx, n)
 		}
 		if failure == nil && got.Queue == api.QueueUnavailable {
 			declined, failure = got, errQueueUnavailable
 		}
-		n.noteWait(failure, w.call.unsent)
+		w.client.noteWait(n, failure, w.call.unsent)
 		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksRoute(failure) && !errors.Is(failure, errSilent) {
 			cutOff = failure
 		}
@@ -131,6 +131,7 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 		w.call.inDoubt = w.call.inDoubt || !w.call.unsent && !w.call.hadNoEffect(err)
 		return outcome{}, err
 	}
+	w.client.noteGrant(w.call, n, resp)
 	w.call.inDoubt = !res.Allowed && (w.call.inDoubt || res.Reason == api.ReasonUndecided)
 	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: n, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
 }
@@ -149,10 +150,10 @@ func (w *waiter) leave(ctx context.Context) {
 }
 
 // tryQueues calls attempt for each node, until one that has queues serves or rejects the call.
-func tryQueues(ctx context.Context, nodes []*node, attempt func(n *node) error) error {
+func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *node, requireReady bool) error) error {
 	var failures []error
-	for _, n := range nodes {
-		err := attempt(n)
+	for n, requireReady := range c.inOrder(nodes, (*node).queueRank) {
+		err := attempt(n, requireReady)
 		if err == nil || isRejection(err) && !lacksRoute(err) {
 			return err
 		} else if ctx.Err() != nil {
@@ -172,21 +173,8 @@ func lacksRoute(err error) bool {
 	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
 }
 
-// preferredFirst returns a copy of nodes, with those that have failed or are avoided last.
-func preferredFirst(nodes []*node) []*node {
-	var preferred, others []*node
-	for _, n := range nodes {
-		if n.latestFailure() == nil && !n.isAvoided() {
-			preferred = append(preferred, n)
-		} else {
-			others = append(others, n)
-		}
-	}
-	return append(preferred, others...)
-}
-
 // noteWait updates whether the node is avoided, given the result of a wait on it.
-func (n *node) noteWait(failure error, unsent bool) {
+func (c *Client) noteWait(n *node, failure error, unsent bool) {
 	switch {
 	case failure == nil:
 		n.mu.Lock()
@@ -194,14 +182,17 @@ func (n *node) noteWait(failure error, unsent bool) {
 		n.avoidUntil = time.Time{}
 	case errors.Is(failure, context.Canceled):
 	case unsent, errors.Is(failure, errSilent), errors.Is(failure, errQueueUnavailable):
-		n.avoid()
+		c.avoid(n)
 	}
 }
 
-func (n *node) avoid() {
+func (c *Client) avoid(n *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.avoidUntil = time.Now().Add(avoidFor)
+	if len(c.nodes) > 1 {
+		c.monitor(n)
+	}
 }
 
 func (n *node) isAvoided() bool {
@@ -219,6 +210,7 @@ func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*
 	}
 	resp, body, err := c.send(ctx, n.base, call, timeout, 0)
 	if err == nil {
+		c.noteReadiness(n, resp)
 		err = cmp.Or(refusal(resp, body), gatewayRefusal(resp))
 	}
 	if err == nil && json.Unmarshal(body, out) != nil {

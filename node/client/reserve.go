@@ -51,6 +51,9 @@ func (c *Client) open(ctx context.Context, call call, amounts map[string]int64) 
 		call.key, call.inDoubt = generateKey(), false
 		res, err = ask(ctx, c, call, reserved)
 	}
+	if err == nil {
+		c.homes.set(reservationRecord(res.ID), call.granter)
+	}
 	unknown := err != nil && !isRejection(err) || err == nil && !res.Allowed && (res.Reason == api.ReasonUndecided || len(call.silent) > 0)
 	if unknown && call.inDoubt && call.hasGeneratedKey() {
 		c.releaseLater(context.WithoutCancel(ctx), call, amounts)
@@ -90,7 +93,7 @@ func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[stri
 				return errUnconfirmed
 			}
 		}
-		settlement := call{path: "/v1/settle/" + url.PathEscape(id) + "?" + query(nothing), failover: true, progress: &progress{strict: replay.strict}}
+		settlement := call{path: "/v1/settle/" + url.PathEscape(id) + "?" + query(nothing), failover: true, first: replay.granter, progress: &progress{strict: replay.strict}}
 		got, err := ask(ctx, c, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == id })
 		if err == nil && replay.strict && !got.Applied {
 			return errUnconfirmed

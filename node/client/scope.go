@@ -93,7 +93,7 @@ func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outc
 		d, err := c.decisionFor(r, err)
 		return outcome{Decision: d}, err
 	}
-	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, strict: reserve.strict}, nil
+	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: reserve.granter, strict: reserve.strict}, nil
 }
 
 // Scope is a reservation in use. Any goroutine may report usage until the function that received the Scope returns.
@@ -171,7 +171,7 @@ type lease struct {
 	scope   *Scope
 	request Request
 	strict  bool
-	granter *node // the node that granted a queued reservation; otherwise nil
+	granter *node // the node that granted the reservation
 	ttl     time.Duration
 
 	id      string

@@ -110,11 +110,13 @@ class Client {
         const queued = queue && newCall();
         const waiter = queued && new queue_js_1.Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
         let strict = false;
+        let granter;
         const attempt = async (probe = false) => {
             const turn = waiter && (await this.#turn(limit, waiter, probe));
             if (queued && turn?.allowed) {
                 queued.inDoubt = false;
                 strict = Boolean(queued.strict);
+                granter = waiter?.node;
             }
             if (turn)
                 return turn;
@@ -122,13 +124,14 @@ class Client {
             const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
             if (result.allowed)
                 strict = Boolean(call.strict);
+            granter = call.granter;
             return result;
         };
         const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
         const discard = ({ body: { id }, again }) => {
             const shared = again && options.idempotencyKey;
             if (id && !shared)
-                this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
+                this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict, granter }, amounts));
         };
         const claim = queue && (0, waiting_js_1.claimOf)({ bucket, key }, options, deadline);
         const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
@@ -142,7 +145,7 @@ class Client {
             return work(reservation);
         const customer = typeof key === "object" ? { ...key } : key;
         const charge = (cost) => this.charge(limit, customer, cost);
-        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter: waiter?.node, meter, ttl, onError: this.#onError, charge });
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter, meter, ttl, onError: this.#onError, charge });
         const settle = lease.start();
         const end = async () => {
             await settle();
@@ -253,8 +256,8 @@ class Client {
     #refundLater(take) {
         this.#backlog.add(() => this.#refund(take));
     }
-    async #refund({ method, path, description, key, headers }) {
-        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key };
+    async #refund({ method, path, description, key, headers, granter }) {
+        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key, first: granter };
         await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
     async #decide(limit, call, { valid = result_js_1.isDecision, open = this.#open } = {}) {

@@ -6,25 +6,22 @@ const errors_js_1 = require("./errors.js");
 const gate_js_1 = require("./gate.js");
 const idempotency_js_1 = require("./idempotency.js");
 const liveness_js_1 = require("./liveness.js");
+const nodes_js_1 = require("./nodes.js");
 const protocol_js_1 = require("./protocol.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
 const probeTimeout = 250;
-const avoidFor = 30_000;
 class Cluster {
     honorsKeys;
     #adaptive;
-    #avoidUntil = [];
     #gate = new gate_js_1.Gate();
-    #health = new protocol_js_1.Health();
+    #homes = new nodes_js_1.Homes();
     #liveness;
     #nodes;
-    #timeout;
     #slow = new Map();
     constructor(urls, options, connectTo = _transport_1.connect) {
-        this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
+        this.#nodes = urls.map((url) => new nodes_js_1.Node(url.href, connectTo(url, options), options.timeout));
         this.#liveness = this.#nodes.map(({ transport }) => new liveness_js_1.Liveness(transport));
-        this.#timeout = options.timeout;
         this.#adaptive = options.adaptive;
     }
     async #send(transport, call) {
@@ -48,18 +45,23 @@ class Cluster {
         const keyed = { ...call, ...(0, idempotency_js_1.placeKey)(call) };
         return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));
     }
-    *#candidates(nodes, call, { reached, failures }) {
+    *#candidates(call, { reached, failures }) {
         const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once));
-        for (const node of nodes) {
+        const home = call.first === undefined ? this.#homes.get(call.key) : this.#nodes[call.first];
+        let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
+        if (call.only?.length)
+            nodes = nodes.filter(({ name }) => call.only?.includes(name));
+        const trial = (0, nodes_js_1.trialNode)(nodes);
+        for (const [node, requireReady] of (0, nodes_js_1.inOrder)(nodes, (node) => (node === home ? nodes_js_1.ranks.home : node.rank))) {
             if (call.once && call.inDoubt && !mayRetry())
                 return;
-            if (call.only?.length && !call.only.includes(node.name))
-                continue;
-            if (this.#health.available(node.name))
+            call.requireReady = requireReady && !followsUp(call);
+            if (!node.failed || (node === trial && node.trialTime <= Date.now()))
                 yield node;
             else
                 failures.push(`${node.name} failed recently`);
         }
+        call.requireReady = false;
         if (reached.length === 1 && mayRetry())
             yield reached[0];
     }
@@ -76,8 +78,7 @@ class Cluster {
         const failures = [];
         const reached = [];
         let unconfirmed;
-        const nodes = call.first ? [this.#nodes[call.first], ...this.#nodes.toSpliced(call.first, 1)] : this.#nodes;
-        for (const node of this.#candidates(nodes, call, { reached, failures })) {
+        for (const node of this.#candidates(call, { reached, failures })) {
             const { name, transport } = node;
             const fail = (message, uncounted = false) => {
                 failures.push(`${name}: ${message}`);
@@ -85,27 +86,34 @@ class Cluster {
                     return;
                 call.inDoubt = true;
                 reached.push(node);
+                if (reached.length === 1 && !followsUp(call))
+                    this.#homes.set(call.key, node);
                 (call.silent ??= []).push(name);
             };
-            this.#health.begin(name, this.#timeout);
+            const end = node.begin();
             let reply;
             try {
                 reply = await this.#send(transport, call);
             }
             catch (cause) {
                 const { message, unsent } = (cause);
-                this.#health.end(name, false);
+                end(false);
                 fail(message, unsent);
                 continue;
             }
             const { status, headers } = reply;
-            const body = parseObject(reply.text);
+            const body = (0, nodes_js_1.parseObject)(reply.text);
             const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
             const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== errors_js_1.noDetail);
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-            this.#health.end(name, served || rejected || explained);
+            end(served || rejected || explained);
+            node.noteReadiness(reply);
+            if (served && status === 200) {
+                call.granter = this.#nodes.indexOf(node);
+                this.#homes.set(call.key, node);
+            }
             if (call.newRoute && (0, errors_js_1.lacksRoute)(status, detail)) {
                 fail("it lacks this route; upgrade the node", true);
                 continue;
@@ -134,38 +142,47 @@ class Cluster {
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
     async tell(call) {
-        const { transport } = this.#nodes.find(({ name }) => this.#health.available(name)) ?? this.#nodes[0];
+        const up = this.#nodes.filter((node) => !node.failed);
+        const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
         const { status, headers, text } = await transport.send(call);
         if (status !== 200)
-            throw new errors_js_1.RequestError(status, parseObject(text).detail ?? errors_js_1.noDetail, headers);
+            throw new errors_js_1.RequestError(status, (0, nodes_js_1.parseObject)(text).detail ?? errors_js_1.noDetail, headers);
     }
-    preferredFirst(positions = [...this.#nodes.keys()]) {
-        const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));
-        return positions.toSorted((a, b) => last[a] - last[b]);
+    get positions() {
+        return [...this.#nodes.keys()];
+    }
+    *preferredFirst(positions = this.positions) {
+        for (const [node, requireReady] of (0, nodes_js_1.inOrder)(positions.map((at) => this.#nodes[at]), (node) => node.queueRank)) {
+            yield { node: this.#nodes.indexOf(node), requireReady };
+        }
     }
     async sendTo(position, call) {
-        const { transport } = this.#nodes[position];
-        const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport;
+        const node = this.#nodes[position];
+        const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport;
         const { status, headers, text } = await sender.send(call).catch((error) => {
             const unreachable = error.unsent || error.silent || !call.key;
             if (unreachable && !call.signal?.aborted)
-                this.#avoidUntil[position] = Date.now() + avoidFor;
+                node.avoid(true);
             throw error;
         });
-        const body = parseObject(text);
+        const body = (0, nodes_js_1.parseObject)(text);
         if (body.queue === "unavailable")
-            this.#avoidUntil[position] = Date.now() + avoidFor;
+            node.avoid(true);
         else if ("allowed" in body)
-            this.#avoidUntil[position] = 0;
+            node.avoid(false);
+        node.noteReadiness({ status, headers, text });
+        if (status === 200)
+            this.#homes.set(call.key, node);
         return { status, headers, body };
     }
     close() {
-        for (const { transport } of this.#nodes)
-            transport.close();
+        for (const node of this.#nodes)
+            node.close();
     }
 }
 exports.Cluster = Cluster;
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");
 function subjectOf(call) {
     if (call.path.startsWith("/v1/ratings/"))
         return "/ratings";
@@ -177,12 +194,4 @@ function isUnconfirmed(call, body) {
     if (call.path.startsWith("/v1/charge/"))
         return (0, idempotency_js_1.needsRepeat)(body);
     return body.reason === "undecided" && "again" in body;
-}
-function parseObject(text) {
-    try {
-        return Object(JSON.parse(text));
-    }
-    catch {
-        return {};
-    }
 }

@@ -23,6 +23,7 @@ const connect = (url, options) => new Pool(url, options);
 exports.connect = connect;
 const repeatable = (call) => !call.once && !call.waiting;
 class Pool {
+    background = true;
     idle = [];
     idleWaits = [];
     #queue = [];
@@ -83,12 +84,12 @@ class Pool {
     idleFor(call) {
         return call.waiting && call.key ? this.idleWaits : this.idle;
     }
-    format({ method, path, description, announced, headers, waiting, body = "", timeout = this.timeout }) {
+    format({ method, path, description, announced, headers, waiting, requireReady, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
         let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
         for (const name in waiting)
             waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
-        let extra = "";
+        let extra = requireReady ? "X-RateLimit-Require-Ready: 1\r\n" : "";
         for (const name in headers)
             extra += `${name}: ${headers[name]}\r\n`;
         return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
@@ -210,6 +211,8 @@ class Connection {
     #restartTimeout() {
         this.#slicesLeft = slices;
         this.#timer?.refresh().ref();
+        if (this.#jobs[0]?.call.background)
+            this.#timer?.unref();
     }
     #endSlice() {
         if (this.#jobs.length === 0)
@@ -220,7 +223,7 @@ class Connection {
     }
     #fail(cause, stale) {
         const jobs = this.drop();
-        const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting);
+        const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting && !call.background);
         if (nodeFailed)
             this.#pool.failBlocked(cause);
         for (const job of jobs) {

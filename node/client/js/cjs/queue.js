@@ -26,7 +26,7 @@ class Waiter {
     async attempt(probe) {
         this.#cutOff = false;
         this.#until = probe ? performance.now() : this.#config.deadline;
-        const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), result_js_1.isDecision);
+        const answer = await firstAnswer(this.#rotation(), (target) => this.#send(target), result_js_1.isDecision);
         if (!answer && this.#cutOff)
             throw new errors_js_1.UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
         return answer;
@@ -36,23 +36,23 @@ class Waiter {
     }
     *#rotation() {
         const { cluster, signal } = this.#config;
-        this.#nodes = cluster.preferredFirst(this.#nodes);
+        this.#nodes ??= cluster.positions;
         const end = Math.max(this.#until, performance.now()) + grace / 2;
-        for (const node of this.#nodes.slice()) {
+        for (const target of cluster.preferredFirst(this.#nodes)) {
             signal?.throwIfAborted();
-            if (performance.now() > end)
-                return;
-            this.#nodes.push(...this.#nodes.splice(0, 1));
-            yield node;
+            if (performance.now() > end && target.requireReady)
+                continue;
+            this.#nodes.push(...this.#nodes.splice(this.#nodes.indexOf(target.node), 1));
+            yield target;
         }
         signal?.throwIfAborted();
     }
-    async #send(node, replaced = false) {
+    async #send({ node, requireReady }, replaced = false) {
         const { cluster, signal } = this.#config;
         const call = this.#call;
         const wait = clamp(this.#until - performance.now());
         const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
-        const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+        const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal, requireReady };
         call.inDoubt = true;
         const heldAt = performance.now() + heldAfter;
         const answer = await cluster.sendTo(node, queued).catch((error) => {
@@ -69,7 +69,7 @@ class Waiter {
         Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });
         if (replaced)
             throw new Error("409 for a new idempotency key");
-        return this.#send(node, true);
+        return this.#send({ node, requireReady }, true);
     }
 }
 exports.Waiter = Waiter;
@@ -85,19 +85,20 @@ async function reportToQueue(cluster, path, remaining) {
     return control(cluster, { path, waiting: { "X-RateLimit-Remaining": `${Math.floor(remaining)}` } }, "lowered_by");
 }
 async function control(cluster, request, field) {
-    const send = (node) => cluster.sendTo(node, { ...request, method: "POST", timeout: grace });
+    const send = ({ node, requireReady }) => cluster.sendTo(node, { ...request, requireReady, method: "POST", timeout: grace });
     const valid = (body, status) => status === 429 || typeof body[field] === "number";
     const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
     if (answer && answer.status !== 200)
         throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers);
     return Number(answer?.body[field] ?? 0);
 }
-async function firstAnswer(nodes, send, valid) {
+async function firstAnswer(targets, send, valid) {
     const failures = [];
     let older = false;
     let declined;
-    for (const node of nodes) {
-        const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
+    for (const target of targets) {
+        const { node } = target;
+        const answer = await send(target).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
         if (!answer)
             continue;
         const { status, headers, body } = answer;

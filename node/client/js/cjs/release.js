@@ -22,12 +22,12 @@ function releaseJob(cluster, call, amounts) {
                 throw unconfirmed();
         }
         if (id)
-            await release(cluster, { id, strict: Boolean(call.strict) }, amounts);
+            await release(cluster, { id, strict: Boolean(call.strict), granter: call.granter }, amounts);
     };
 }
-async function release(cluster, { id, strict }, amounts) {
+async function release(cluster, { id, strict, granter }, amounts) {
     const path = `/v1/settle/${(0, protocol_js_1.encode)(id)}?${amounts.map((name) => `${(0, protocol_js_1.encode)(name)}=0`).join("&")}`;
-    const call = { method: "POST", path, strict };
+    const call = { method: "POST", path, strict, first: granter };
     const { body } = await cluster.ask(call, (body, status) => status < 300 && body.id === id);
     if (call.strict && !body.applied)
         throw unconfirmed();

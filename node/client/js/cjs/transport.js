@@ -5,7 +5,7 @@ const protocol_js_1 = require("./protocol.js");
 function connect(url, { token, timeout: usual, adaptive }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
     return {
-        async send({ method, path, description, announced, headers: extra, body, waiting, signal, timeout = usual }) {
+        async send({ method, path, description, announced, headers: extra, body, waiting, signal, requireReady, timeout = usual }) {
             const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
             if (waiting)
                 for (const name in waiting)
@@ -14,6 +14,8 @@ function connect(url, { token, timeout: usual, adaptive }) {
                 headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
             for (const name in extra)
                 headers.set(name, extra[name]);
+            if (requireReady)
+                headers.set("X-RateLimit-Require-Ready", "1");
             if (description) {
                 headers.set("X-RateLimit-Request", description);
                 headers.set("X-RateLimit-Amounts", "optional");

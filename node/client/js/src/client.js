@@ -178,22 +178,26 @@ export class Client {
     const queued = queue && newCall();
     const waiter = queued && new Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
     let strict = false;
+    /** @type {number | undefined} */
+    let granter;
     const attempt = async (probe = false) => {
       const turn = waiter && (await this.#turn(limit, waiter, probe));
       if (queued && turn?.allowed) {
         queued.inDoubt = false;
         strict = Boolean(queued.strict);
+        granter = waiter?.node;
       }
       if (turn) return turn;
       const call = newCall();
       const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
       if (result.allowed) strict = Boolean(call.strict);
+      granter = call.granter;
       return result;
     };
     const bucket = await pathOf(prefixOf("reserve", limit), key);
     const discard = (/** @type {Result} */ { body: { id }, again }) => {
       const shared = again && options.idempotencyKey; // an earlier scope may be using it
-      if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
+      if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict, granter }, amounts));
     };
     const claim = queue && claimOf({ bucket, key }, options, deadline);
     const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
@@ -207,7 +211,7 @@ export class Client {
 
     const customer = typeof key === "object" ? { ...key } : key; // the caller may reuse the object before a charge in the background
     const charge = (/** @type {Cost} */ cost) => this.charge(limit, customer, cost);
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter: waiter?.node, meter, ttl, onError: this.#onError, charge });
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter, meter, ttl, onError: this.#onError, charge });
     const settle = lease.start();
     const end = async () => {
       await settle();
@@ -357,8 +361,8 @@ export class Client {
   }
 
   /** Without a key, the take must have been allowed. @param {import("./transport.js").Call} take */
-  async #refund({ method, path, description, key, headers }) {
-    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key };
+  async #refund({ method, path, description, key, headers, granter }) {
+    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key, first: granter };
     await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 

@@ -3,27 +3,25 @@ import { OutcomeUnknownError, RequestError, UnavailableError, lacksRoute, noDeta
 import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
-import { Health, denialOf } from "./protocol.js";
+import { Homes, Node, inOrder, parseObject, ranks, trialNode } from "./nodes.js";
+import { denialOf } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
+/** @typedef {{node: number, requireReady: boolean}} Target  `node` is a position. */
 
 const slowFor = 60_000; // ms; then the client asks again, as the limit may no longer be strict
 const maxTimeout = 60_000; // ms that a node can ask for
 const probeTimeout = 250; // ms; too short for a strict limit
-const avoidFor = 30_000; // ms for which a node that cannot serve waits is asked last
 
 /** Sends each call to the first node that serves it. */
 export class Cluster {
   /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
   honorsKeys;
   #adaptive;
-  /** @type {number[]} By position, until when calls to queues avoid a node. */
-  #avoidUntil = [];
   #gate = new Gate();
-  #health = new Health();
+  #homes = new Homes();
   #liveness;
   #nodes;
-  #timeout;
   /** @type {Map<string, {timeout: number, until: number}>} By subjectOf, the calls for which a node has asked for a longer timeout. */
   #slow = new Map();
 
@@ -33,9 +31,8 @@ export class Cluster {
    * @param {(url: URL, options: {token?: string, timeout: number}) => import("./transport.js").Transport} [connectTo]
    */
   constructor(urls, options, connectTo = connect) {
-    this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
+    this.#nodes = urls.map((url) => new Node(url.href, connectTo(url, options), options.timeout));
     this.#liveness = this.#nodes.map(({ transport }) => new Liveness(transport));
-    this.#timeout = options.timeout;
     this.#adaptive = options.adaptive;
   }
 
@@ -67,23 +64,27 @@ export class Cluster {
   }
 
   /**
-   * Yields the nodes to try. A call with a key gets a second attempt even if it reaches only one node.
-   * @template {{name: string}} Node
-   * @param {Node[]} nodes @param {import("./transport.js").Call} call @param {{reached: Node[], failures: string[]}} attempts
+   * Yields the nodes to try, and sets the call's `requireReady` for each. A call with a key gets a second attempt even if it reaches only one node.
+   * @param {import("./transport.js").Call} call @param {{reached: Node[], failures: string[]}} attempts
    */
-  *#candidates(nodes, call, { reached, failures }) {
+  *#candidates(call, { reached, failures }) {
     const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once)); // a take needs a decision, so it does not wait for proof
-    for (const node of nodes) {
+    const home = call.first === undefined ? this.#homes.get(call.key) : this.#nodes[call.first];
+    let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
+    if (call.only?.length) nodes = nodes.filter(({ name }) => call.only?.includes(name));
+    const trial = trialNode(nodes);
+    for (const [node, requireReady] of inOrder(nodes, (node) => (node === home ? ranks.home : node.rank))) {
       if (call.once && call.inDoubt && !mayRetry()) return;
-      if (call.only?.length && !call.only.includes(node.name)) continue;
-      if (this.#health.available(node.name)) yield node;
+      call.requireReady = requireReady && !followsUp(call);
+      if (!node.failed || (node === trial && node.trialTime <= Date.now())) yield node;
       else failures.push(`${node.name} failed recently`);
     }
+    call.requireReady = false;
     if (reached.length === 1 && mayRetry()) yield reached[0];
   }
 
   /**
-   * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict` and `inDoubt`.
+   * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict`, `inDoubt` and `granter`.
    * @param {import("./transport.js").Call} call
    * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
    * @returns {Promise<Answer>}
@@ -106,26 +107,26 @@ export class Cluster {
   async #ask(call, valid) {
     /** @type {string[]} */
     const failures = [];
-    /** @type {{name: string, transport: import("./transport.js").Transport}[]} The nodes that may have applied the call. */
+    /** @type {Node[]} The nodes that may have applied the call. */
     const reached = [];
     let unconfirmed;
-    const nodes = call.first ? [this.#nodes[call.first], ...this.#nodes.toSpliced(call.first, 1)] : this.#nodes;
-    for (const node of this.#candidates(nodes, call, { reached, failures })) {
+    for (const node of this.#candidates(call, { reached, failures })) {
       const { name, transport } = node;
       const fail = (/** @type {string} */ message, uncounted = false) => {
         failures.push(`${name}: ${message}`);
         if (uncounted) return;
         call.inDoubt = true;
         reached.push(node);
+        if (reached.length === 1 && !followsUp(call)) this.#homes.set(call.key, node);
         (call.silent ??= []).push(name);
       };
-      this.#health.begin(name, this.#timeout);
+      const end = node.begin();
       let reply;
       try {
         reply = await this.#send(transport, call);
       } catch (cause) {
         const { message, unsent } = /** @type {Error & {unsent?: boolean}} */ (cause);
-        this.#health.end(name, false);
+        end(false);
         fail(message, unsent);
         continue;
       }
@@ -138,7 +139,12 @@ export class Cluster {
       const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-      this.#health.end(name, served || rejected || explained);
+      end(served || rejected || explained);
+      node.noteReadiness(reply);
+      if (served && status === 200) {
+        call.granter = this.#nodes.indexOf(node);
+        this.#homes.set(call.key, node);
+      }
       if (call.newRoute && lacksRoute(status, detail)) {
         fail("it lacks this route; upgrade the node", true);
         continue;
@@ -166,15 +172,22 @@ export class Cluster {
    * @param {import("./transport.js").Call} call
    */
   async tell(call) {
-    const { transport } = this.#nodes.find(({ name }) => this.#health.available(name)) ?? this.#nodes[0];
+    const up = this.#nodes.filter((node) => !node.failed);
+    const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
     const { status, headers, text } = await transport.send(call);
     if (status !== 200) throw new RequestError(status, parseObject(text).detail ?? noDetail, headers);
   }
 
-  /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
-  preferredFirst(positions = [...this.#nodes.keys()]) {
-    const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));
-    return positions.toSorted((a, b) => last[a] - last[b]);
+  /** The positions of all nodes. */
+  get positions() {
+    return [...this.#nodes.keys()];
+  }
+
+  /** Yields the nodes for a call to a queue. @param {number[]} positions @returns {Generator<Target>} */
+  *preferredFirst(positions = this.positions) {
+    for (const [node, requireReady] of inOrder(positions.map((at) => this.#nodes[at]), (node) => node.queueRank)) {
+      yield { node: this.#nodes.indexOf(node), requireReady };
+    }
   }
 
   /**
@@ -182,26 +195,31 @@ export class Cluster {
    * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}
    */
   async sendTo(position, call) {
-    const { transport } = this.#nodes[position];
-    const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport; // a pause has no key, and is not held
+    const node = this.#nodes[position];
+    const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport; // a pause has no key, and is not held
     const { status, headers, text } = await sender.send(call).catch((error) => {
       const unreachable = error.unsent || error.silent || !call.key; // a wait may have been cut off by a proxy
-      if (unreachable && !call.signal?.aborted) this.#avoidUntil[position] = Date.now() + avoidFor;
+      if (unreachable && !call.signal?.aborted) node.avoid(true);
       throw error;
     });
     const body = parseObject(text);
-    if (body.queue === "unavailable") this.#avoidUntil[position] = Date.now() + avoidFor;
-    else if ("allowed" in body) this.#avoidUntil[position] = 0;
+    if (body.queue === "unavailable") node.avoid(true);
+    else if ("allowed" in body) node.avoid(false);
+    node.noteReadiness({ status, headers, text });
+    if (status === 200) this.#homes.set(call.key, node);
     return { status, headers, body };
   }
 
   close() {
-    for (const { transport } of this.#nodes) transport.close();
+    for (const node of this.#nodes) node.close();
   }
 }
 
 /** @param {import("./transport.js").Call} call */
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+
+/** Reports whether a call concerns an earlier one. An unready node may have the only record of that. @param {import("./transport.js").Call} call */
+const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");
 
 /** Returns a call's limit, or "" if it names a reservation. @param {import("./transport.js").Call} call */
 function subjectOf(call) {
@@ -214,13 +232,4 @@ function isUnconfirmed(call, body) {
   if (call.path.startsWith("/v1/settle/")) return call.strict && !body.applied;
   if (call.path.startsWith("/v1/charge/")) return needsRepeat(body);
   return body.reason === "undecided" && "again" in body;
-}
-
-/** @param {string} text @returns {any} */
-function parseObject(text) {
-  try {
-    return Object(JSON.parse(text));
-  } catch {
-    return {};
-  }
 }

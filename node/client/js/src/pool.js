@@ -38,6 +38,7 @@ export const connect = (url, options) => new Pool(url, options);
 const repeatable = (call) => !call.once && !call.waiting;
 
 class Pool {
+  background = true;
   /** @type {Connection[]} The most recently used one is last. */
   idle = [];
   /** @type {Connection[]} The same for waits, so that they never take away the connections of other calls. */
@@ -111,11 +112,11 @@ class Pool {
   }
 
   /** @param {Call} call */
-  format({ method, path, description, announced, headers, waiting, body = "", timeout = this.timeout }) {
+  format({ method, path, description, announced, headers, waiting, requireReady, body = "", timeout = this.timeout }) {
     const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
     let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
     for (const name in waiting) waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
-    let extra = "";
+    let extra = requireReady ? "X-RateLimit-Require-Ready: 1\r\n" : "";
     for (const name in headers) extra += `${name}: ${headers[name]}\r\n`;
     return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
   }
@@ -239,6 +240,7 @@ class Connection {
   #restartTimeout() {
     this.#slicesLeft = slices;
     this.#timer?.refresh().ref();
+    if (this.#jobs[0]?.call.background) this.#timer?.unref();
   }
 
   #endSlice() {
@@ -251,7 +253,7 @@ class Connection {
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */
   #fail(cause, stale) {
     const jobs = this.drop();
-    const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting);
+    const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting && !call.background);
     if (nodeFailed) this.#pool.failBlocked(cause);
     for (const job of jobs) {
       if (this.#connected) job.call.inDoubt = true;

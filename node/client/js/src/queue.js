@@ -8,6 +8,7 @@ import { isDecision } from "./result.js";
 /**
  * @typedef {import("./cluster.js").Answer} Answer
  * @typedef {import("./cluster.js").Cluster} Cluster
+ * @typedef {import("./cluster.js").Target} Target
  * @typedef {import("./transport.js").Call} Call
  */
 
@@ -43,7 +44,7 @@ export class Waiter {
   async attempt(probe) {
     this.#cutOff = false;
     this.#until = probe ? performance.now() : this.#config.deadline;
-    const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), isDecision);
+    const answer = await firstAnswer(this.#rotation(), (target) => this.#send(target), isDecision);
     if (!answer && this.#cutOff) throw new UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
     return answer;
   }
@@ -55,24 +56,24 @@ export class Waiter {
 
   *#rotation() {
     const { cluster, signal } = this.#config;
-    this.#nodes = cluster.preferredFirst(this.#nodes);
+    this.#nodes ??= cluster.positions;
     const end = Math.max(this.#until, performance.now()) + grace / 2; // even the shortest wait gets past nodes that fail quickly
-    for (const node of this.#nodes.slice()) {
+    for (const target of cluster.preferredFirst(this.#nodes)) {
       signal?.throwIfAborted();
-      if (performance.now() > end) return;
-      this.#nodes.push(...this.#nodes.splice(0, 1));
-      yield node;
+      if (performance.now() > end && target.requireReady) continue; // an unready node is still asked
+      this.#nodes.push(...this.#nodes.splice(this.#nodes.indexOf(target.node), 1));
+      yield target;
     }
     signal?.throwIfAborted();
   }
 
-  /** @param {number} node @returns {Promise<Answer>} */
-  async #send(node, replaced = false) {
+  /** @param {Target} target @returns {Promise<Answer>} */
+  async #send({ node, requireReady }, replaced = false) {
     const { cluster, signal } = this.#config;
     const call = this.#call;
     const wait = clamp(this.#until - performance.now());
     const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
-    const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+    const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal, requireReady };
     call.inDoubt = true; // in case the caller cancels
     const heldAt = performance.now() + heldAfter;
     const answer = await cluster.sendTo(node, queued).catch((error) => {
@@ -87,7 +88,7 @@ export class Waiter {
     if (answer.status !== 409 || !isGenerated(call.key)) return answer;
     Object.assign(call, { key: generateKey(), inDoubt: false }); // the node has undone a grant that it could not deliver
     if (replaced) throw new Error("409 for a new idempotency key");
-    return this.#send(node, true);
+    return this.#send({ node, requireReady }, true);
   }
 }
 
@@ -110,7 +111,7 @@ export async function reportToQueue(cluster, path, remaining) {
  * @param {Cluster} cluster @param {Pick<Call, "path" | "waiting">} request @param {string} field
  */
 async function control(cluster, request, field) {
-  const send = (/** @type {number} */ node) => cluster.sendTo(node, { ...request, method: "POST", timeout: grace });
+  const send = (/** @type {Target} */ { node, requireReady }) => cluster.sendTo(node, { ...request, requireReady, method: "POST", timeout: grace });
   /** @type {typeof isDecision} */
   const valid = (body, status) => status === 429 || typeof body[field] === "number";
   const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
@@ -120,15 +121,16 @@ async function control(cluster, request, field) {
 
 /**
  * Returns the first success or denial, or nothing if only older nodes answer. A denial by a node that cannot serve the queue is the last resort.
- * @param {Iterable<number>} nodes @param {(node: number) => Promise<Answer>} send @param {typeof isDecision} valid
+ * @param {Iterable<Target>} targets @param {(target: Target) => Promise<Answer>} send @param {typeof isDecision} valid
  */
-async function firstAnswer(nodes, send, valid) {
+async function firstAnswer(targets, send, valid) {
   /** @type {string[]} */
   const failures = [];
   let older = false;
   let declined;
-  for (const node of nodes) {
-    const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
+  for (const target of targets) {
+    const { node } = target;
+    const answer = await send(target).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
     if (!answer) continue;
     const { status, headers, body } = answer;
     if (body.queue === "unavailable") {

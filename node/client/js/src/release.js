@@ -21,18 +21,18 @@ export function releaseJob(cluster, call, amounts) {
       id = body.id;
       if (!id && targets.length > 0) throw unconfirmed();
     }
-    if (id) await release(cluster, { id, strict: Boolean(call.strict) }, amounts);
+    if (id) await release(cluster, { id, strict: Boolean(call.strict), granter: call.granter }, amounts);
   };
 }
 
 /**
  * Settles a reservation with no usage.
- * @param {import("./cluster.js").Cluster} cluster @param {{id: string, strict: boolean}} reservation @param {string[]} amounts  Their names.
+ * @param {import("./cluster.js").Cluster} cluster @param {{id: string, strict: boolean, granter?: number}} reservation @param {string[]} amounts  Their names.
  */
-export async function release(cluster, { id, strict }, amounts) {
+export async function release(cluster, { id, strict, granter }, amounts) {
   const path = `/v1/settle/${encode(id)}?${amounts.map((name) => `${encode(name)}=0`).join("&")}`;
   /** @type {import("./transport.js").Call} */
-  const call = { method: "POST", path, strict };
+  const call = { method: "POST", path, strict, first: granter };
   const { body } = await cluster.ask(call, (body, status) => status < 300 && body.id === id);
   if (call.strict && !body.applied) throw unconfirmed();
 }

@@ -16,7 +16,10 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
- * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
+ * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
+ * @property {number} [granter]  The position of the node that has applied the call.
+ * @property {boolean} [requireReady]  An unready node must decline the current attempt.
+ * @property {boolean} [background]  The call does not keep the process alive.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {Record<string, string>} [headers]
@@ -31,6 +34,7 @@ import { isRateLimitHeader } from "./protocol.js";
  *
  * @typedef {object} Transport
  * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
+ * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close
  */
 
@@ -38,11 +42,12 @@ import { isRateLimitHeader } from "./protocol.js";
 export function connect(url, { token, timeout: usual, adaptive }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   return {
-    async send({ method, path, description, announced, headers: extra, body, waiting, signal, timeout = usual }) {
+    async send({ method, path, description, announced, headers: extra, body, waiting, signal, requireReady, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
       if (waiting) for (const name in waiting) headers.set(name, inUTF8(waiting[name]));
       else if (adaptive || announced) headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
       for (const name in extra) headers.set(name, extra[name]);
+      if (requireReady) headers.set("X-RateLimit-Require-Ready", "1");
       if (description) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");

@@ -44,7 +44,7 @@ test("a timeout for strict limits turns pipelining off", async (t) => {
 test("a burst of calls has a bounded number of connections, and leaves a hung node together", async (t) => {
   const burst = (client) => Promise.all(Array.from({ length: 300 }, (_, i) => client.usage("l", `k${i}`)));
   let connections = 0;
-  const hung = await listen(t, net.createServer(() => connections++));
+  const hung = await listen(t, net.createServer((socket) => socket.once("data", (head) => (connections += !head.includes("/readyz")))));
   await burst(failingOver(hung, await fakeNode(t)));
   assert.ok(connections <= 96, `${connections} connections`);
 });

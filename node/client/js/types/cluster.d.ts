@@ -3,6 +3,10 @@ export type Answer = {
     headers: Record<string, string>;
     body: any;
 };
+export type Target = {
+    node: number;
+    requireReady: boolean;
+};
 /** Sends each call to the first node that serves it. */
 export declare class Cluster {
     /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
@@ -21,7 +25,7 @@ export declare class Cluster {
         timeout: number;
     }) => import("./transport.js").Transport);
     /**
-     * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict` and `inDoubt`.
+     * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict`, `inDoubt` and `granter`.
      * @param {import("./transport.js").Call} call
      * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
      * @returns {Promise<Answer>}
@@ -37,8 +41,10 @@ export declare class Cluster {
      * @param {import("./transport.js").Call} call
      */
     tell(call: import("./transport.js").Call): Promise<void>;
-    /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
-    preferredFirst(positions?: number[]): number[];
+    /** The positions of all nodes. */
+    get positions(): number[];
+    /** Yields the nodes for a call to a queue. @param {number[]} positions @returns {Generator<Target>} */
+    preferredFirst(positions?: number[]): Generator<Target>;
     /**
      * Sends a call to a queue unchanged to one node. A node that cannot serve it is avoided by such calls, but stays healthy for all others.
      * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}

@@ -45,9 +45,21 @@ export type Call = {
      */
     silent?: string[];
     /**
-     * The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
+     * The position of the node that has the record which the call concerns. It is asked first, ready or not.
      */
     first?: number;
+    /**
+     * The position of the node that has applied the call.
+     */
+    granter?: number;
+    /**
+     * An unready node must decline the current attempt.
+     */
+    requireReady?: boolean;
+    /**
+     * The call does not keep the process alive.
+     */
+    background?: boolean;
     /**
      * If there are any, the call goes to no other nodes.
      */
@@ -83,6 +95,10 @@ export type Transport = {
      * Its error has `unsent: true` if no connection was made.
      */
     send: (call: Call) => Promise<Reply>;
+    /**
+     * It can send calls between requests.
+     */
+    background?: boolean;
     close: () => void;
 };
 /**
@@ -99,7 +115,10 @@ export type Transport = {
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
- * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
+ * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
+ * @property {number} [granter]  The position of the node that has applied the call.
+ * @property {boolean} [requireReady]  An unready node must decline the current attempt.
+ * @property {boolean} [background]  The call does not keep the process alive.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {Record<string, string>} [headers]
@@ -114,6 +133,7 @@ export type Transport = {
  *
  * @typedef {object} Transport
  * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
+ * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close
  */
 /** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {Transport} */

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 from conftest import PATIENCE
 
-from openclaw_edge import AsyncClient, Client, RequestError, UnavailableError, _calls, _failover, _queue
+from openclaw_edge import AsyncClient, Client, RequestError, UnavailableError, _calls, _failover, _nodes, _queue
 from openclaw_edge._failover import Failure, Response, Send
 from openclaw_edge._wakeup import Hold
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
@@ -60,7 +60,7 @@ class Scripted(Client):
 def scripted(monkeypatch):
     def create(*outcomes):
         client = Scripted(outcomes)
-        for module in (_calls, _failover, _queue):
+        for module in (_calls, _failover, _nodes, _queue):
             monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: client.now))
         monkeypatch.setattr("random.uniform", lambda least, _: least)
         return client

@@ -339,6 +339,7 @@ class AsyncClient:
             await asyncio.to_thread(self._cluster.observer.wait)
         if self._cluster.backlog.busy:
             await asyncio.to_thread(self._cluster.backlog.wait)
+        self._cluster.stop_monitoring()
 
     async def __aenter__(self) -> Self:
         return self

@@ -8,7 +8,8 @@ from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
-from ._failover import Call, Cluster, Node, Response, Steps, generate_key, needs_repeat
+from ._failover import Call, Cluster, Response, Steps, generate_key, needs_repeat
+from ._nodes import Node
 from ._types import Amounts, Key, OutcomeUnknownError, RequestError, Result, UnavailableError, Usage
 
 MAX_KEY = 255
@@ -134,7 +135,7 @@ def refund_later(cluster: Cluster, call: Call) -> None:
 
 def refund(cluster: Cluster, call: Call) -> Steps[None]:
     """Undoes a take. Without a key, it must have been allowed."""
-    response = yield from cluster.send(Call("refund", call.path, ("again",), call.headers, call.key))
+    response = yield from cluster.send(Call("refund", call.path, ("again",), call.headers, call.key, first=call.granter))
     if response.status >= 400:
         raise response.error()
 
@@ -190,7 +191,8 @@ def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
             if not found and targets:
                 raise UnavailableError("no node has a record of the reservation yet")
         if found:
-            response = yield from cluster.send(Call("settle", f"{quote(found, safe='')}?{nothing}", ("id",), strict=replay.strict))
+            settlement = Call("settle", f"{quote(found, safe='')}?{nothing}", ("id",), strict=replay.strict, first=replay.granter)
+            response = yield from cluster.send(settlement)
             if response.status >= 400:
                 raise response.error()
             if replay.strict and not response.body.get("applied"):

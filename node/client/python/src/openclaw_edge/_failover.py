@@ -7,16 +7,17 @@ import os
 import re
 import secrets
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeVar
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlencode
 
 from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._fallback import Buckets
 from ._liveness import Liveness
 from ._local import Locals
+from ._nodes import Homes, Node, Rank, Readiness, in_order, trial_node
 from ._observe import Observer
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._suspects import Suspects
@@ -28,8 +29,6 @@ log = logging.getLogger("openclaw_edge")
 DEFAULT_TIMEOUT = 0.25
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
-SKIP_SECONDS = 2.0
-AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
 MAX_BODY = 2 << 20  # enough for the longest page of a ranking
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
@@ -59,7 +58,9 @@ class Call:
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
     silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
-    first: "Node | None" = None  # is asked first: a queue's owner may never hear of a settlement on a node that its waits have left
+    first: "Node | None" = None  # has the record that the call concerns, and is asked first, ready or not
+    granter: Node | None = None  # has applied the call
+    require_ready: bool = False  # an unready node must decline the current attempt
     replay_only: bool = False  # it finds the reservation with its key, and makes none
     body: bytes | None = None
     idempotent: bool = False  # every node counts it once, however often it is repeated
@@ -79,6 +80,11 @@ class Call:
     @property
     def names_reservation(self) -> bool:
         return self.operation in ("settle", "renew")
+
+    @property
+    def follows_up(self) -> bool:
+        """Whether the call concerns an earlier one. An unready node may have the only record of that."""
+        return self.names_reservation or self.replay_only or self.operation == "refund"
 
     @property
     def once(self) -> bool:
@@ -179,58 +185,6 @@ Steps = Generator[Send | Hold | float, Any, T]
 """An operation. It yields a Send and receives a Response or Failure, or yields a Hold or a number of seconds to sleep."""
 
 
-class Node:
-    def __init__(self, url: str) -> None:
-        parts = urlsplit(url)
-        if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or "@" in parts.netloc or parts.query:
-            raise ValueError("each node must be a URL such as http://HOST:PORT, without credentials or a query")
-        self.origin = f"{parts.scheme}://{parts.netloc}"
-        self.prefix = parts.path.rstrip("/")
-        self.down = False
-        self.avoid_until = -math.inf  # by calls to queues
-        # While the node is down, this holds the time of the next probe, and is empty during a probe. list.pop is atomic, so exactly
-        # one thread gets to probe, and there is no lock that a fork could leave held.
-        self._next_probe: list[float] = []
-        self._prober = 0  # process ID
-
-    def claim_probe(self) -> bool:
-        """Reports whether the caller may probe the node. If so, it must call release_probe afterwards."""
-        try:
-            due = self._next_probe.pop()
-        except IndexError:
-            if self._prober in (0, os.getpid()):
-                return False
-            due = 0  # the probing thread did not survive a fork
-        if time.monotonic() < due:
-            self._next_probe[:] = [due]
-            return False
-        self._prober = os.getpid()
-        return True
-
-    def release_probe(self) -> None:
-        self._prober = 0
-        if not self._next_probe:  # the probe succeeded or was canceled
-            self._next_probe[:] = [0]
-
-    def failed(self, cause: str) -> None:
-        if not self.down:
-            log.warning("rate limiter node %s failed: %s", self.origin, cause)
-        self._next_probe[:] = [time.monotonic() + SKIP_SECONDS]
-        self.down = True
-
-    def failed_recently(self) -> bool:
-        return self.down and all(time.monotonic() < due for due in self._next_probe)
-
-    def avoided(self) -> bool:
-        """Whether calls to queues ask this node last."""
-        return self.failed_recently() or time.monotonic() < self.avoid_until
-
-    def responded(self) -> None:
-        if self.down:
-            log.info("rate limiter node %s has recovered", self.origin)
-        self.down = False
-
-
 class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
@@ -244,7 +198,9 @@ class Cluster:
         send_blocking: Callable[[Send], Response | Failure],
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
-        self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
+        self._headers: dict[str, str] = {}
+        check = partial(_readiness, send_blocking, self._headers)
+        self.nodes = [Node(url.strip(), timeout, check) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
         if on_failure not in ("open", "closed"):
@@ -255,12 +211,14 @@ class Cluster:
         if not (token.isascii() and token.isprintable()):
             raise ValueError("the token must consist of printable ASCII characters")
         self.fail_open = on_failure == "open"
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        if token:
+            self._headers["Authorization"] = f"Bearer {token}"
         self._next_warning = 0.0
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
         self._run_blocking, self._send_blocking = run_blocking, send_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
+        self._homes = Homes()
         self.locals = Locals(max_waits)
         self.backlog = Backlog(self.complain)
         self.observer = Observer(self.complain)
@@ -281,7 +239,7 @@ class Cluster:
         """
 
         def attempt(timeout: float) -> None:
-            node = min(self.nodes, key=lambda node: node.down)
+            node = min(self.nodes, key=lambda node: (node.down, node.rank()))
             target = f"{node.prefix}/v1/observe/{take.path}{'&' if '?' in take.path else '?'}status={status:d}"
             outcome = self._send_blocking(Send(node.origin, "POST", target, {**self._headers, **take.headers}, timeout, fresh=False))
             if isinstance(outcome, Failure):
@@ -297,25 +255,50 @@ class Cluster:
         gate = local.gate if call.names_reservation else local.others
         return (yield from gate.run(self._send(call)))
 
+    def stop_monitoring(self) -> None:
+        for node in self.nodes:
+            node.stop_monitoring()
+
+    def _candidates(self, call: Call) -> Iterator[tuple[Node | None, bool]]:
+        """Yields each node and whether the call may try it even if it is down, and then None. It sets the call's `require_ready`."""
+        home = call.first or self._homes.get(call.key)
+        nodes = sorted(call.only or self.nodes, key=lambda node: node is not home)
+        trial = trial_node(nodes)
+        for node, require_ready in in_order(nodes, lambda node: Rank.HOME if node is home else node.rank()):
+            call.require_ready = require_ready and not call.follows_up
+            yield node, node is trial and node.trial_time() <= time.monotonic()
+        call.require_ready = False
+        yield None, False
+
+    def _headers_for(self, call: Call) -> dict[str, str]:
+        return {**self._headers, "X-RateLimit-Require-Ready": "1"} if call.require_ready else self._headers
+
+    def _note(self, node: Node, call: Call, response: Response) -> None:
+        if response.status == 200:
+            call.granter = node
+            self._homes.set(call.key, node)
+        elif response.status == 503 and "x-ratelimit-not-ready" in response.headers:
+            node.declined()
+
     def _send(self, call: Call) -> Steps[Response]:
         causes = []
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
-        for listed in (*sorted(call.only or self.nodes, key=lambda node: node is not call.first), None):
+        for listed, due in self._candidates(call):
             # A take needs a decision, so it does not wait for proof.
             may_retry = call.idempotent or (call.key and (not call.once if self.honors_keys is None else self.honors_keys))
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
                 break
             node = listed or reached[0]
             probing = listed and node.down
-            if probing and not node.claim_probe():
+            if probing and not (due and node.trial.acquire()):
                 causes.append(f"{node.origin}: skipped after a failure")
                 continue
             try:
                 outcome = yield from self._attempt(node, call)
             finally:
                 if probing:
-                    node.release_probe()
+                    node.trial.release()
             if isinstance(outcome, Response):
                 if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
                     call.silent = tuple(other for other in reached if other is not node)
@@ -325,6 +308,8 @@ class Cluster:
             if outcome.sent:
                 call.in_doubt = True
                 reached.append(node)
+                if len(reached) == 1 and not call.follows_up:
+                    self._homes.set(call.key, node)
                 call.silent = tuple(dict.fromkeys(reached))
         if unconfirmed:  # undecided must not fail open
             return unconfirmed
@@ -337,21 +322,22 @@ class Cluster:
         path, headers, body = call.encode()
         target, connect = f"{node.prefix}/v1/wait/{call.operation}/{path}", min(hold, max(self._timeout or 0, CONNECT_SECONDS))
         liveness = self._liveness.get(node) if call.takes else None
-        fresh = call.takes and node is not min(self.nodes, key=Node.avoided)  # or retries would leave idle connections to every node
-        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, fresh, body, hold, liveness, call.takes)
+        fresh = call.takes and node is not min(self.nodes, key=Node.queue_rank)  # or retries would leave idle connections to every node
+        send = Send(node.origin, "POST", target, {**self._headers_for(call), **headers}, connect, fresh, body, hold, liveness, call.takes)
         started = time.monotonic()
         outcome: Response | Failure = yield send
         if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
             outcome = yield replace(send, fresh=True)
         if isinstance(outcome, Failure):
             if not outcome.sent or outcome is SILENT or not call.takes:  # a wait may have been cut off by a proxy
-                node.avoid_until = time.monotonic() + AVOID_SECONDS
+                node.avoid(True)
             return outcome
+        self._note(node, call, outcome)
         status = outcome.status
         if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
             if "allowed" in outcome.body:
-                node.avoid_until = time.monotonic() + AVOID_SECONDS if outcome.queue_unavailable else -math.inf
+                node.avoid(outcome.queue_unavailable)
             if "again" in outcome.body:
                 self.honors_keys = True
             return outcome
@@ -362,7 +348,7 @@ class Cluster:
         if asked and call.takes:
             call.strict, call.key = True, call.key or generate_key()
         path, own_headers, body = call.encode()
-        headers, timeout = {**self._headers, **own_headers}, asked or DEFAULT_TIMEOUT
+        headers, timeout = {**self._headers_for(call), **own_headers}, asked or DEFAULT_TIMEOUT
         if self._timeout is None or (call.takes and not asked):
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation in ("buckets", "ranking") else "POST"
@@ -388,11 +374,13 @@ class Cluster:
         return (yield from self._exchange(node, call, timeout))
 
     def _attempt(self, node: Node, call: Call) -> Steps[Response | Failure]:
+        began = time.monotonic()
         outcome = yield from self._exchange_in_time(node, call)
         if isinstance(outcome, Failure):
             if not outcome.stale:
-                node.failed(outcome.cause)
+                node.failed(outcome.cause, began)
             return outcome
+        self._note(node, call, outcome)
 
         if call.reads_ratings and outcome.lacks_route:
             node.responded()
@@ -411,7 +399,7 @@ class Cluster:
         if outcome.detail and status in (501, 503):
             node.responded()
         else:
-            node.failed(cause)
+            node.failed(cause, began)
         declined = "nothing was " in outcome.detail or (call.takes and "has reached its maximum" in outcome.detail)
         return Failure(cause, sent=not (status == 503 and declined))
 
@@ -439,6 +427,17 @@ def _responds(run_blocking: Callable[[Steps[None]], None], node: Node, timeout: 
 
     run_blocking(probe())
     return isinstance(outcome, Response)
+
+
+def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Mapping[str, str], node: Node) -> Readiness:
+    outcome = send_blocking(Send(node.origin, "GET", f"{node.prefix}/readyz", headers, node.timeout, fresh=False))
+    if isinstance(outcome, Failure):
+        return "failed"
+    if outcome.body.get("status") == "ready":
+        return "ready"
+    if outcome.status == 503 and "state" in outcome.body:
+        return "unready"
+    return "failed" if outcome.status >= 500 else "unknown"
 
 
 def _is_unconfirmed(call: Call, body: Mapping[str, Any], status: int) -> bool:

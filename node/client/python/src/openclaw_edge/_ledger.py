@@ -250,7 +250,7 @@ class Ledger:
         return {name: max(0, totals.get(name, 0) - self._counted.get(name, 0)) for name in self._estimate}
 
     def _call(self, operation: str, params: Mapping[str, object]) -> Call:
-        granter = self._waiter.node if self._waiter else None
+        granter = self._reserve.granter
         return Call(operation, f"{quote(self._id, safe='')}?{urlencode(params)}", ("id",), strict=self._reserve.strict, first=granter)
 
 

@@ -11,7 +11,8 @@ from dataclasses import replace
 from typing import SupportsFloat
 
 from . import _calls
-from ._failover import SILENT, Call, Cluster, Failure, Node, Response, Steps, generate_key
+from ._failover import SILENT, Call, Cluster, Failure, Response, Steps, generate_key
+from ._nodes import Node, in_order
 from ._scheduler import Job, LineID, Scheduler
 from ._types import Amounts, Key, Queue, RequestError, Result, UnavailableError
 from ._wakeup import Hold, Wakeup
@@ -91,11 +92,6 @@ class Waiter:
             if not result and self._call.has_generated_key:
                 self._abandon(amounts)
 
-    @property
-    def node(self) -> Node:
-        """The one that was asked last."""
-        return self._nodes[-1]
-
     def settled(self) -> None:
         """Tells the jobs that are held that the reservation has ended."""
         self._scheduler.settled(self._line, time.monotonic())
@@ -143,13 +139,14 @@ class Waiter:
         causes = []
         cut_off = False  # a node has held the wait, so polling would bypass its queue
         declined = None  # by a node that cannot serve the queue
-        for node in sorted(self._nodes, key=Node.avoided):
-            if time.monotonic() < self._older.get(node, -math.inf):
+        late = False  # only unready nodes are still asked
+        for node, require_ready in in_order(self._nodes, Node.queue_rank):
+            if (late and require_ready) or time.monotonic() < self._older.get(node, -math.inf):
                 continue
             self._older.pop(node, None)
             self._nodes.rotate(-1 - self._nodes.index(node))
             wait = _milliseconds(deadline - time.monotonic())
-            call = replace(self._call, headers={**self._headers, "X-RateLimit-Wait": f"{wait}ms"})
+            call = replace(self._call, headers={**self._headers, "X-RateLimit-Wait": f"{wait}ms"}, require_ready=require_ready)
             before, self._call.in_doubt = self._call.in_doubt, True  # in case the caller is canceled
             held_at = time.monotonic() + HELD_SECONDS
             outcome = yield from self._cluster.send_held(node, call, wait / 1000 + GRACE_SECONDS)
@@ -157,19 +154,18 @@ class Waiter:
             if isinstance(outcome, Failure):
                 causes.append(f"{node.origin}: {outcome.cause}")
                 cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.avoided())
-                if time.monotonic() > deadline + OUTAGE_SECONDS:  # the margin lets a timeout of 0 get past a stopped node
-                    break
+                late = time.monotonic() > deadline + OUTAGE_SECONDS  # the margin lets a timeout of 0 get past a stopped node
             elif outcome.lacks_route:
                 self._older[node] = time.monotonic() + RECHECK_SECONDS
             elif outcome.queue_unavailable:
                 declined = outcome
             else:
                 self._call.strict = "x-ratelimit-timeout" in outcome.headers
+                self._call.granter = call.granter
                 return outcome
-        else:
-            if self._older and not cut_off and not declined:
-                self._call.only = tuple(node for node in self._cluster.nodes if node in self._older)
-                return (yield from self._cluster.send(self._call))
+        if self._older and not (late or cut_off or declined):
+            self._call.only = tuple(node for node in self._cluster.nodes if node in self._older)
+            return (yield from self._cluster.send(self._call))
         if declined:
             return declined
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
@@ -211,14 +207,17 @@ def report_remaining(cluster: Cluster, limit: str, key: Key, remaining: float) -
 def _control(cluster: Cluster, call: Call) -> Steps[float]:
     """Makes a call that concerns a queue as a whole. Returns the field that it expects, or 0 if only older nodes respond."""
     causes = []
-    for node in sorted(cluster.nodes, key=Node.avoided):
-        outcome = yield from cluster.send_held(node, call, GRACE_SECONDS)
+    older = False
+    for node, require_ready in in_order(cluster.nodes, Node.queue_rank):
+        outcome = yield from cluster.send_held(node, replace(call, require_ready=require_ready), GRACE_SECONDS)
         if isinstance(outcome, Failure):
             causes.append(f"{node.origin}: {outcome.cause}")
         elif outcome.status < 300:
             return float(outcome.body[call.expect[0]])
-        elif not outcome.lacks_route:
+        elif outcome.lacks_route:
+            older = True
+        else:
             raise outcome.error()
-    if len(causes) == len(cluster.nodes):
+    if not older:
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
     return 0.0

@@ -170,7 +170,7 @@ def run_unpooled(tls: ssl.SSLContext | None, steps: Steps[None]) -> None:
 
 
 class LazyPools:
-    """The connections for observations, which most clients never make."""
+    """The connections for observations and checks of readiness, which most clients never make."""
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         self._tls = tls
@@ -370,6 +370,7 @@ class Client:
         _settle_open(self)
         self._cluster.observer.wait()
         self._cluster.backlog.wait()
+        self._cluster.stop_monitoring()
         for pool in (*self._pools.values(), *self._wait_pools.values()):
             pool.close()
 

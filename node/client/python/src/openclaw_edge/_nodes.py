@@ -1,0 +1,190 @@
+"""What a client knows about each node, and the order in which a call asks them. See "Choosing a node" in node/client/DESIGN.md."""
+
+import logging
+import math
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from enum import IntEnum
+from typing import Literal
+from urllib.parse import urlsplit
+
+log = logging.getLogger("openclaw_edge")
+
+SKIP_SECONDS = 2.0  # for which a failure or a decline is believed without further evidence
+MAX_SKIP_SECONDS = 30.0
+AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
+CHECK_SECONDS = 1.0  # between two checks of a node
+MONITOR_SECONDS = 600.0  # after the latest call, so that the threads of an abandoned client end
+MAX_HOMES = 10_000  # in each generation
+
+Readiness = Literal["ready", "unready", "failed", "unknown"]
+
+
+class Rank(IntEnum):
+    """A call asks the lowest first."""
+
+    HOME = 0  # it has the call's record
+    READY = 1
+    UNREADY = 2
+    AVOIDED = 3
+
+
+class Claim:
+    """A role that one thread of a process has at a time. Unlike a lock, it is free in a forked child."""
+
+    def __init__(self) -> None:
+        self._holders: dict[int, object] = {}
+
+    def acquire(self) -> bool:
+        mine = object()
+        return self._holders.setdefault(os.getpid(), mine) is mine
+
+    def release(self) -> None:
+        self._holders.clear()
+
+
+class Node:
+    """Threads share it without a lock: the next check or call corrects the result of a race."""
+
+    def __init__(self, url: str, timeout: float, check: Callable[["Node"], Readiness]) -> None:
+        parts = urlsplit(url)
+        if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or "@" in parts.netloc or parts.query:
+            raise ValueError("each node must be a URL such as http://HOST:PORT, without credentials or a query")
+        self.origin = f"{parts.scheme}://{parts.netloc}"
+        self.prefix = parts.path.rstrip("/")
+        self.timeout = timeout
+        self.down = False
+        self.trial = Claim()  # of the call that tries the node although it is down
+        self._monitor = Claim()
+        self._check = check
+        self._skip = SKIP_SECONDS
+        self._trial_at = self._hung_until = self._unready_until = self._avoid_until = self._monitor_until = -math.inf
+
+    def unready(self) -> bool:
+        return time.monotonic() < self._unready_until
+
+    def trial_time(self) -> float:
+        """When a call may try the node, if it is down."""
+        return max(self._trial_at, self._hung_until)
+
+    def avoided(self) -> bool:
+        """Whether calls to queues ask this node last."""
+        return (self.down and time.monotonic() < self.trial_time()) or time.monotonic() < self._avoid_until
+
+    def rank(self) -> Rank:
+        return Rank.UNREADY if self.unready() else Rank.READY
+
+    def queue_rank(self) -> Rank:
+        return Rank.AVOIDED if self.avoided() else self.rank()
+
+    def failed(self, cause: str, began: float) -> None:
+        slow = self._was_slow(began)
+        if not self.down:
+            log.warning("rate limiter node %s failed: %s", self.origin, cause)
+            self._skip = SKIP_SECONDS
+        elif slow and began >= self._trial_at:
+            self._skip = min(2 * self._skip, MAX_SKIP_SECONDS)
+        self._trial_at = time.monotonic() + self._skip
+        self._hung_until = time.monotonic() + self.timeout + SKIP_SECONDS if slow else -math.inf
+        self.down = True
+        self.monitor()
+
+    def responded(self) -> None:
+        if self.down:
+            log.info("rate limiter node %s has recovered", self.origin)
+        self.down = False
+
+    def declined(self) -> None:
+        self._unready_until = time.monotonic() + SKIP_SECONDS
+        self.monitor()
+
+    def avoid(self, avoided: bool) -> None:
+        self._avoid_until = time.monotonic() + AVOID_SECONDS if avoided else -math.inf
+        self.monitor()
+
+    def monitor(self) -> None:
+        """Checks the node in the background until it is ready. Every call does this, because a fork keeps no thread."""
+        if not self._suspect():
+            return
+        self._monitor_until = time.monotonic() + MONITOR_SECONDS
+        if self._monitor.acquire():
+            try:
+                threading.Thread(target=self._run_checks, name="openclaw-edge-monitor", daemon=True).start()
+            except RuntimeError:  # Python 3.12 starts no threads during its exit
+                self._monitor.release()
+
+    def stop_monitoring(self) -> None:
+        self._monitor_until = -math.inf
+
+    def _suspect(self) -> bool:
+        return self.down or time.monotonic() < max(self._unready_until, self._avoid_until)
+
+    def _was_slow(self, began: float) -> bool:
+        return time.monotonic() - began >= self.timeout / 5
+
+    def _run_checks(self) -> None:
+        try:
+            while True:
+                threading.Event().wait(CHECK_SECONDS)  # applications' tests often replace time.sleep
+                if not self._suspect() or time.monotonic() >= self._monitor_until:
+                    return
+                self._check_readiness()
+        finally:
+            self._monitor.release()
+
+    def _check_readiness(self) -> None:
+        began = time.monotonic()
+        found = self._check(self)
+        if found in ("ready", "unready"):
+            self._unready_until = time.monotonic() + SKIP_SECONDS if found == "unready" else -math.inf
+            self.responded()
+        hung = found == "failed" and self._was_slow(began)
+        self._hung_until = began + 2 * self.timeout + SKIP_SECONDS if hung else -math.inf  # beyond the end of the next check
+        if hung and began < self._avoid_until:
+            self._avoid_until = time.monotonic() + AVOID_SECONDS
+
+
+def in_order(nodes: Sequence[Node], rank: Callable[[Node], Rank]) -> Iterator[tuple[Node, bool]]:
+    """Yields nodes by rank, and whether to require readiness. A node that turns out to be unready is yielded again, without that."""
+    left = list(nodes)
+    declined = []
+    for node in left:
+        node.monitor()
+    while left:
+        node = min(left, key=rank)
+        require_ready = len(nodes) > 1 and rank(node) != Rank.HOME and not node.unready() and node not in declined
+        yield node, require_ready
+        if require_ready and node.unready():
+            declined.append(node)
+        else:
+            left.remove(node)
+
+
+def trial_node(nodes: Sequence[Node]) -> Node | None:
+    """Returns the one failed node that a call may try: of those before the first ready node, the one that is due first."""
+    failed = []
+    for node in nodes:
+        if node.down:
+            failed.append(node)
+        elif not node.unready():
+            break
+    return min(failed, key=Node.trial_time) if failed else None
+
+
+class Homes:
+    """Remembers which node has the record of each recent idempotency key."""
+
+    def __init__(self) -> None:
+        self._newer: dict[str | None, Node] = {}
+        self._older = self._newer
+
+    def get(self, key: str | None) -> Node | None:
+        return self._newer.get(key) or self._older.get(key)
+
+    def set(self, key: str | None, node: Node) -> None:
+        if len(self._newer) >= MAX_HOMES:
+            self._older, self._newer = self._newer, {}
+        if key:
+            self._newer[key] = node
