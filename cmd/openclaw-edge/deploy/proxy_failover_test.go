@@ -3,7 +3,9 @@ package deploy_test
 import (
 	"context"
 	"net"
+	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/node"
@@ -15,17 +17,38 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
+func proxiesWithFailover() []proxy {
+	return slices.DeleteFunc(slices.Clone(proxied), func(p proxy) bool { return p.program == "traefik" })
+}
+
 func TestProxiesFailOverToASecondNode(t *testing.T) {
 	tier.Integration(t)
-	for _, p := range proxied {
-		if !slices.Contains([]string{"nginx.conf", "Caddyfile", "haproxy.cfg"}, p.file) {
-			continue
-		}
+	for _, p := range proxiesWithFailover() {
+		t.Run(p.program, func(t *testing.T) { newProxied(t, &p, proxyBinary(t, p.program)).failsOver() })
+	}
+}
+
+// Operators keep their copies of these files when they upgrade the nodes.
+func TestReleasedProxyFilesFailOverToASecondNode(t *testing.T) {
+	tier.Integration(t)
+	for _, p := range proxiesWithFailover() {
 		t.Run(p.program, func(t *testing.T) {
-			binary := proxyBinary(t, p.program)
-			newProxied(t, &p, binary).failsOver()
+			w := newProxied(t, &p, proxyBinary(t, p.program))
+			w.write("openclaw.lua", released(t, "openclaw.lua"))
+			w.shipped = strings.NewReplacer("127.0.0.1:8080", w.node, "127.0.0.1:3000", w.api.Listener.Addr().String(),
+				"127.0.0.1:8000", strings.TrimPrefix(w.url, "http://"), "127.0.0.1:8089", w.inner).Replace(released(t, p.file))
+			w.failsOver()
 		})
 	}
+}
+
+// released returns a file of this directory from the last release whose proxies knew nothing of readiness.
+func released(t *testing.T, name string) string {
+	text, err := exec.CommandContext(t.Context(), "git", "show", "5c23f0f:./"+name).Output()
+	if err != nil {
+		tier.Missing(t, "no Git history with the release 5c23f0f")
+	}
+	return string(text)
 }
 
 func (w *proxiedAPI) failsOver() {
@@ -37,7 +60,7 @@ func (w *proxiedAPI) failsOver() {
 	for _, first := range []struct{ state, address, client string }{
 		{"stopped", process.FreeAddr(w.T), "127.0.0.2"},
 		{"paused", paused.Addr().String(), "127.0.0.3"},
-		{"loading", w.startLoadingNode(), "127.0.0.4"},
+		{"loading", startLoadingNode(w.T), "127.0.0.4"},
 	} {
 		w.with("#failover ", "", w.node, first.address, "10.0.1.2:8080", w.node)
 		var got []int
@@ -51,26 +74,33 @@ func (w *proxiedAPI) failsOver() {
 	}
 }
 
-// slowDisk is a store whose listing never ends.
-type slowDisk struct{ persist.Store }
+// slowDisk is a store whose listing lasts until the test ends.
+type slowDisk struct {
+	persist.Store
+	testEnded <-chan struct{}
+}
 
-func (slowDisk) List(ctx context.Context, _ string) ([]persist.Entry, error) {
-	<-ctx.Done()
-	return nil, ctx.Err()
+func (d slowDisk) List(ctx context.Context, prefix string) ([]persist.Entry, error) {
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-d.testEnded:
+		return d.Store.List(ctx, prefix)
+	}
 }
 
 // startLoadingNode returns the address of a node that is reading its disk.
-func (w *proxiedAPI) startLoadingNode() string {
-	store, err := disk.Open("disk", w.TempDir())
+func startLoadingNode(t *testing.T) string {
+	store, err := disk.Open("disk", t.TempDir())
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
-	c := nodetest.Local(config.Default(), w.TempDir())
-	c.Stores = &config.Stores{Primary: slowDisk{store}}
+	c := nodetest.Local(config.Default(), t.TempDir())
+	c.Stores = &config.Stores{Primary: slowDisk{store, t.Context().Done()}}
 	_, at, stop, err := nodetest.Run(c, node.New)
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
-	w.Cleanup(func() { _ = stop() }) // it may report the unread disk
+	t.Cleanup(func() { _ = stop() }) // it may report the unread disk
 	return at.HTTP
 }

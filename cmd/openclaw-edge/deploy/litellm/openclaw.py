@@ -41,7 +41,7 @@ from litellm.integrations.custom_logger import CustomLogger
 log = logging.getLogger("openclaw")
 
 MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
-PAUSE = 2.0  # seconds to skip a node after it fails
+PAUSE = 2.0  # seconds between probes of a failed node, and for which an unready node is asked last
 REMEMBERED = 300.0  # seconds for which the nodes keep the record of a request, so that it can be repeated
 MAX_RETRYING = 10_000  # requests that wait for a node in an outage
 CONFIRMATIONS = (3.0, 3.0, 3.0, 3.0)  # seconds between repeats of a settlement; together more than the snapshot interval
@@ -88,6 +88,8 @@ class Answer(NamedTuple):
     status: int
     headers: dict[str, str]
     body: dict[str, Any]
+    node: str = ""
+    not_ready: bool = False  # the node has declined, because the request required a ready one
 
     @property
     def detail(self) -> str:
@@ -108,12 +110,17 @@ class Answer(NamedTuple):
 class Request:
     """A POST request that any node can serve."""
 
-    def __init__(self, operation: str, subject: str, query: Mapping[str, Any], key: str | None = None) -> None:
+    def __init__(self, operation: str, subject: str, query: Mapping[str, Any], key: str | None = None, home: str = "") -> None:
         self.operation = operation
+        self.home = home  # the node that has the reservation; it is asked first, ready or not
         self.url = f"/v1/{operation}/{quote(subject, safe='')}?{urlencode(query)}"
         self.key = key  # the idempotency key
         self.replay_only = False  # it finds the reservation with its key, and makes none
         self.silent: list[str] = []  # the nodes that may have applied it, and have not confirmed that
+
+    def prefers_ready(self, node: str) -> bool:
+        """Whether a node should decline this if it is not ready. One that may have its record must not."""
+        return not (self.home or self.replay_only or node in self.silent)
 
     def encode(self) -> tuple[str, bytes | None, dict[str, str]]:
         """Returns the URL, the body and the headers. Older nodes ignore the key, but reject that of a replay."""
@@ -135,23 +142,37 @@ class Cluster:
 
     def __init__(self, settings: Limiter) -> None:
         self._settings = settings
-        self._down: dict[str, float] = {}  # failed nodes, and when to try each again
+        self._probes: dict[str, asyncio.Task[None]] = {}  # a node is skipped while its task runs
+        self._unready: dict[str, float] = {}  # unready nodes, and until when each is asked last
         self._honors_keys = False  # whether the cluster has used the latest idempotency key
         self._retrying = 0
         self._threads = ThreadPoolExecutor(32, "openclaw-edge")
         self._retry_threads = ThreadPoolExecutor(4, "openclaw-edge-retry")  # so that a backlog delays no new call
+        self._probe_threads = ThreadPoolExecutor(len(settings.nodes), "openclaw-edge-probe")
 
     async def send(self, request: Request, only: Sequence[str] = (), retry: bool = False) -> Answer | None:
-        """Returns the first confirmed response from a node, or else any response, or None.
+        """Returns the first confirmed response from a node, or else any response, or None. Unready nodes are asked last.
 
         Usage is often applied a moment after its first response, so only a retry takes it to further nodes for that reason.
         """
-        nodes = [node for node in only or self._settings.nodes if self._is_up(node)]
+        last = {node for node, until in self._unready.items() if until > time.monotonic() and node not in request.silent}
+        nodes = list(only or self._settings.nodes)
         threads, unconfirmed = self._retry_threads if retry else self._threads, None
-        for node in nodes:
+        left = self._settings.timeout
+        while nodes := sorted(filter(self._is_up, nodes), key=lambda node: (node != request.home, node in last)):
             if request.silent and request.operation in ("charge", "credit") and not self._honors_keys:
                 return Answer(504, {}, {"detail": f"it is unknown whether {request.silent[0]} counted it"})
-            answer = await self._attempt(node, request, threads, self._settings.timeout / len(nodes))
+            share = left / len(nodes)
+            node = nodes.pop(0)
+            require_ready = bool(nodes) and node not in last and request.prefers_ready(node)
+            began = time.monotonic()
+            answer = await self._attempt(node, request, threads, share, require_ready)
+            left -= min(share, time.monotonic() - began)  # a busy event loop must not use up the time of the last resort
+            if answer and answer.not_ready:
+                self._unready[node] = time.monotonic() + PAUSE
+                last.add(node)
+                nodes.append(node)
+                continue
             if answer and not (answer.unconfirmed and (retry or request.operation == "reserve")):
                 return answer
             unconfirmed = answer or unconfirmed
@@ -176,58 +197,78 @@ class Cluster:
         return answer
 
     def _is_up(self, node: str) -> bool:
-        return self._down.get(node, 0) <= time.monotonic()
+        return node not in self._probes or self._probes[node].done()
 
-    async def _attempt(self, node: str, request: Request, threads: ThreadPoolExecutor, timeout: float) -> Answer | None:
-        if not self._is_up(node):
-            return None
-        if node in self._down:  # only one request finds out whether it is back
-            self._down[node] = time.monotonic() + timeout
+    async def _await_recovery(self, node: str) -> None:
+        await asyncio.sleep(PAUSE)
+        while not await asyncio.get_running_loop().run_in_executor(self._probe_threads, self._responds, node):
+            await asyncio.sleep(PAUSE)
+
+    def _responds(self, node: str) -> bool:
+        """Probes a node with the whole timeout. Any response counts, ready or not, except a gateway's error page."""
+        try:
+            with contextlib.closing(connect(node, self._settings.timeout)) as connection:
+                connection.request("GET", urlsplit(node).path.rstrip("/") + "/readyz")
+                with connection.getresponse() as response:
+                    return response.status not in (502, 503, 504) or "json" in response.headers.get("Content-Type", "")
+        except (OSError, http.client.HTTPException, ValueError):
+            return False
+
+    async def _attempt(
+        self, node: str, request: Request, threads: ThreadPoolExecutor, timeout: float, require_ready: bool
+    ) -> Answer | None:
         was_silent = node in request.silent
         if not was_silent:
             request.silent.append(node)
         answer = None
         try:
-            answer = await asyncio.get_running_loop().run_in_executor(threads, self._post, node, request, timeout)
-            self._down.pop(node, None)
+            answer = await asyncio.get_running_loop().run_in_executor(threads, self._post, node, request, timeout, require_ready)
+            if probe := self._probes.pop(node, None):
+                probe.cancel()
             known = answer.declined or (answer.status < 500 and not answer.unconfirmed)
         except (OSError, http.client.HTTPException, ValueError) as reason:
-            if node not in self._down:
+            if self._is_up(node):
                 log.warning("request to %s failed: %s", node, reason)
-            self._down[node] = time.monotonic() + PAUSE
+                self._probes[node] = asyncio.create_task(self._await_recovery(node))
             known = isinstance(reason, NotSent)
         if known and not was_silent:
             request.silent.remove(node)
         if answer and request.key and answer.status == 200:
             self._honors_keys = "again" in answer.body
-        if answer and answer.status == 503:  # it may concern only this key, so the node still serves other requests
+        if answer and answer.status == 503 and not answer.not_ready:  # it may concern only this key, so the node is not skipped
             log.warning("%s could not serve a request: %s", node, answer.detail)
             return None
         return answer
 
-    def _post(self, node: str, request: Request, timeout: float) -> Answer:
+    def _post(self, node: str, request: Request, timeout: float, require_ready: bool) -> Answer:
         url, form, headers = request.encode()
         if self._settings.token:
             headers["Authorization"] = f"Bearer {self._settings.token}"
-        to = urlsplit(node)
-        secure = to.scheme == "https"
-        connection = (http.client.HTTPSConnection if secure else http.client.HTTPConnection)(to.netloc, timeout=timeout)
-        try:
-            try:
-                connection.connect()
-            except OSError as reason:
-                raise NotSent(reason) from reason
-            connection.request("POST", to.path.rstrip("/") + url, form, headers)
+        if require_ready:
+            headers["X-RateLimit-Require-Ready"] = "1"
+        with contextlib.closing(connect(node, timeout)) as connection:
+            connection.request("POST", urlsplit(node).path.rstrip("/") + url, form, headers)
             response = connection.getresponse()
             body = json.loads(response.read())
-        finally:
-            connection.close()
         expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
         from_node = isinstance(body, dict) and any(name in body for name in expected)
         if not from_node or (response.status >= 500 and response.status not in (501, 503)):
             raise ValueError(f"{response.status} {body}")
         names = ("retry-after", "ratelimit", "ratelimit-policy")
-        return Answer(response.status, {name: response.headers[name] for name in names if name in response.headers}, body)
+        passed_on = {name: response.headers[name] for name in names if name in response.headers}
+        return Answer(response.status, passed_on, body, node, require_ready and "X-RateLimit-Not-Ready" in response.headers)
+
+
+def connect(node: str, timeout: float) -> http.client.HTTPConnection:
+    to = urlsplit(node)
+    kind: type[http.client.HTTPConnection] = http.client.HTTPSConnection if to.scheme == "https" else http.client.HTTPConnection
+    connection = kind(to.netloc, timeout=timeout)
+    try:
+        connection.connect()
+    except OSError as reason:
+        connection.close()
+        raise NotSent(reason) from reason
+    return connection
 
 
 class Reservation:
@@ -239,6 +280,7 @@ class Reservation:
         self._settings, self._cluster = settings, cluster
         self._id = ""  # each renewal replaces it
         self._previous_id = ""
+        self._home = ""  # the node that has issued _id
         self._renewing = False  # a renewal has an unknown outcome, so _id may be outdated
         self._in_doubt: Request | None = None  # a request to reserve that a node may have applied
         self._request_counted = False  # by the limits that count requests
@@ -252,6 +294,7 @@ class Reservation:
         answer = await self._cluster.send(request)
         if answer and answer.status == 200:
             self._id, self._request_counted = str(answer.body["id"]), True
+            self._home = answer.node
         if self._id or not request.silent:
             self._in_doubt = None
         return answer
@@ -269,6 +312,7 @@ class Reservation:
             answer = await self._cluster.insist(request, only)
             if not answer or answer.status not in (404, 429):
                 self._id = str(answer.body.get("id", "")) if answer else ""
+                self._home = answer.node if answer else ""
                 self._request_counted = bool(answer and answer.status in (200, 409))  # 409: it has ended
                 return
             await asyncio.sleep(0.5)
@@ -277,11 +321,12 @@ class Reservation:
         """Continues the reservation with a new ID, and returns False if that has to be repeated. A repeat gets the same ID."""
         if not self._id:
             return True
-        request = Request("renew", self._id, {**self._named(NOTHING), "ttl": f"{self._settings.ttl}s"})
+        request = Request("renew", self._id, {**self._named(NOTHING), "ttl": f"{self._settings.ttl}s"}, home=self._home)
         answer = await self._cluster.send(request)
         renewed = answer is not None and answer.status == 200
         if answer and renewed:
             self._previous_id, self._id = self._id, str(answer.body["id"])
+            self._home = answer.node
         self._renewing = not renewed and (self._renewing or bool(request.silent))
         return renewed
 
@@ -306,7 +351,7 @@ class Reservation:
 
     async def _send_settlement(self, delayed: asyncio.Event | None) -> bool:
         """Charges the usage instead if the reservation is lost."""
-        request = Request("settle", self._id, self._named(self._settled))
+        request = Request("settle", self._id, self._named(self._settled), home=self._home)
         answer = await self._cluster.insist(request, delayed=delayed)
         if answer and answer.status == 200:
             return True
@@ -328,7 +373,7 @@ class Reservation:
 
     async def _release(self, reservation_id: str) -> None:
         if reservation_id:
-            await self._cluster.insist(Request("settle", reservation_id, self._named(NOTHING)), delayed=self.sent)
+            await self._cluster.insist(Request("settle", reservation_id, self._named(NOTHING), home=self._home), delayed=self.sent)
 
     async def _adjust(self, operation: str, amounts: Amounts) -> None:
         """Charges or credits without the reservation."""
@@ -338,7 +383,7 @@ class Reservation:
         if operation == "charge" and self._request_counted:
             query["cost"] = 0
         self._request_counted = True
-        request = Request(operation, self._settings.limit, {**self.who, **query}, secrets.token_hex(16))
+        request = Request(operation, self._settings.limit, {**self.who, **query}, secrets.token_hex(16), self._home)
         answer = await self._cluster.insist(request, delayed=self.sent)
         if not answer or answer.status >= 300:
             self._complain(amounts, answer)

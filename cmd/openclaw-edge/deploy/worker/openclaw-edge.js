@@ -3,8 +3,8 @@
 // OpenClaw Edge client for Cloudflare Workers. It has no dependencies: copy it next to your Worker.
 // TypeScript reads its types if you set allowJs.
 //
-// A decision comes from the first available source: a cached denial ("memory"), the first node that
-// responds ("node"), Cloudflare's limiter ("fallback"), or onFailure ("failure").
+// A decision comes from the first available source: a cached denial ("memory"), a node, ready if
+// possible ("node"), Cloudflare's limiter ("fallback"), or onFailure ("failure").
 //
 // Create a limiter once, outside the handler: it caches denials and tracks failed nodes. It holds no
 // promises, because Cloudflare does not let one request await another's I/O.
@@ -61,7 +61,7 @@ const isRateLimitHeader = (name) => name.includes("ratelimit") || name === "retr
 const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
 const most = 10_000; // maximum cached denials; the oldest is evicted
 
-// Milliseconds before each retry of a settlement. Each is longer than a failed node is skipped, and all fit into the 30 s of waitUntil.
+// Milliseconds before each retry of a settlement. All fit into the 30 s of waitUntil.
 const settleDelays = [2_500, 4_000, 8_000, 8_000];
 
 /**
@@ -90,27 +90,11 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
     throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
-  const health = new Health();
+  const cluster = new Cluster(nodes, token, timeout);
   /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} Denials by key, oldest first. */
   const refused = new Map();
-
-  /**
-   * Returns the first response from a node. A request that timed out may still have been counted.
-   * @param {string} path @param {(body: any) => unknown} [expected]  Problems that are returned, not thrown.
-   */
-  async function ask(path, expected) {
-    const up = nodes.filter((node) => health.available(node));
-    const share = Math.ceil(timeout / up.length); // Node.js rejects a fractional timeout
-    for (const node of up) {
-      health.begin(node, 0);
-      const answer = await post(new URL(path, node), token, share);
-      health.end(node, Boolean(answer));
-      if (!answer) continue;
-      // Throw on a wrong token or limit: failing open would silently allow everything.
-      if (answer.body.detail && !expected?.(answer.body)) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
-      return answer;
-    }
-  }
+  /** @type {WeakMap<Decision, string>} The node that has made each reservation. */
+  const homes = new WeakMap();
 
   /** @param {"take" | "reserve"} call @param {string} key  From nameOf. @param {Amounts} amounts @param {string} [more] */
   async function decide(call, key, amounts, more = "") {
@@ -124,7 +108,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       }
       return new Decision("memory", false, fields);
     }
-    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, denialOf);
+    const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`);
     if (!answer) {
       const backup = await fallback?.limit({ key }).catch(() => undefined);
       if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
@@ -137,7 +121,9 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       refused.set(key, { amounts, at: Date.now(), wait, fields: answer.fields });
       if (refused.size > most) refused.delete(refused.keys().next().value ?? "");
     }
-    return new Decision("node", allowed, answer.fields, id);
+    const decision = new Decision("node", allowed, answer.fields, id);
+    if (id) homes.set(decision, answer.node);
+    return decision;
   }
 
   return {
@@ -159,14 +145,15 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       async function settle(used) {
         if (!decision.id) return; // nothing was reserved
         const usage = query(byName(used));
-        const attempt = async () => {
-          const answer = await ask(`/v1/settle/${decision.id}?${usage}`);
+        const attempt = async (through = cluster) => {
+          const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, homes.get(decision));
           refused.delete(name); // tokens may have been refunded
           return answer;
         };
         if (await attempt()) return;
         const warn = (/** @type {unknown} */ reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
-        ctx?.waitUntil(retrySettlement(attempt).catch(warn)); // callers that do not use meter may have left ctx out
+        const retry = () => attempt(new Cluster(nodes, token, timeout)); // no visitor waits, so it skips no node
+        ctx?.waitUntil(retrySettlement(retry).catch(warn)); // callers that do not use meter may have left ctx out
       }
 
       /**
@@ -193,6 +180,103 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       return Object.assign(decision, { settle, meter });
     },
   };
+}
+
+/** Chooses nodes. Nothing runs between a Worker's requests, so now and then a request probes a failed node. */
+class Cluster {
+  /** @type {Map<string, {due: number, hung: boolean}>} Failed nodes, and when to probe each. */
+  #failed = new Map();
+  /** @type {Map<string, number>} Unready nodes, and until when each is asked last. */
+  #unready = new Map();
+  #latest = ""; // the node that responded last
+  #latency = 0; // of that response
+  #interval = pause; // between probes of hung nodes, which take turns
+  #nextTurn = 0;
+
+  /** @param {string[]} nodes @param {string | undefined} token @param {number} timeout */
+  constructor(nodes, token, timeout) {
+    this.nodes = nodes;
+    this.token = token;
+    this.timeout = timeout;
+  }
+
+  /**
+   * Returns the response of the first ready node, or else of an unready one. A request that timed out may still have been counted.
+   * @param {string} path @param {string} [home]  For a settlement, the node to ask first, ready or not.
+   */
+  async ask(path, home) {
+    let time = this.timeout;
+    const left = new Set(home ? [home, ...this.nodes] : this.nodes);
+    const last = new Set(this.nodes.filter((node) => node !== home && (this.#unready.get(node) ?? 0) > Date.now()));
+    for (;;) {
+      const queue = [false, true].flatMap((isLast) => this.#usable([...left].filter((node) => last.has(node) === isLast)));
+      const [node] = queue;
+      if (!node || time <= 0) return;
+      const requireReady = !home && !last.has(node) && queue.length > 1;
+      const share = Math.ceil(Math.max(1, this.#share(queue, time))); // Node.js rejects a fractional timeout
+      const began = Date.now();
+      const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
+      time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
+      if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
+        this.#unready.set(node, Date.now() + pause);
+        last.add(node);
+      } else if (answer) {
+        // Throw on a wrong token or limit: failing open would silently allow everything.
+        if (answer.body.detail && (home || !denialOf(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+        return { ...answer, node };
+      } else left.delete(node);
+    }
+  }
+
+  /** Returns the timeout for the first node of a queue. @param {string[]} queue @param {number} left  Milliseconds. */
+  #share(queue, left) {
+    const even = left / queue.length;
+    const needed = queue.includes(this.#latest) ? Math.min(1.25 * this.#latency, 0.9 * left) : 0; // a probe must not take this from a distant node
+    const othersHaveFailed = queue.slice(1).every((node) => this.#failed.has(node));
+    if (this.#failed.has(queue[0])) return queue[0] === this.#latest ? even : Math.min(even, left - needed);
+    return othersHaveFailed ? Math.max(even, needed) : even;
+  }
+
+  /** Returns the nodes that have not failed, and at most one to probe. @param {string[]} nodes */
+  #usable(nodes) {
+    const up = nodes.filter((node) => !this.#failed.has(node));
+    const probes = [...this.#failed]
+      .filter(([node, { due, hung }]) => nodes.includes(node) && Math.max(due, hung ? this.#nextTurn : 0) <= Date.now())
+      .sort(([, a], [, b]) => +a.hung - +b.hung || a.due - b.due)
+      .map(([node]) => node);
+    const nearer = probes.find((node) => nodes.indexOf(node) < nodes.indexOf(up[0]));
+    return nearer ? [nearer, ...up] : [...up, ...probes.slice(0, 1)];
+  }
+
+  /** @param {string} node @param {{path: string, requireReady: boolean, share: number, deadline: number}} request */
+  async #attempt(node, { path, requireReady, share, deadline }) {
+    const probed = this.#failed.get(node);
+    if (probed) probed.due = deadline + pause; // other requests skip it meanwhile
+    if (probed?.hung) this.#nextTurn = deadline;
+    /** @type {Fields} */
+    const headers = this.token ? { Authorization: `Bearer ${this.token}` } : {};
+    if (requireReady) headers["X-RateLimit-Require-Ready"] = "1";
+    const began = Date.now();
+    const signal = AbortSignal.timeout(share);
+    const answer = await post(new URL(path, node), headers, signal);
+    if (probed && signal.aborted) {
+      this.#interval = Math.min(2 * this.#interval, Math.max(4 * pause, 4 * this.timeout));
+      this.#nextTurn = Date.now() + this.#interval;
+    } else if (probed?.hung) {
+      this.#interval = pause;
+      this.#nextTurn = 0;
+    }
+    if (answer) {
+      this.#failed.delete(node);
+      this.#latest = node;
+      this.#latency = Date.now() - began;
+    } else {
+      // One timeout must not put the only reachable node in line behind those that hang.
+      const hung = signal.aborted && (Boolean(probed) || node !== this.#latest);
+      this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + pause, hung });
+    }
+    return answer;
+  }
 }
 
 /** The rate limit decision for one request. */
@@ -268,20 +352,21 @@ async function nameOf({ key = "", keys, hash }) {
 
 /**
  * Sends one request. Returns undefined unless a node responds in time.
- * @param {URL} url @param {string | undefined} token @param {number} within  Milliseconds.
+ * @param {URL} url @param {Fields} headers @param {AbortSignal} signal
  */
-async function post(url, token, within) {
+async function post(url, headers, signal) {
   try {
     const response = await fetch(url, {
       method: "POST",
-      headers: token ? { Authorization: `Bearer ${token}` } : {},
+      headers,
       redirect: "manual", // never send the token to another host
-      signal: AbortSignal.timeout(within),
+      signal,
     });
     const { status } = response;
     /** @type {any} */
     const body = await response.json().catch(() => ({}));
     if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
+    if (status === 503 && body.detail?.includes("loading its data")) throw new Error(body.detail);
     if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
     return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
   } catch (reason) {

@@ -9,22 +9,9 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
     if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
         throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
     }
-    const health = new protocol_js_1.Health();
+    const cluster = new Cluster(nodes, token, timeout);
     const refused = new Map();
-    async function ask(path, expected) {
-        const up = nodes.filter((node) => health.available(node));
-        const share = Math.ceil(timeout / up.length);
-        for (const node of up) {
-            health.begin(node, 0);
-            const answer = await post(new URL(path, node), token, share);
-            health.end(node, Boolean(answer));
-            if (!answer)
-                continue;
-            if (answer.body.detail && !expected?.(answer.body))
-                throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
-            return answer;
-        }
-    }
+    const homes = new WeakMap();
     async function decide(call, key, amounts, more = "") {
         const last = refused.get(key);
         const age = Date.now() - (last?.at ?? 0);
@@ -36,7 +23,7 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
             }
             return new Decision("memory", false, fields);
         }
-        const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, protocol_js_1.denialOf);
+        const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`);
         if (!answer) {
             const backup = await fallback?.limit({ key }).catch(() => undefined);
             if (backup)
@@ -52,7 +39,10 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
             if (refused.size > most)
                 refused.delete(refused.keys().next().value ?? "");
         }
-        return new Decision("node", allowed, answer.fields, id);
+        const decision = new Decision("node", allowed, answer.fields, id);
+        if (id)
+            homes.set(decision, answer.node);
+        return decision;
     }
     return {
         async take({ cost = 1, amounts = { cost }, ...who }) {
@@ -65,15 +55,16 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
                 if (!decision.id)
                     return;
                 const usage = query(byName(used));
-                const attempt = async () => {
-                    const answer = await ask(`/v1/settle/${decision.id}?${usage}`);
+                const attempt = async (through = cluster) => {
+                    const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, homes.get(decision));
                     refused.delete(name);
                     return answer;
                 };
                 if (await attempt())
                     return;
                 const warn = (reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
-                ctx?.waitUntil(retrySettlement(attempt).catch(warn));
+                const retry = () => attempt(new Cluster(nodes, token, timeout));
+                ctx?.waitUntil(retrySettlement(retry).catch(warn));
             }
             function meter(response, count) {
                 const used = {};
@@ -93,6 +84,94 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
             return Object.assign(decision, { settle, meter });
         },
     };
+}
+class Cluster {
+    #failed = new Map();
+    #unready = new Map();
+    #latest = "";
+    #latency = 0;
+    #interval = protocol_js_1.pause;
+    #nextTurn = 0;
+    constructor(nodes, token, timeout) {
+        this.nodes = nodes;
+        this.token = token;
+        this.timeout = timeout;
+    }
+    async ask(path, home) {
+        let time = this.timeout;
+        const left = new Set(home ? [home, ...this.nodes] : this.nodes);
+        const last = new Set(this.nodes.filter((node) => node !== home && (this.#unready.get(node) ?? 0) > Date.now()));
+        for (;;) {
+            const queue = [false, true].flatMap((isLast) => this.#usable([...left].filter((node) => last.has(node) === isLast)));
+            const [node] = queue;
+            if (!node || time <= 0)
+                return;
+            const requireReady = !home && !last.has(node) && queue.length > 1;
+            const share = Math.ceil(Math.max(1, this.#share(queue, time)));
+            const began = Date.now();
+            const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
+            time -= Math.min(share, Date.now() - began);
+            if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
+                this.#unready.set(node, Date.now() + protocol_js_1.pause);
+                last.add(node);
+            }
+            else if (answer) {
+                if (answer.body.detail && (home || !(0, protocol_js_1.denialOf)(answer.body)))
+                    throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+                return { ...answer, node };
+            }
+            else
+                left.delete(node);
+        }
+    }
+    #share(queue, left) {
+        const even = left / queue.length;
+        const needed = queue.includes(this.#latest) ? Math.min(1.25 * this.#latency, 0.9 * left) : 0;
+        const othersHaveFailed = queue.slice(1).every((node) => this.#failed.has(node));
+        if (this.#failed.has(queue[0]))
+            return queue[0] === this.#latest ? even : Math.min(even, left - needed);
+        return othersHaveFailed ? Math.max(even, needed) : even;
+    }
+    #usable(nodes) {
+        const up = nodes.filter((node) => !this.#failed.has(node));
+        const probes = [...this.#failed]
+            .filter(([node, { due, hung }]) => nodes.includes(node) && Math.max(due, hung ? this.#nextTurn : 0) <= Date.now())
+            .sort(([, a], [, b]) => +a.hung - +b.hung || a.due - b.due)
+            .map(([node]) => node);
+        const nearer = probes.find((node) => nodes.indexOf(node) < nodes.indexOf(up[0]));
+        return nearer ? [nearer, ...up] : [...up, ...probes.slice(0, 1)];
+    }
+    async #attempt(node, { path, requireReady, share, deadline }) {
+        const probed = this.#failed.get(node);
+        if (probed)
+            probed.due = deadline + protocol_js_1.pause;
+        if (probed?.hung)
+            this.#nextTurn = deadline;
+        const headers = this.token ? { Authorization: `Bearer ${this.token}` } : {};
+        if (requireReady)
+            headers["X-RateLimit-Require-Ready"] = "1";
+        const began = Date.now();
+        const signal = AbortSignal.timeout(share);
+        const answer = await post(new URL(path, node), headers, signal);
+        if (probed && signal.aborted) {
+            this.#interval = Math.min(2 * this.#interval, Math.max(4 * protocol_js_1.pause, 4 * this.timeout));
+            this.#nextTurn = Date.now() + this.#interval;
+        }
+        else if (probed?.hung) {
+            this.#interval = protocol_js_1.pause;
+            this.#nextTurn = 0;
+        }
+        if (answer) {
+            this.#failed.delete(node);
+            this.#latest = node;
+            this.#latency = Date.now() - began;
+        }
+        else {
+            const hung = signal.aborted && (Boolean(probed) || node !== this.#latest);
+            this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + protocol_js_1.pause, hung });
+        }
+        return answer;
+    }
 }
 class Decision {
     constructor(source, allowed, fields, id) {
@@ -144,18 +223,20 @@ async function nameOf({ key = "", keys, hash }) {
     }
     return `/${hash || (0, protocol_js_1.needsHash)(key) ? await (0, protocol_js_1.digest)(key) : (0, protocol_js_1.encode)(key)}?`;
 }
-async function post(url, token, within) {
+async function post(url, headers, signal) {
     try {
         const response = await fetch(url, {
             method: "POST",
-            headers: token ? { Authorization: `Bearer ${token}` } : {},
+            headers,
             redirect: "manual",
-            signal: AbortSignal.timeout(within),
+            signal,
         });
         const { status } = response;
         const body = await response.json().catch(() => ({}));
         if ([413, 414, 431].includes(status))
             body.detail ??= `${status}`;
+        if (status === 503 && body.detail?.includes("loading its data"))
+            throw new Error(body.detail);
         if (status === 500 || !(body.detail || "allowed" in body || "id" in body))
             throw new Error(`unexpected response with status ${status}`);
         return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name))) };

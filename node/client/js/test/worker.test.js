@@ -56,3 +56,69 @@ test("a settlement is given up before Cloudflare stops the Worker", async (t) =>
   assert.ok(busyUntil < 30_000, `${busyUntil} ms`);
   assert.match(warning, /gave up on a settlement.*used=7/);
 });
+
+/** Simulates the nodes a, b and c in virtual time. A state is "unready", or a latency in milliseconds. */
+function simulate(t, states, timeout) {
+  t.mock.timers.enable({ apis: ["Date"] });
+  t.mock.method(console, "warn", () => {});
+  t.mock.method(AbortSignal, "timeout", (ms) => ({ ms, aborted: false }));
+  const served = [];
+  t.mock.method(globalThis, "fetch", async ({ host }, { headers, signal }) => {
+    const latency = states[host] === "unready" ? 1 : states[host];
+    t.mock.timers.tick(Math.min(latency, signal.ms));
+    signal.aborted = latency > signal.ms;
+    if (signal.aborted) throw new Error("timeout");
+    if (states[host] === "unready" && headers["X-RateLimit-Require-Ready"]) {
+      return Response.json({ detail: "not ready" }, { status: 503, headers: { "X-RateLimit-Not-Ready": "1" } });
+    }
+    served.push(host);
+    return Response.json({ allowed: true, id: "r1" });
+  });
+  const edge = limiter({ nodes: ["http://a", "http://b", "http://c"], limit: "l", onFailure: "open", timeout });
+  /** Takes with pauses of 200 ms, and counts the calls that were slow, and those that no node decided. */
+  async function run(ms) {
+    const counts = { slow: 0, undecided: 0 };
+    for (const end = Date.now() + ms; Date.now() < end; t.mock.timers.tick(200)) {
+      const began = Date.now();
+      if ((await edge.take({ key: "k" })).source !== "node") counts.undecided++;
+      if (Date.now() - began > 10) counts.slow++;
+      assert.ok(Date.now() - began <= timeout);
+    }
+    return counts;
+  }
+  return { edge, served, run };
+}
+
+test("a Worker returns to the nearest node, but settles where it has reserved", async (t) => {
+  const states = { a: "unready", b: 1, c: 1 };
+  const { edge, served, run } = simulate(t, states, 500);
+  const reserved = await edge.reserve({ key: "k" });
+  Object.assign(states, { a: 1, b: "unready" });
+  await run(3_000);
+  await reserved.settle(1);
+  assert.deepEqual([served[0], ...served.slice(-2)], ["b", "a", "b"]);
+});
+
+test("a Worker that is cut off with its node keeps using it", async (t) => {
+  const states = { a: "unready", b: Infinity, c: Infinity };
+  const { run } = simulate(t, states, 500);
+  const { slow, undecided } = await run(60_000);
+  assert.equal(undecided, 0);
+  assert.ok(slow <= 10, `${slow} slow calls`);
+
+  states.a = Infinity;
+  await run(1);
+  states.a = "unready";
+  await run(2_000);
+  assert.equal((await run(10_000)).undecided, 0, "after one timeout of that node");
+});
+
+test("hung nodes delay few calls, and a distant one is found when it returns", async (t) => {
+  const states = { a: Infinity, b: Infinity, c: Infinity };
+  const { run } = simulate(t, states, 4_000);
+  const { slow } = await run(60_000);
+  assert.ok(slow <= 6, `${slow} slow calls`);
+  states.c = 3_000;
+  await run(60_000);
+  assert.equal((await run(60_000)).undecided, 0);
+});
