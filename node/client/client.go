@@ -9,7 +9,7 @@
 //
 // A node that is down costs its callers a few timeouts, not one each. With [Config.Nodes], calls go to the first node that is ready
 // and has not failed (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
-// and lets one call per second through.
+// and lets one call per second through, unless checks show that the node hangs.
 //
 // In other frameworks, use [Client.DecideRequest].
 // Without an HTTP request, begin with [Client.Decide], [Client.Wait] and [Client.WithReservation]. They behave like the JavaScript and Python

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sony/gobreaker/v2"
 )
 
 var (
@@ -112,9 +114,11 @@ func isRejection(err error) bool {
 
 // tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once, provided that an idempotency key makes that safe.
 func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) error) error {
+	c.keepMonitoring()
 	if err := c.nodes[0].unhealthy(); err != nil {
 		return err
 	}
+	began := time.Now()
 	_, err := c.breaker.Execute(func() (struct{}, error) {
 		err := c.watch(c.nodes[0], attempt)
 		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
@@ -124,6 +128,11 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) err
 		}
 		return struct{}{}, err
 	})
+	if responded(err) {
+		c.end(c.nodes[0], false, began, nil)
+	} else if c.wasSlow(began) && c.breaker.State() == gobreaker.StateOpen {
+		c.end(c.nodes[0], false, began, gobreaker.ErrOpenState)
+	}
 	return err
 }
 

@@ -73,6 +73,31 @@ func TestOneCallProbesAHungNode(t *testing.T) {
 	})
 }
 
+func TestNoCallWaitsBehindAnOpenBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var recovered atomic.Bool
+		c, _ := client.New(client.Config{Addr: "http://a", OnFailure: client.FailOpen, Timeout: 4 * time.Second, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
+			if recovered.Load() {
+				return answer(200, yes), nil
+			}
+			return hangs(r)
+		})})
+		for i := range 30 {
+			began := time.Now()
+			c.Take(t.Context(), "uploads", "alice", 1)
+			if i >= 5 && time.Since(began) > 0 {
+				t.Errorf("call %d has waited", i+1)
+			}
+			time.Sleep(time.Second)
+		}
+		recovered.Store(true)
+		time.Sleep(6 * time.Second)
+		if _, err := c.Take(t.Context(), "uploads", "alice", 1); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestMiddlewareFailsOver(t *testing.T) {
 	ask, served := guard(t, client.Config{Nodes: []string{"http://a", "http://b"}, OnFailure: client.FailClosed, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
 		if r.URL.Host == "a" {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/sony/gobreaker/v2"
 )
 
 // A call that its caller abandons does not mark the node as failed, because one caller with a short deadline could then turn the limits off. But if
@@ -58,11 +60,11 @@ func (n *node) latestFailure() error {
 	return n.failure
 }
 
-// unhealthy returns the error of a health check that has failed recently, or nil.
+// unhealthy returns the error of a health check that has failed recently, or that of the open breaker while the node hangs, or nil.
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if errors.Is(n.failure, errUnhealthy) && time.Now().Before(n.trialAt) {
+	if errors.Is(n.failure, errUnhealthy) && time.Now().Before(n.trialAt) || errors.Is(n.failure, gobreaker.ErrOpenState) && time.Now().Before(n.hungUntil) {
 		return n.failure
 	}
 	return nil
