@@ -84,8 +84,10 @@ type step struct {
 	Counted, Reserved object
 }
 
-func readScenarios(t *testing.T) []scenario {
-	text, err := os.ReadFile(filepath.Join(clientDir, "testdata", "scenarios.json"))
+func readScenarios(t *testing.T) []scenario { return readScenarioFile(t, "scenarios.json") }
+
+func readScenarioFile(t *testing.T, name string) []scenario {
+	text, err := os.ReadFile(filepath.Join(clientDir, "testdata", name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +101,7 @@ func readScenarios(t *testing.T) []scenario {
 }
 
 func TestClients(t *testing.T) {
-	scenarios, nodes := readScenarios(t), startCluster(t, config)
+	scenarios, nodes := append(readScenarioFile(t, "readiness.json"), readScenarios(t)...), startCluster(t, config)
 	t.Run("scenarios", func(t *testing.T) {
 		eachDriver(t, func(t *testing.T, command []string) { playAll(t, command, nodes, scenarios) })
 	})

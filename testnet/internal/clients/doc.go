@@ -1,4 +1,4 @@
-// Package clients has only tests. They play node/client/testdata/scenarios.json with the Go, JavaScript and Python clients.
+// Package clients has only tests. They play node/client/testdata/scenarios.json and readiness.json with the Go, JavaScript and Python clients.
 //
 //	test ── JSON lines ──▶ driver ─▶ client ─▶ three proxies ─▶ three nodes
 //	  └────── injects faults and counts requests ──┘

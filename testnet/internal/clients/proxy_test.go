@@ -53,6 +53,8 @@ const (
 
 	noRoom  fault = "no-room"  // respond with the 507 of a cluster that has its maximum of votes
 	noRoute fault = "no-route" // respond with an older node's 404
+
+	unready fault = "unready" // fail /readyz, and decline the requests that require readiness
 )
 
 // proxy stands between one client and one node.
@@ -132,8 +134,10 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	endpoint, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.seen[endpoint]++
-	p.seen[""]++
+	if r.URL.Path != "/readyz" { // no caller waits for a check
+		p.seen[endpoint]++
+		p.seen[""]++
+	}
 	if wait, err := time.ParseDuration(r.Header.Get(api.HeaderWait)); err == nil {
 		p.waits = append(p.waits, wait)
 	}
@@ -163,6 +167,11 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sent, _ := io.ReadAll(r.Body)
 	if r.Context().Value(reused{}).(*atomic.Bool).Swap(true) && f == stale {
 		panic(http.ErrAbortHandler)
+	}
+	if f == unready && (r.URL.Path == "/readyz" || r.Header.Get(api.HeaderRequireReady) != "") {
+		w.Header().Set(api.HeaderNotReady, "1")
+		api.Problem{Status: 503, State: api.NoMajority, Detail: "this node is not ready; nothing was changed"}.Write(w)
+		return
 	}
 	switch f {
 	case hang:
