@@ -33,6 +33,7 @@ keys: {user: {header: X-User}, org: {header: X-Org}}
 limits:
   - {name: two, key: user, capacity: 2, refill_rate: 1/h}
   - {name: fast, key: user, capacity: 1, refill_rate: 1/s}
+  - {name: per-user, capacity: 100, refill_rate: 1/s} # for votes
   - {name: hundred, key: user, capacity: 100, window: lifetime}
   - {name: trial, key: user, capacity: 5, window: lifetime, then: exact}
   - {name: exact, key: user, capacity: 100, window: lifetime, strict: true}
