@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -115,13 +116,14 @@ func (n *Node) restoreProgress() string {
 
 // syncProgress says how far the first sync is.
 func syncProgress(l protocol.Load) string {
+	fetching := "fetching state from " + cmp.Or(l.From, "other members")
 	switch {
-	case l.From == "":
-		return "fetching state from other members"
-	case l.Total == 0:
-		return fmt.Sprintf("fetching state from %s: %d items so far", l.From, l.Items)
+	case l.Items < l.Total:
+		return fmt.Sprintf("%s: %d of about %d items", fetching, l.Items, l.Total)
+	case l.From != "":
+		return fmt.Sprintf("%s: %d items so far", fetching, l.Items)
 	}
-	return fmt.Sprintf("fetching state from %s: %d of about %d items", l.From, l.Items, max(l.Items, l.Total))
+	return fetching
 }
 
 // finishStart lets a stopping node save the usage that it has acknowledged before it caught up. The start ends as if its peers and shared stores had
