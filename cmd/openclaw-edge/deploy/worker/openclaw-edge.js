@@ -12,28 +12,6 @@
 /** Milliseconds to skip a failed node before one request probes it. */
 const pause = 2_000;
 
-/** Tracks failed nodes. It holds no promises, so the requests of a Worker can share it. */
-class Health {
-  /** @type {Map<string, number>} When to probe each failed node. */
-  #down = new Map();
-
-  /** @param {string} node */
-  available(node) {
-    return (this.#down.get(node) ?? 0) <= Date.now();
-  }
-
-  /** Makes other requests skip a failed node during its probe. @param {string} node @param {number} timeout */
-  begin(node, timeout) {
-    if (this.#down.has(node)) this.#down.set(node, Date.now() + timeout + pause);
-  }
-
-  /** @param {string} node @param {boolean} ok */
-  end(node, ok) {
-    if (ok) this.#down.delete(node);
-    else this.#down.set(node, Date.now() + pause);
-  }
-}
-
 /**
  * Returns the reason if a problem is a denial. Older nodes send no reason.
  * @param {{reason?: string, status?: number, detail?: string}} problem

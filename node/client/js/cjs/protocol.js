@@ -1,26 +1,9 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.Health = exports.pause = void 0;
+exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.pause = void 0;
 exports.denialOf = denialOf;
 exports.digest = digest;
 exports.pause = 2_000;
-class Health {
-    #down = new Map();
-    available(node) {
-        return (this.#down.get(node) ?? 0) <= Date.now();
-    }
-    begin(node, timeout) {
-        if (this.#down.has(node))
-            this.#down.set(node, Date.now() + timeout + exports.pause);
-    }
-    end(node, ok) {
-        if (ok)
-            this.#down.delete(node);
-        else
-            this.#down.set(node, Date.now() + exports.pause);
-    }
-}
-exports.Health = Health;
 function denialOf({ reason, status, detail = "" }) {
     if (reason === "blocked" || (status === 403 && detail.includes(" is blocked: ")))
         return "blocked";
