@@ -39,7 +39,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 	{"Redis port", "redis_", "These metrics exist only if the node runs with `--redis`. A command queued in a transaction is counted when it runs."},
 	{"Cluster and gossip", "cluster_ gossip_ replication_ clock_", "Series with a `peer` label exist only while the node has peers."},
 	{"Snapshot stores", "store_ snapshot_ reconcile_ disk_ journal_", "Operation counts, latencies, and counts of bytes and values exist only for the stores that are configured."},
-	{"Node", "build_ ready load data_incomplete config_ failover_ connections_ handler_ memory_", ""},
+	{"Node", "build_ ready load data_incomplete callers_ config_ failover_ connections_ handler_ memory_", ""},
 	{"TLS", "tls_", "These metrics exist only if `tls` is configured."},
 	{"Exporter", "exporter_", "`openclaw-edge exporter` serves these metrics on port 9101. `target` is the node's address from `--nodes`, and `node` is its name. " +
 		"A node that does not respond has no series for readiness, group or disagreement."},
@@ -68,6 +68,7 @@ var labelValues = map[string]string{
 	"envoy_unlimited_requests_total reason":   "`no_rule` (no descriptor matches a rule); `exempt` (one matches, but its rule or a condition exempts the request)",
 	"envoy_unmatched_total missing":           "`domain`; `descriptor` (no rule matches); `limit`",
 	"redis_requests_total result":             "`ok`; `denied`; `unauthorized`; `error`",
+	"callers_rejected cause":                  "`token`; `unknown_limit`",
 	"cluster_members state":                   "`alive`; `unreachable`",
 	"cluster_refill_speed policy":             "`quorum`; `share`; `open`",
 	"gossip_bytes_total direction":            "`sent`; `received`",

@@ -53,6 +53,7 @@ import (
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
+//	status          the findings of all members
 //	judge           the verdict on a config file
 //
 // Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
@@ -101,6 +102,7 @@ func New(cfg config.Config) (*Node, error) {
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
+	n.status = n.newStatus()
 
 	n.strict.Attach(strict.Data{
 		Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer, Store: n.logStore, Copier: n.copier,
@@ -255,6 +257,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer
 	all[peerapi.MethodWait] = n.waits.Receive
 	all[peerapi.MethodDenials] = n.denials.Answer
+	all[peerapi.MethodFindings] = n.status.Answer
 	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave
 	return all
 }

@@ -128,6 +128,7 @@ func TestLoadingNodeDeclinesOnEveryListener(t *testing.T) {
 		{"GET /v1/check/api", "X-RateLimit-Require-Ready:1 X-Forwarded-For:192.0.2.1", "no response"},
 		{"GET /healthz", "X-RateLimit-Require-Ready:1", "200 OK"},
 		{"GET /v1/cluster", "", "200 OK"},
+		{"GET /v1/status", "", "200 OK"},
 		{"GET /v1/stats", "", "200 OK"},
 	} {
 		n.expect(c[0], c[1], c[2])

@@ -10,9 +10,12 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // This file gathers the facts for package findings, which has the words.
@@ -96,6 +99,10 @@ func (n *Node) facts() *findings.State {
 	s.UnknownWriters = n.storage.UnknownWriters(stats)
 
 	s.Join = n.gossip.Seeds()
+	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
+	if names := n.needRestart.Load(); names != nil {
+		s.NeedRestart = *names
+	}
 	s.FileRejected = n.judge.Fault() != ""
 	s.WithholdsLimits = n.judge.WithholdsLimits()
 	s.HasJWTProblems = len(n.tokens.Problems()) > 0
@@ -107,6 +114,26 @@ func (n *Node) facts() *findings.State {
 		}
 	}
 	return s
+}
+
+func (n *Node) newStatus() *status.Service {
+	return &status.Service{
+		Node: n.cfg.Node, Members: n.members, Call: n.gossip.Call,
+		Findings: func() []api.Finding { return n.findings.Findings(time.Now(), n.facts()) },
+		Stopped:  func(node string) bool { return n.refill.State.Load().HasEnded(node) },
+	}
+}
+
+// tickRejections compares rejected requests with the decisions that the limiter counts anyway.
+func (n *Node) tickRejections() {
+	limiter := private.Of(n.Limiter)
+	limiter.Rejections().Tick(func() (decided uint64) {
+		tallies, _, _ := limiter.Store().Tallies(n.InForce())
+		for i := range tallies {
+			decided += tallies[i][store.Allowed] + tallies[i][store.Denied]
+		}
+		return decided
+	})
 }
 
 // backupLimits counts the limits that have a backup.

@@ -51,6 +51,9 @@ var (
 	descBackups  = desc("failover_backup_limits", "Number of limits that have a backup. Failover has no effect if it is 0.")
 	descDisk     = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
+	descRejected = desc("callers_rejected", "1 while this node has the finding callers_rejected for the cause, otherwise 0.", "cause")
+	descRestart  = desc("config_restart_pending", "1 if the config file has changes that need a restart. The finding restart_pending names them.")
+
 	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them. Non-voting and stopped members are not counted.", "state")
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed. Non-voting members are not counted.")
 	descStopped  = desc("cluster_member_stopped", "1 if the peer has shut down cleanly and is still a member, otherwise 0.", "peer")
@@ -136,6 +139,9 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descExpected, float64(s.ExpectedMembers))
 	gauge(descNonVoter, truthValue(c.node.cfg.NoVote))
 	facts := c.node.facts()
+	gauge(descRejected, truthValue(facts.Rejected.Token), "token")
+	gauge(descRejected, truthValue(facts.Rejected.UnknownLimit), "unknown_limit")
+	gauge(descRestart, truthValue(len(facts.NeedRestart) > 0))
 	if impaired, spare, ok := findings.Voters(facts); ok {
 		gauge(descSpare, float64(spare))
 		gauge(descImpaired, float64(impaired))

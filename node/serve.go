@@ -68,7 +68,7 @@ func newServer(n *Node) (*server, error) {
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
-		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits, Denials: n.denials, Tokens: n.tokens,
+		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens,
 	})
 	s.envoy.Replace(n.cfg.Envoy)
 	reload.certs, reload.envoy = certs, s.envoy

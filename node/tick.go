@@ -80,6 +80,7 @@ func (c *lifeCycle) tick(now time.Time) {
 	c.advance(now, v)
 	if now.Sub(c.diagnosed) >= diagnoseEvery {
 		c.diagnosed = now
+		n.tickRejections()
 		n.findings.Update(now, n.facts())
 	}
 	n.tokens.Tick(now)

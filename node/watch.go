@@ -196,14 +196,19 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	r.node.judge.Record(nil)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
-	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applier.Applied, c) || r.noGRPC && c.Envoy != nil}
+	pending := r.applier.NeedRestart(&c)
+	if r.noGRPC && c.Envoy != nil {
+		pending = append(pending, "envoy")
+	}
+	r.node.needRestart.Store(&pending)
+	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: len(pending) > 0}
 	done.Warnings = withoutLabels(warnings)
 	done.StrictUnavailable = r.node.firstStrictObstacle()
 	if done.StrictUnavailable != "" {
 		r.node.log.Warn(done.StrictUnavailable)
 	}
 	if done.Restart {
-		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
+		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File, "settings", strings.Join(pending, ", "))
 	}
 	return done, nil
 }

@@ -15,7 +15,7 @@ import (
 // synonyms maps the commands of similar programs to those that do the same here.
 var synonyms = map[string][]string{
 	"serve": {"run"}, "server": {"run"}, "start": {"run"}, "daemon": {"run"}, "agent": {"run"}, "up": {"run"},
-	"status": {"members", "health"}, "info": {"members", "limits"}, "stats": {"top"}, "ping": {"health"},
+	"info": {"members", "limits"}, "stats": {"top"}, "ping": {"health"},
 	"nodes": {"members"}, "peers": {"members"}, "cluster": {"members"}, "list": {"limits"}, "ls": {"limits"},
 	"validate": {"check"}, "verify": {"check"}, "lint": {"check"}, "test": {"check"}, "configtest": {"check"},
 	"unban": {"reset"}, "unlock": {"reset"},

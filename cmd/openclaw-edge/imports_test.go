@@ -27,7 +27,7 @@ var layers = map[string][]string{
 	"node/limit":     {"node/internal/store/counter", "node/internal/request/key", "crdt/...", "node/api", "node/internal/account/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/request/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
-	"node/limiter":   {"node/internal/diagnostics/denials", "node/internal/support/private", "node/internal/support/startup", "node/internal/store", "node/internal/request/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday", "node/internal/settings/compat"},
+	"node/limiter":   {"node/internal/diagnostics/rejections", "node/internal/diagnostics/denials", "node/internal/support/private", "node/internal/support/startup", "node/internal/store", "node/internal/request/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday", "node/internal/settings/compat"},
 	"node/reserve":   {"node/internal/delta", "node/internal/store/counter", "node/internal/support/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/limit", "node/limiter", "node/refill", "node/internal/peerapi"},
 	"node/rating":    {"node/internal/ranking", "node/internal/ratingcsv", "node/internal/delta", "node/internal/request/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/diagnostics/dropped", "node/internal/support/private", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica", "node/internal/peerapi"},
@@ -44,13 +44,16 @@ var layers = map[string][]string{
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
-	"node/internal/diagnostics/findings": {"node/api", "node/internal/lifecycle"},
+	"node/internal/diagnostics/findings": {"node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},
 	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
+	"node/internal/diagnostics/rejections": {},
+	"node/internal/diagnostics/status":     {"gossip", "node/api", "node/internal/peerapi"},
+
 	"node/middleware": {"node/api", "node/internal/support/fallback", "node/internal/request/forwarded", "node/internal/support/guarded"},
 
-	"node/internal/decision":            {"node/internal/diagnostics/audit", "node/internal/diagnostics/denials", "node/internal/request/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/request/match", "node/internal/support/private", "node/internal/settings/ratetext", "node/internal/support/startup", "node/internal/settings/compat"},
+	"node/internal/decision":            {"node/internal/diagnostics/rejections", "node/internal/diagnostics/audit", "node/internal/diagnostics/denials", "node/internal/request/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/request/match", "node/internal/support/private", "node/internal/settings/ratetext", "node/internal/support/startup", "node/internal/settings/compat"},
 	"node/internal/store":               {"node/internal/delta", "node/internal/store/counter", "crdt", "crdt/reservations", "gossip", "node/agreement", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/internal/peerapi", "persist/snapshot"},
 	"node/internal/strict/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/account/ledger", "node/internal/strict/...", "node/plan", "node/internal/peerapi"},
 	"node/internal/decision/view":       {"crdt", "node/internal/request/key", "node/internal/request/match", "node/api", "node/hotkeys", "node/internal/decision", "node/internal/diagnostics/denials", "node/internal/support/private", "node/limiter"},
@@ -58,7 +61,7 @@ var layers = map[string][]string{
 	"node/internal/account/ledger":      {"crdt/..."},
 	"node/internal/account":             {"node/internal/store/counter", "node/internal/request/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/account/ledger", "node/internal/support/private", "node/limit", "node/limiter", "node/plan", "node/reserve", "node/internal/peerapi", "node/internal/settings/compat", "node/internal/support/delay"},
 	"node/internal/strict":              {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/support/private", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile", "node/internal/peerapi"},
-	"node/internal/support/private":     {"crdt/...", "node/internal/ratingcsv", "node/api", "node/internal/delta", "node/internal/diagnostics/denials", "node/internal/support/startup", "node/internal/store", "node/internal/settings/compat"},
+	"node/internal/support/private":     {"node/internal/diagnostics/rejections", "crdt/...", "node/internal/ratingcsv", "node/api", "node/internal/delta", "node/internal/diagnostics/denials", "node/internal/support/startup", "node/internal/store", "node/internal/settings/compat"},
 	"node/internal/support/delay":       {},
 	"node/internal/support/startup":     {},
 	"node/internal/diagnostics/denials": {"gossip", "node/api", "node/internal/request/key", "node/internal/request/match", "node/limit", "node/internal/peerapi"},

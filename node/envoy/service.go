@@ -251,6 +251,9 @@ func (e *Service) match(set *limit.InForce, q *ratelimitv3.RateLimitRequest) []p
 		rule, missing := rules.find(set.Named, q.Domain, d)
 		if rule == nil {
 			e.unmatched[missing].Inc()
+			if missing == "limit" && !e.start.IsLoading() {
+				decision.RejectionsOf(e.Limiter).UnknownLimit("")
+			}
 			continue
 		}
 		if len(rule.Replaces) > 0 && !slices.Contains(replacing, rule) {
@@ -449,10 +452,11 @@ func hits(d *commonv3.RateLimitDescriptor, all uint32) int64 {
 // has sent it: browsers do not speak gRPC.
 func (e *Service) refusal(ctx context.Context, who access.Who) error {
 	no := e.Gate.Ask(who, access.Loopback(e.Address), metadataOf(ctx, "authorization"), peerOf(ctx))
-	switch {
-	case no == nil:
+	if no == nil {
 		return nil
-	case no.Status == http.StatusUnauthorized:
+	}
+	decision.RejectionsOf(e.Limiter).BadToken()
+	if no.Status == http.StatusUnauthorized {
 		return status.Error(codes.Unauthenticated, no.Detail)
 	}
 	return status.Error(codes.PermissionDenied, no.Detail)

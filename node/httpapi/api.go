@@ -64,6 +64,7 @@ type Config struct {
 	Accounts       *account.Service // nil: writes to customers stay in memory
 	Waits          any              // for use within this module; nil: there are no queues
 	Denials        any              // for use within this module; nil: there is no denial log
+	Status         any              // for use within this module; nil: there is no GET /v1/status
 	Tokens         any              // for use within this module; nil: limits that use claims are unsupported
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address

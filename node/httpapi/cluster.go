@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/hotkeys"
 	"github.com/openclaw/edge/node/internal/decision/view"
+	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/page"
@@ -16,6 +17,15 @@ import (
 
 func (s *API) cluster(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
 	return reply(w, s.Cluster())
+}
+
+// clusterStatus is GET /v1/status.
+func (s *API) clusterStatus(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
+	service, ok := s.Status.(*status.Service)
+	if !ok {
+		return 0, errNoRoute
+	}
+	return reply(w, service.Report())
 }
 
 // stats is GET /v1/stats. Calls at the same time share the answer, as it walks the table.

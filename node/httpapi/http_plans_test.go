@@ -72,7 +72,7 @@ func TestATokenForReading(t *testing.T) {
 	c.APIReadTokenEnv, c.APIRequireToken = "TEST_READ_TOKEN", true
 	s := harness.IdleServer(t, c)
 	for call, want := range map[string]int{
-		"GET /v1/limits": 200, "GET /v1/buckets/per-user/alice": 200, "GET /v1/usage?ip=203.0.113.7": 200, "GET /v1/cluster": 200, "GET /v1/ratings": 200,
+		"GET /v1/limits": 200, "GET /v1/buckets/per-user/alice": 200, "GET /v1/usage?ip=203.0.113.7": 200, "GET /v1/cluster": 200, "GET /v1/status": 200, "GET /v1/ratings": 200,
 		"GET /v1/top": 401, "GET /-/plans": 401, "POST /v1/take/per-user/alice": 401, "POST /v1/credit/per-user/alice": 401, "POST /v1/topup/per-user/alice": 401,
 	} {
 		if w := fixture.Serve(s, call, "edge.example", "Authorization", "Bearer readers-0123456789"); w.Code != want {

@@ -600,7 +600,7 @@ components:
           type: array
           items: &finding # inline, because a reference would rename the type in generated clients
             type: object
-            properties:
+            properties: &findingFields
               id: {type: string, description: "The kind of finding, such as no_majority."}
               severity: {type: string, enum: [critical, warning, info]}
               problem: *string
@@ -610,6 +610,27 @@ components:
               alert: {type: string, description: The alert under which the runbook says more.}
               age_ms: {type: integer, description: How long it has lasted.}
     Finding: *finding
+    ClusterStatus:
+      type: object
+      required: [node, verdict, summary, findings, missing]
+      properties:
+        node: *string
+        verdict: {type: string, description: "ok, incomplete (a member is not ready or has not reported), warning or critical."}
+        summary: *string
+        findings:
+          type: array
+          items:
+            type: object
+            properties:
+              <<: *findingFields
+              reported_by: {type: array, items: *string}
+        missing:
+          type: array
+          items:
+            type: object
+            properties:
+              node: *string
+              reason: {type: string, description: "no_response, older_release or stopped."}
     TopKey:
       type: object
       properties:
@@ -1379,6 +1400,14 @@ paths:
       tags: [operations]
       security: *read
       responses: {"200": {description: The cluster., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}, default: *error}
+  /v1/status:
+    get:
+      operationId: getStatus
+      summary: Read the findings of all members
+      description: Waits up to 2 s for other members, and reuses their responses for 2 s.
+      tags: [operations]
+      security: *read
+      responses: {"200": {description: The report., content: {application/json: {schema: {$ref: "#/components/schemas/ClusterStatus"}}}}, default: *error}
   /v1/top:
     get:
       operationId: getTop

@@ -98,6 +98,7 @@ func (s *API) buildRoutes() {
 		{"GET", "/v1/limits", access.Reads, s.limits},
 		{"GET", "/v1/usage", access.Reads, s.usage},
 		{"GET", "/v1/cluster", access.Reads, s.cluster},
+		{"GET", "/v1/status", access.Reads, s.clusterStatus},
 		{"GET", "/v1/top", access.Operator, s.top},
 		{"GET", "/v1/denials", access.Operator, s.listDenials},
 		{"GET", "/v1/bans", access.Operator, s.listBans},
@@ -218,6 +219,9 @@ func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) 
 	no := s.Gate.Ask(who, here, r.Header.Get("Authorization"), r.RemoteAddr)
 	if no == nil {
 		return nil
+	}
+	if who == access.Open || who == access.Authorized { // the other routes are for people and monitoring
+		decision.RejectionsOf(s.Limiter).BadToken()
 	}
 	if no.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")

@@ -46,7 +46,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 	if n.cfg.Decide != nil {
 		return n.cfg.Decide(name, text, cost)
 	}
-	a, k, err := newAsk(set, name, text, cost)
+	a, k, err := n.newAsk(set, name, text, cost)
 	if skipsShadow(&a, err) {
 		a.pass()
 		return a.Decision, nil
@@ -85,7 +85,7 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 // blocked customer or a cost above the capacity), the Ask is valid too.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	n.start.Wait()
-	a, k, err := newAsk(n.InForce(), name, text, cost)
+	a, k, err := n.newAsk(n.InForce(), name, text, cost)
 	if skipsShadow(&a, err) {
 		return a, nil
 	} else if err != nil {
@@ -99,7 +99,7 @@ func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 // to blocked customers and to amounts above the capacity, so it clears Blocked and TooLarge.
 func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	n.start.WaitToRead()
-	a, k, err := newAsk(n.InForce(), name, text, cost)
+	a, k, err := n.newAsk(n.InForce(), name, text, cost)
 	switch {
 	case err != nil:
 		return Ask{}, err
@@ -114,11 +114,11 @@ func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 
 // newAsk validates the arguments of a Go call, and returns the Ask and the parsed key. If the name and the cost are valid, a.Limit is set even if
 // there is an error.
-func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
+func (n *Limiter) newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
 	l := set.Find(name)
 	switch {
 	case l == nil:
-		return a, k, notOne(name, set.Named(name))
+		return a, k, n.notOne(name, set.Named(name))
 	case cost < 1 || cost > crdt.MaxUsed:
 		return a, k, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
 	}
@@ -158,7 +158,7 @@ func errNeedsReserve(name string) error {
 
 // notOne returns the error for a name that is not that of a single limit. group holds the limits of the group with that name, or is nil if the name
 // is unknown.
-func notOne(name string, group []*Limit) error {
+func (n *Limiter) notOne(name string, group []*Limit) error {
 	if group != nil {
 		names := make([]string, len(group))
 		for i, l := range group {
@@ -166,6 +166,7 @@ func notOne(name string, group []*Limit) error {
 		}
 		return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", name, strings.Join(names, ", "))
 	}
+	n.rejections.UnknownLimit(api.Redact(name))
 	return unknown(name)
 }
 

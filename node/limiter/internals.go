@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
@@ -21,6 +22,7 @@ type internals struct{ *Limiter }
 
 func (n internals) Store() *store.Store               { return n.store }
 func (n internals) Denials() *denials.Table           { return n.denials }
+func (n internals) Rejections() *rejections.Monitor   { return &n.rejections }
 func (n internals) StartGate() *startup.Gate          { return &n.start }
 func (n internals) Compatibility() *compat.Level      { return &n.compat }
 func (n internals) SetProxies(proxies []netip.Prefix) { n.proxies = proxies }

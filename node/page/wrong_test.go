@@ -41,6 +41,8 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 			"Unreachable: us-1. If they are down, start them; only if they are permanently gone, run: openclaw-edge forget us-1 9000", "undefined"},
 		{"advice comes once", `s.cluster.findings = [{ problem: "a", action: "wait; start us-1" }, { problem: "b", action: "start us-1" }, { problem: "c", action: "start ap-1" }]`,
 			"A. Wait; start us-1|B. The advice above|C. Start ap-1", "Start us-1"},
+		{"a peer's file is rejected", `s.stats.file_error = "own error"; s.status = { node: "eu-1", missing: [{ node: "ap-1", reason: "older_release" }],
+			findings: [{ id: "config_rejected", problem: "rejected", action: "see the log", reported_by: ["us-1"] }] }`, "Rejected. See the log|ap-1 (older release)", "own error"},
 		{"names keep their case", `s.cluster.findings = [{ problem: "gossip.voters differs", action: "eu-1 uses another key" }]`, "gossip.voters differs. eu-1", "Eu"},
 		{"tokens do not count", `s.stats.jwt_problems = ["no token counts"]; s.cluster.findings = [{ id: "jwt", problem: "tokens" }]`, "Reason: no token counts.", "well"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"; s.cluster.findings = [{ id: "config_rejected", problem: "rejected" }]`, "Reason: edge.yaml:4:32", "well"},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // command describes a command: its name, the access level that it needs, its minimum number of arguments, and its handler.
@@ -76,6 +77,7 @@ func (t *session) admit(c *command, args [][]byte) bool {
 	}
 	if c.who > t.level {
 		if no := t.Gate.Ask(c.who, access.Loopback(t.Address), t.token, t.peer); no != nil {
+			decision.RejectionsOf(t.Limiter).BadToken()
 			t.failWith("NOAUTH", strings.Replace(no.Detail, "Authorization: Bearer TOKEN", "AUTH TOKEN", 1))
 			return false
 		}

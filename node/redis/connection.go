@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // connectionCommands are what client libraries send to set up and check a connection. None needs a token.
@@ -88,6 +89,7 @@ func (t *session) authenticate(token []byte) bool {
 		}
 	}
 	if t.level < access.Authorized {
+		decision.RejectionsOf(t.Limiter).BadToken()
 		t.failWith("WRONGPASS", "invalid API token")
 		return false
 	}

@@ -36,7 +36,7 @@ func (f *fleet) downgradeRoster(m *sim.Machine) {
 func (f *fleet) wantOperator(m *sim.Machine, missing ...*sim.Machine) {
 	f.t.Helper()
 	f.sleep(30 * time.Second)
-	command := "run: openclaw-edge forget " + strings.Join(machineNames(missing), " ") + " --force"
+	command := "run: openclaw-edge forget " + strings.Join(machineNames(missing), " ")
 	if state, why := m.Node.State(); state != api.NoMajority || !strings.HasSuffix(why, command) || f.decides(m) {
 		f.t.Errorf("%s is %s (%s), want it to wait for %v", m.Name, state, why, machineNames(missing))
 	} else if log := f.warnings.take(); !f.noVote[m.Name] && strings.Count(log, fmt.Sprintf("%q node=%s", why, m.Name)) != 1 {

@@ -180,7 +180,7 @@ func TestNodesNameTheLastOneToStopWhileItIsMissing(t *testing.T) {
 		c.start(c.Machines[0])
 		c.start(c.Machines[1])
 		c.sleep(20 * time.Second)
-		if _, why := c.Machines[0].Node.Ready(); !strings.Contains(why, "forget "+c.Machines[2].Name+" --force") {
+		if _, why := c.Machines[0].Node.Ready(); !strings.Contains(why, "forget "+c.Machines[2].Name) {
 			t.Errorf("it says %q", why)
 		}
 	})

@@ -52,7 +52,8 @@ type flags struct {
 	Revoke revokeCmd `cmd:"" help:"Revoke a top-up." requires:"the API token, if the node has one"`
 	Erase  eraseCmd  `cmd:"" help:"Delete a customer's data, except for votes." requires:"the operator token"`
 
-	Limits  limitsCmd  `cmd:"" group:"Monitor" help:"List the active limits, groups and plans." requires:"the read token or the API token, if the node has one"`
+	Status  statusCmd  `cmd:"" group:"Monitor" help:"Show what is wrong on any node, and what to do." requires:"the read token or the API token, if the node has one"`
+	Limits  limitsCmd  `cmd:"" help:"List the active limits, groups and plans." requires:"the read token or the API token, if the node has one"`
 	Members membersCmd `cmd:"" help:"List the cluster members and their state." requires:"the read token or the API token, if the node has one"`
 	Denials denialsCmd `cmd:"" help:"List the keys that are denied, and why." requires:"the operator token"`
 	Bans    bansCmd    `cmd:"" help:"List who is banned or locked out, and until when." requires:"the operator token"`
@@ -93,6 +94,7 @@ func Program() *cli.Command {
 		{strconv.Itoa(exitFailed), "The command failed."},
 		{strconv.Itoa(exitUsage), "The command line is invalid."},
 		{strconv.Itoa(exitRefused), "A limit denied the take or reserve command. A block, or the reason exceeds_capacity, exits with 1."},
+		{strconv.Itoa(exitUnhealthy), "The verdict of the status command is not ok."},
 	}
 	return p
 }

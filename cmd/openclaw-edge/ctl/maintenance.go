@@ -130,12 +130,12 @@ func (c *reloadCmd) Run(s *session) error {
 
 type forgetCmd struct {
 	Nodes []string `arg:"" name:"node" complete:"members" help:"Names of the nodes to remove, as listed by \"openclaw-edge members\"."`
-	Force bool     `help:"Remove the nodes even if no majority is reachable. Use only if the unreachable nodes will never return."`
+	Force bool     `help:"Remove the nodes even if no majority is reachable. If they are only cut off, this stops them and loses their newer data."`
 }
 
 func (*forgetCmd) Help() string {
 	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it sets its old state aside
-and exits. At its next start, it joins as a new member.
+and exits, which loses all data that only it had. At its next start, it joins as a new member.
 
 While strict limits have no leader, the node may hold strict usage and payments (top-ups) that the others lack, and removing it loses them. The
 command warns if that can be the case. With a leader, only what the node has reported as not applied, or as stored on one node, is lost.

@@ -19,7 +19,7 @@ CLOCK SKEW is how far the member's clock is ahead. STATE is "stopped" for a memb
 If the cluster has strict limits, STATE also shows a disk that is slow or failing, and a voter that does not get their log.
 
 Below the table are how many more voters may fail, the Raft leader of strict limits, the refill speed of each partition policy on this node
-(0% means that refill has stopped), and the stores. The last lines say what is wrong and what to do. Check them before you stop a node.`
+(0% means that refill has stopped), and the stores. The last lines say what is wrong and what to do. For all nodes, run "openclaw-edge status".`
 }
 
 func (*membersCmd) Examples() string {
@@ -57,12 +57,10 @@ func (*membersCmd) Run(s *session) error {
 	if c.Findings == nil {
 		s.sayWithoutFindings(&c)
 	}
-	for i, f := range c.Findings {
+	var advised []string
+	for _, f := range c.Findings {
 		s.say("%s: %s", f.Severity, f.Problem)
-		isRepeated := i > 0 && strings.HasSuffix(c.Findings[i-1].Action, f.Action)
-		if f.Action != "" && !isRepeated {
-			s.say("  %s", f.Action)
-		}
+		advised = s.saySteps(f.Action, advised)
 	}
 	return nil
 }

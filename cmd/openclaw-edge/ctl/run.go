@@ -14,10 +14,14 @@ const (
 	exitFailed = 1 + iota
 	exitUsage
 	exitRefused
+	exitUnhealthy
 )
 
 // errRefused ends the program with exitRefused; the answer has been shown.
 var errRefused = errors.New("refused")
+
+// errUnhealthy ends the program with exitUnhealthy; the findings have been shown.
+var errUnhealthy = errors.New("unhealthy")
 
 // usageError is a mistake on the command line that only the command sees.
 type usageError struct{ error }
@@ -52,6 +56,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		return 0
 	case errors.Is(err, errRefused):
 		return exitRefused
+	case errors.Is(err, errUnhealthy):
+		return exitUnhealthy
 	case errors.As(err, new(usageError)):
 		fmt.Fprintf(errs, "openclaw-edge: %v\n", err)
 		return exitUsage

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/limiter"
@@ -58,4 +59,12 @@ func GateOf(l *limiter.Limiter) *startup.Gate {
 		return new(startup.Gate)
 	}
 	return private.Of(l).StartGate()
+}
+
+// RejectionsOf returns the monitor to which front ends report misconfigured callers. The limiter may be nil.
+func RejectionsOf(l *limiter.Limiter) *rejections.Monitor {
+	if l == nil {
+		return new(rejections.Monitor)
+	}
+	return private.Of(l).Rejections()
 }

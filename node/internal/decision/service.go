@@ -260,6 +260,9 @@ func (s *Service) notALimit(req *Request) error {
 		members = append(members, l.Name)
 	}
 	if members == nil {
+		if req.Op != Read && !GateOf(s.Limiter).IsLoading() { // a loading node may not have the limits yet
+			RejectionsOf(s.Limiter).UnknownLimit(api.Redact(req.Name))
+		}
 		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, api.Redact(req.Name))
 	}
 	if req.Op == Reserve {

@@ -24,11 +24,13 @@ func (s *Service) Forget(node string, force bool) error {
 	}
 	loss := s.ForgetWarning(node)
 	if !a.Majority && !force {
-		risks := fmt.Sprintf("if %q is still running, removing it could let both sides of the partition refill at the full rate", node)
+		risks := fmt.Sprintf("if %q is still running, removing it lets both sides of the partition refill at the full rate, and when they meet again, "+
+			"it exits and sets its saved data aside, which can lose all usage, top-ups, plans, blocks and votes that this node has not received", node)
 		if loss != "" {
 			risks += "; " + loss
 		}
-		return &api.Refusal{Status: 409, Detail: "this node cannot reach a majority of the members; " + risks + "; restore connectivity, or add --force (force=true) if the unreachable members are permanently gone"}
+		return &api.Refusal{Status: 409, Detail: "this node cannot reach a majority of the members, so nothing was changed; " + risks +
+			"; first restore connectivity, or start the members with their disks; add --force (force=true) only if you have checked on their machines that they are permanently gone"}
 	}
 	switch err := s.Gossip.Forget(node); {
 	case errors.Is(err, gossip.ErrUnknown):

@@ -30,4 +30,5 @@ const (
 	MethodAccountWrite gossip.Method = 32 // send an account write through the log
 	MethodDenials      gossip.Method = 33 // send your rows of the denial log
 	MethodStopped      gossip.Method = 34 // note that the caller has stopped without leaving
+	MethodFindings     gossip.Method = 35 // send your findings
 )

@@ -21,6 +21,7 @@ const past = new Map(); // by limit: a point for each second, see join
 const since = new Map(); // by finding: when it began, or early: the page found it so
 const again = { limits: 0, top: 0, denials: 0 }; // when to ask for what changes seldom, or costs more
 let busiest = []; // names of limits
+let isAskingStatus = false;
 let allDenials = false;
 let opened = Date.now(); // or since when there is a token
 
@@ -55,6 +56,7 @@ function learn(terms, stats, cluster) {
     [s.terms, again.limits] = [terms.body.limits, Date.now() + 10000];
     customer.configure(terms.body);
   }
+  if (session.role && !isAskingStatus) learnStatus();
   if (!stats) return;
   Object.assign(s, { stats: stats.body, cluster: cluster.body });
   setClock(s.cluster.time_ms);
@@ -64,6 +66,18 @@ function learn(terms, stats, cluster) {
   if (Date.now() < again.top) return;
   again.top = Infinity;
   ask("/v1/top?n=10").then(({ ok, body }) => ok && (s.top = body), () => {}).finally(() => (again.top = Date.now() + 4000)); // it takes a second
+}
+
+/**
+ * learnStatus runs beside the other calls, because a silent member delays its response. The node shares its calls to peers among all viewers.
+ * @returns {Promise<void>}
+ */
+async function learnStatus() {
+  isAskingStatus = true;
+  const reply = await ask("/v1/status").catch(() => null);
+  isAskingStatus = false;
+  s.status = session.role && reply?.ok ? reply.body : undefined;
+  show();
 }
 
 // learnDenials runs beside the other calls, because a silent member delays its response.
@@ -113,6 +127,8 @@ function show() {
   if (!lines.some((f) => f.tone))
     lines.unshift({ id: "well", tone: "good", text: !s.cluster ? "This node is ready for traffic."
       : `No problems found. This node ${s.cluster.expected_members === 1 ? "is the only member" : `reaches ${s.cluster.reachable_members} of ${s.cluster.expected_members} members`}.` });
+  $("verdict").hidden = !s.status || !s.answers;
+  text($("verdict"), s.status ? `Cluster ${s.status.summary}.` : "");
   each($("wrong"), lines, (f) => f.id, finding);
   $("enter").hidden = Boolean(session.token);
   $("lookup").hidden = $("session").hidden = !session.role;
@@ -155,12 +171,15 @@ function chooseLimits(asked) {
 // finding is one line about what is wrong.
 function finding() {
   const what = h("b"), todo = h("p"), time = h("span"), link = h("a", { target: "_blank", rel: "noreferrer" });
-  const root = h("li", {}, what, todo, h("p", { class: "aside" }, time, " ", link));
+  const from = h("p", { class: "from" });
+  const root = h("li", {}, from, what, todo, h("p", { class: "aside" }, time, " ", link));
   return { root, show(f) {
     root.className = "line " + f.tone;
     (f.quotesKeys ? text : prose)(what, f.text);
-    prose(todo, f.todo ?? "");
-    const began = since.get(f.id);
+    from.hidden = !f.from;
+    text(from, f.from ? `From ${f.from}` : "");
+    prose(todo, (f.todo ?? "").replaceAll("; ", ";\n")); // one step on each line
+    const began = !f.isUndated && since.get(f.id);
     text(time, began ? `Since ${new Date(began.at).toLocaleString("en-GB", moment)}${began.early ? " or earlier" : ""}.` : "");
     text(link, f.alert ? "Runbook: " + f.alert : "");
     if (f.alert) attribute(link, "href", runbook + f.alert.toLowerCase());
@@ -196,7 +215,7 @@ $("failover").onclick = () => {
 };
 
 function forget(node) {
-  sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate.`, "/-/forget/" + encodeURIComponent(node), true);
+  sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate, and it later exits and loses the data that only it has.`, "/-/forget/" + encodeURIComponent(node), true);
 }
 
 const sure = (title, consequence, path, forcible) => confirm({ title, consequence, forcible, request: () => ({ path }), done: look });
@@ -221,6 +240,7 @@ $("sign-out").onclick = () => {
 function leave(why) {
   setToken("");
   delete s.cluster;
+  delete s.status;
   again.limits = 0;
   text($("refused"), why);
   $("refused").hidden = false;

@@ -29,30 +29,35 @@ const sentence = (text = "") => capitalized(text) + (/^$|\.$|run: /.test(text) ?
 
 const tones = { critical: "bad", warning: "note", info: "note" };
 
-// wrong lists the node's findings, and adds what only the page measures: the traffic. Each entry has an id, by which the page knows since when it
+// wrong lists the findings of all nodes, and adds what only the page measures: the traffic. Each entry has an id, by which the page knows since when it
 // is so, and a tone: bad, note, or none for what is as it should be. One with after (ms) is told only when it has lasted so long. lost: for how
 // long it has been so already.
 export function wrong(s) {
   const list = [];
   const say = (id, tone, text, todo, alert, more) => list.push({ id, tone, text, todo, alert, ...more });
-  const sayFinding = (f) => say(f.id, tones[f.severity], sentence(f.problem), sentence(f.action), f.alert, { lost: f.age_ms });
+  const sayFinding = (f) => say(f.id + (f.reported_by?.[0] ?? ""), tones[f.severity], sentence(f.problem), sentence(f.action), f.alert,
+    { lost: f.age_ms, from: f.reported_by && names(f.reported_by, 20) });
   if (!s.answers) {
     say("silent", "bad", "This node is not responding.", "Check that it is running and that you can reach its host. Every other node serves this page too.", "OpenClawNodeDown");
     return list;
   }
+  const findings = s.status?.findings ?? s.cluster?.findings ?? [];
+  const details = s.cluster ? { config_rejected: s.stats.file_error, jwt: s.stats.jwt_problems?.join("; ") } : {}; // only the operator token can read these
+  for (const f of findings) {
+    const isRepeated = f.action && findings.find((first) => first.action?.endsWith(f.action)) !== f;
+    const detail = (f.reported_by?.includes(s.status.node) ?? true) && details[f.id];
+    sayFinding({ ...f, action: detail ? `Reason: ${visible(detail)}.` : isRepeated ? "The advice above applies here too." : f.action });
+  }
+  // Without a token, there is only /readyz.
+  if (findings.length === 0 && (s.reason || s.strict)) sayFinding({ id: "ready", problem: s.reason || s.strict, ...s.finding, severity: "critical" });
+  if (s.status?.missing.length)
+    say("missing", s.status.verdict === "ok" ? "" : "note", `No report from ${names(s.status.missing.map((m) => `${m.node} (${m.reason.replace("_", " ")})`), 20)}.`,
+      "If such a node is running, open its own status page.", "", { isUndated: true });
   if (s.cluster) {
-    const details = { config_rejected: s.stats.file_error, jwt: s.stats.jwt_problems?.join("; ") }; // only the operator token can read these
-    for (const f of s.cluster.findings) {
-      const isRepeated = f.action && s.cluster.findings.find((first) => first.action?.endsWith(f.action)) !== f;
-      sayFinding({ ...f, action: details[f.id] ? `Reason: ${visible(details[f.id])}.` : isRepeated ? "The advice above applies here too." : f.action });
-    }
     refill(s, say);
     denials(s, say);
     backup(s, say);
-    return list;
   }
-  // Without the operator token, there is only /readyz.
-  if (!s.ready || s.strict) sayFinding({ id: "ready", problem: s.reason || s.strict, ...s.finding, severity: "critical" });
   return list;
 }
 

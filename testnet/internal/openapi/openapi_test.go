@@ -131,6 +131,7 @@ var exchanges = []struct {
 	{"GET /v1/top?n=5", "", 200},
 	{"GET /v1/stats", "", 200},
 	{"GET /v1/cluster", "", 200},
+	{"GET /v1/status", "", 200},
 	{"POST /-/snapshot", "", 200},
 	{"GET /-/backup", "", 200},
 	{"POST /-/restore", "BACKUP", 200},

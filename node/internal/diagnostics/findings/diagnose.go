@@ -23,7 +23,7 @@ const maxNames = 20
 // finding is an api.Finding, with the rules for reporting it.
 type finding struct {
 	id, severity    string
-	problem, action string
+	problem, action string // an action is a list of short steps, the safest first, separated by "; "
 	nodes           []string
 	alert           string
 
@@ -75,6 +75,7 @@ func diagnose(s *State) []finding {
 		d.checkStrict()
 	}
 	d.checkStores(isStarted)
+	d.checkCallers()
 	d.checkSettings()
 
 	rank := func(f finding) int { return slices.Index([]string{critical, warning, info}, f.severity) }
@@ -116,11 +117,9 @@ func list(names []string) string {
 }
 
 // recoverMissing is the action for nodes that do not respond. No node can tell a partition from a crash, and the two need opposite steps.
+// The command never has --force: without a majority it is refused, and the refusal says what would be lost.
 func (s *State) recoverMissing(nodes []string) string {
 	command := "openclaw-edge forget " + strings.Join(nodes[:min(len(nodes), maxNames)], " ")
-	if !s.Majority {
-		command += " --force"
-	}
 	return s.checkAddresses(nodes) + "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
 		"if they are down, start them with their disks; only if they are permanently gone, run: " + command
 }

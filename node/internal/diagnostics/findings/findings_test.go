@@ -91,14 +91,14 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a pause that is over", func(s *State) { s.Paused = time.Minute }, "", 1, "", ""},
 
 		{"this node is cut off", cutOff, "no_majority", -1,
-			`2 of 3 votes are missing \(ap-1, us-1\) in regions ap, us.*this node in region eu is cut off.*repair the network.*do not restart.*if they are down, start them.*forget ap-1 us-1 --force \[ap-1 us-1] \[ap us]`,
+			`2 of 3 votes are missing \(ap-1, us-1\) in regions ap, us.*this node in region eu is cut off.*repair the network.*do not restart.*if they are down, start them.*forget ap-1 us-1 \[ap-1 us-1] \[ap us]`,
 			"restart the missing"},
 		{"it is cut off, with strict limits", func(s *State) { cutOff(s); noLeader(s) }, "no_majority strict_unavailable", -1,
 			"denies all requests to strict limits, because they have no leader.*repair the network", ""},
 		{"it is cut off, and no limit needs a majority", func(s *State) { cutOff(s); s.WaitsFor, s.StopsRefill = lifecycle.Nothing, false }, "no_majority", -1, "cut off", "refill"},
 		{"it is cut off by another key", func(s *State) { cutOff(s); s.OtherKey = []string{"us-1"} }, "no_majority", -1, "us-1 uses a different gossip key", "forget"},
 		{"it has reached nobody since its start", func(s *State) { cutOff(s); s.Members[ap].Voter, s.Members[us].Voter = false, false }, "no_majority", -1,
-			"has not reached ap-1, us-1.*forget ap-1 us-1 --force", "a start takes"},
+			"has not reached ap-1, us-1.*forget ap-1 us-1", "a start takes|--force"},
 		{"it resumes from a pause", func(s *State) { cutOff(s); noLeader(s); s.Paused = time.Minute }, "paused", -1, "paused for 1m0s", "forget|network"},
 		{"it resumes, and one peer has answered", func(s *State) { lose(s, us); s.Paused = time.Minute }, "paused", 0, "paused", "forget|us-1"},
 

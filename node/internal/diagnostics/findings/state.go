@@ -8,6 +8,7 @@
 //	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
 //	local.go     the node's stores, config file and switches
+//	callers.go   callers that the node keeps rejecting
 //	tracker.go   how long findings have lasted, and the log
 package findings
 
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
@@ -50,6 +52,9 @@ type State struct {
 
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
+	Rejected rejections.Causes
+
+	NeedRestart     []string // the settings of the config file that are not active yet
 	FileRejected    bool
 	WithholdsLimits bool     // the active limits are not sent to peers
 	Drift           []string // the limits that differ from the config file

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/startup"
@@ -45,6 +46,8 @@ type Limiter interface {
 	Store() *store.Store
 	// Denials returns the denial log.
 	Denials() *denials.Table
+	// Rejections returns the monitor of misconfigured callers.
+	Rejections() *rejections.Monitor
 	// StartGate returns the gate at which calls wait for the node's start.
 	StartGate() *startup.Gate
 	// Compatibility returns the node's compatibility level. It is found here because the limiter is the one part that every front end is given.

@@ -201,3 +201,24 @@ func TestAStopDuringTheStartKeepsAllUsage(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusCoversALoadingNode(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: trial, capacity: 10, window: lifetime}]\n", func(_ *memnet.Network, nodes []*harness.Operator) {
+		s := &loadStory{Operator: nodes[2]}
+		s.Stop()
+		s.own = s.newStore("disk")
+		s.Config.Stores = &config.Stores{Primary: s.own}
+		s.Start()
+		for i := range loadKeys {
+			s.MustTake("trial", fmt.Sprint(i), 7)
+		}
+		s.Stop()
+		s.own.perValue = 2 * time.Second
+		s.Launch()
+		time.Sleep(10 * time.Second)
+		for _, o := range nodes {
+			o.Want("GET /v1/status", `"incomplete: .*from 3 of 3.*not_ready.*segments from.*"reported_by":\["edge-2"]`)
+		}
+		s.AwaitReady()
+	})
+}

@@ -1,0 +1,90 @@
+// Package status gathers the findings of all members, and gives a verdict on the cluster.
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/peerapi"
+)
+
+const (
+	askWithin = 2 * time.Second
+	reuseFor  = 2 * time.Second // bounds the calls to peers, however many status pages are open
+)
+
+// Service answers GET /v1/status. It is safe for concurrent use.
+type Service struct {
+	Node     string
+	Findings func() []api.Finding // of this node
+	Members  func() []gossip.Member
+	Stopped  func(node string) bool
+	Call     func(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
+
+	round   singleflight.Group // its one call owns the fields below
+	peers   []response
+	askedAt time.Time
+}
+
+// response is what a member has said. Its JSON is the response to peerapi.MethodFindings, whose request is empty.
+type response struct {
+	Findings []api.Finding `json:"findings"`
+
+	member  gossip.Member
+	failure string // see Missing.Reason; "" if the member has responded
+}
+
+// Answer handles a peer's call of peerapi.MethodFindings.
+func (s *Service) Answer([]byte) ([]byte, error) {
+	return json.Marshal(response{Findings: s.Findings()})
+}
+
+// Report combines this node's current findings with recent ones of its peers.
+func (s *Service) Report() Report {
+	peers, _, _ := s.round.Do("", func() (any, error) {
+		if time.Since(s.askedAt) >= reuseFor {
+			s.peers = s.askPeers()
+			s.askedAt = time.Now()
+		}
+		return s.peers, nil
+	})
+	own := response{Findings: s.Findings(), member: gossip.Member{Node: s.Node}}
+	return newReport(append([]response{own}, peers.([]response)...))
+}
+
+// askPeers also asks the members that count as unreachable, because a starting node may not have reached any yet.
+func (s *Service) askPeers() []response {
+	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
+	defer cancel()
+	peers := slices.DeleteFunc(slices.Clone(s.Members()), func(m gossip.Member) bool { return m.Node == s.Node })
+	all := make([]response, len(peers))
+	var calls sync.WaitGroup
+	for i, m := range peers {
+		calls.Go(func() { all[i] = s.ask(ctx, m) })
+	}
+	calls.Wait()
+	return all
+}
+
+func (s *Service) ask(ctx context.Context, m gossip.Member) response {
+	if s.Stopped(m.Node) {
+		return response{member: m, failure: stopped}
+	}
+	r := response{member: m}
+	body, err := s.Call(ctx, m, peerapi.MethodFindings, nil)
+	switch {
+	case err != nil && strings.Contains(err.Error(), "unknown method"): // the words of released nodes, which may have this gossip version
+		r.failure = olderRelease
+	case err != nil || json.Unmarshal(body, &r) != nil:
+		r.failure = noResponse
+	}
+	return r
+}

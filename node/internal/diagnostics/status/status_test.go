@@ -1,0 +1,62 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+)
+
+func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		s := &Service{
+			Node: "self", Findings: func() []api.Finding { return nil }, Stopped: func(node string) bool { return node == "off" },
+			Members: func() []gossip.Member {
+				return []gossip.Member{{Node: "hung"}, {Node: "off"}, {Node: "old"}, {Node: "self"}}
+			},
+			Call: func(ctx context.Context, to gossip.Member, _ gossip.Method, _ []byte) ([]byte, error) {
+				calls.Add(1)
+				if to.Node == "old" {
+					return nil, errors.New("gossip: old: unknown method 35")
+				}
+				<-ctx.Done()
+				return nil, ctx.Err()
+			},
+		}
+		began := time.Now()
+		var viewers sync.WaitGroup
+		for range 10 {
+			viewers.Go(func() { s.Report() })
+		}
+		viewers.Wait()
+		r := s.Report()
+		if r.Verdict != "incomplete" || !slices.Equal(r.Missing, []Missing{{"hung", noResponse}, {"off", stopped}, {"old", olderRelease}}) {
+			t.Errorf("got %+v", r)
+		}
+		if calls.Load() != 2 || time.Since(began) != askWithin {
+			t.Errorf("%d calls took %v", calls.Load(), time.Since(began))
+		}
+	})
+}
+
+func TestVerdictFollowsTheWorstMember(t *testing.T) {
+	for want, peer := range map[string]response{
+		"ok":         {member: gossip.Member{NonVoter: true}, failure: noResponse},
+		"incomplete": {Findings: []api.Finding{{ID: "not_ready", Severity: "info"}}},
+		"warning":    {Findings: []api.Finding{{ID: "jwt", Severity: "warning"}}},
+		"critical":   {Findings: []api.Finding{{ID: "jwt", Severity: "warning"}, {ID: "load_stalled", Severity: "critical"}}},
+	} {
+		own := response{Findings: []api.Finding{{ID: "voters_differ", Severity: "info"}}}
+		if r := newReport([]response{own, peer}); r.Verdict != want {
+			t.Errorf("got %+v, want %s", r, want)
+		}
+	}
+}
