@@ -33,6 +33,28 @@ jobs:
           name: failed-histories
           path: /tmp/openclaw-explore-*
 
+  prometheus3:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    env:
+      TESTNET_NO_SKIPS: "1"
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build Prometheus 3 and Alertmanager
+        run: |
+          git config --global --add safe.directory "$PWD"
+          apt-get update -q && apt-get install -qy --no-install-recommends caddy haproxy iproute2 jq redis-server systemd
+          bash alerts/build-prometheus.sh /usr/local/bin
+      - name: Follow the tutorial
+        run: go test -v -timeout 30m -run 'TestCommandsOfTheDocumentsWork/tutorial' ./cmd/openclaw-edge
+      - name: Test the rules, and run the drill
+        run: OPENCLAW_TIER=full go test -timeout 1h ./alerts/...
+
   mutations:
     runs-on: ubuntu-24.04
     timeout-minutes: 330

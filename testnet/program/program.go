@@ -25,7 +25,8 @@ type Program struct {
 
 const listensWithin = 30 * time.Second
 
-var listening = regexp.MustCompile(`msg="?(?:Listening on|listening)"?(?: node=\S+)? (?:address|metrics|http)="?(?:http://)?(127\.0\.0\.1:\d+)["/\s]`)
+// Other fields may come between the message and the address. Their order differs between versions of Prometheus.
+var listening = regexp.MustCompile(`msg="?(?:Listening on|listening)"?(?: \w+=\S+)*? (?:address|metrics|http)="?(?:http://)?(127\.0\.0\.1:\d+)["/\s]`)
 
 // Start starts a program and waits until it listens on loopback.
 func Start(path string, args ...string) (*Program, error) {
