@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,9 +101,31 @@ func route(t *testing.T, firing [][]alert) [][]group {
 
 // notification is a group from its first alert until it has none. For the receiver page, that is an incident.
 type notification struct {
-	receiver      string
-	sent, ended   time.Duration // since the fault began; ended is 0 while it is open
-	first, latest []alert
+	receiver           string
+	began, sent, ended time.Duration // since the fault began; ended is 0 while it is open
+	first, latest      []alert       // latest includes the resolved alerts that Prometheus still resends
+}
+
+// resendFor is how long Prometheus resends a resolved alert.
+const resendFor = 15 * time.Minute
+
+// withFiring updates the alerts of a group with those that fire now.
+func withFiring(known, firing []alert, now time.Duration) []alert {
+	known = slices.DeleteFunc(slices.Clone(known), func(a alert) bool { return now-a.ended > resendFor })
+	for _, a := range firing {
+		delete(a.Labels, "job") // route has put the moment there
+		a.began, a.ended = now, now+recordEvery
+		i := slices.IndexFunc(known, func(b alert) bool { return maps.Equal(a.Labels, b.Labels) })
+		if i < 0 {
+			known = append(known, a)
+			continue
+		}
+		if known[i].ended == now {
+			a.began = known[i].began
+		}
+		known[i] = a
+	}
+	return known
 }
 
 // groupWait returns the group_wait of the shipped route that has made a group.
@@ -127,18 +150,19 @@ func groupWait(t *testing.T, g group) time.Duration {
 
 // notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two alerts.
 func notifications(t *testing.T, firing [][]alert) (all []*notification) {
-	open := map[string]*notification{}
+	open, known := map[string]*notification{}, map[string][]alert{}
 	for i, groups := range route(t, firing) {
 		now, ended := time.Duration(i)*recordEvery-faultAt, maps.Clone(open)
 		for _, g := range groups {
 			key := fmt.Sprint(g.Receiver, g.Labels)
 			delete(ended, key)
 			if open[key] == nil {
-				open[key] = &notification{receiver: g.Receiver.Name, sent: now + groupWait(t, g)}
+				open[key] = &notification{receiver: g.Receiver.Name, began: now, sent: now + groupWait(t, g)}
 				all = append(all, open[key])
 			}
 			n := open[key]
-			n.latest = g.Alerts
+			known[key] = withFiring(known[key], g.Alerts, now)
+			n.latest = known[key]
 			if now < n.sent {
 				n.first = g.Alerts
 			}
@@ -151,17 +175,24 @@ func notifications(t *testing.T, firing [][]alert) (all []*notification) {
 	return all
 }
 
-// title renders the shipped template.
 func title(t *testing.T, status string, alerts []alert) string {
+	return render(t, "title", status, alerts)
+}
+
+// render renders a shipped template.
+func render(t *testing.T, name, status string, alerts []alert) string {
 	var all []any
 	for _, a := range alerts {
-		all = append(all, map[string]any{"status": status, "labels": a.Labels, "annotations": a.Annotations})
+		all = append(all, map[string]any{
+			"status": status, "labels": a.Labels, "annotations": a.Annotations,
+			"startsAt": time.Unix(0, 0).Add(a.began), "endsAt": time.Unix(0, 0).Add(a.ended),
+		})
 	}
 	text, _ := json.Marshal(map[string]any{"status": status, "alerts": all})
 	data := filepath.Join(t.TempDir(), "data.json")
 	write(t, data, string(text))
 	out, err := exec.CommandContext(t.Context(), tier.Tool(t, "amtool"), "template", "render", "--template.glob=alertmanager/templates/*.tmpl",
-		"--template.data="+data, `--template.text={{ template "openclaw.title" . }}`).Output()
+		"--template.data="+data, `--template.text={{ template "openclaw.`+name+`" . }}`).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,10 +221,23 @@ func TestATitleNamesTheCauseBeforeAnySymptom(t *testing.T) {
 	} {
 		var alerts []alert
 		for _, name := range c.names {
-			alerts = append(alerts, alert{labels{"alertname": "OpenClaw" + name}, labels{"summary": name}})
+			alerts = append(alerts, alert{Labels: labels{"alertname": "OpenClaw" + name}, Annotations: labels{"summary": name}})
 		}
 		if got := title(t, c.status, alerts); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAResolutionLeavesOutAnEarlierIncident(t *testing.T) {
+	resolved := func(name, text string, began time.Duration) alert {
+		return alert{labels{"alertname": "OpenClaw" + name}, labels{"summary": text, "description": text}, began, began + 5*minute}
+	}
+	alerts := []alert{resolved("ClusterSplit", "earlier", 0), resolved("NotReady", "present", 7*minute), resolved("RegionCutOff", "earlier", 0)}
+	for _, name := range []string{"title", "text", "html"} {
+		got := render(t, name, "resolved", alerts)
+		if !strings.Contains(got, "present") || strings.Contains(got, "earlier") || strings.Contains(got, "and more") {
+			t.Errorf("the %s is %q", name, got)
 		}
 	}
 }

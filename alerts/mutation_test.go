@@ -25,6 +25,7 @@ const oneOf = 60
 // survivor names the mutations that change nothing, and says why.
 var survivor = map[string]string{
 	"openclaw:node:info: 1 is 1.5 (0)":                  "topk cuts it to 1",
+	"OpenClawAbsent: 1 is 1.5 (0)":                      "the same",
 	"openclaw:bucket:configured_rate: [1m] is 120s":     "the window bridges scrapes that fail",
 	"openclaw:bucket:configured_capacity: [1m] is 120s": "the same",
 	"OpenClawMonitoringFailing: [1m] is 120s":           "the same",

@@ -23,7 +23,7 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// This file records the metrics of three real nodes in the simulator. situations_test.go has the faults.
+// This file records the metrics of real nodes in the simulator. situations_test.go has the faults.
 
 const (
 	recordEvery = 15 * time.Second
@@ -42,16 +42,19 @@ const (
 	eu = iota
 	us
 	ap
-	recordedNodes
 )
+
+var nodeNames = []string{"eu-1", "us-1", "ap-1", "us-2", "ap-2"}
 
 // moment is what a Prometheus could scrape at one time.
 type moment struct {
 	isPartitioned bool
-	nodes         [recordedNodes]struct {
-		run     int                // counts the node's starts
-		samples map[string]float64 // by series; nil if the node is down
-	}
+	nodes         []nodeMetrics
+}
+
+type nodeMetrics struct {
+	run     int                // counts the node's starts
+	samples map[string]float64 // by series; nil if the node is down
 }
 
 // stage is a cluster that is being recorded, under a light load.
@@ -68,11 +71,13 @@ type stage struct {
 
 	began     time.Time
 	visitors  int
-	processes [recordedNodes]struct {
-		run          int
-		started      time.Time
-		api, metrics http.Handler
-	}
+	processes []nodeProcess
+}
+
+type nodeProcess struct {
+	run          int
+	started      time.Time
+	api, metrics http.Handler
 }
 
 // faultyStore stands in for Redis, whose sockets do not work in virtual time. Each reconciliation lists it.
@@ -92,6 +97,13 @@ func (f *faultyStore) List(ctx context.Context, prefix string) ([]persist.Entry,
 	return f.Store.List(ctx, prefix)
 }
 
+func (f *faultyStore) Put(ctx context.Context, values []persist.Value) error {
+	if f.isDown.Load() {
+		return errors.New("connection refused")
+	}
+	return f.Store.Put(ctx, values)
+}
+
 func (s *stage) must(err error) {
 	s.t.Helper()
 	if err != nil {
@@ -100,8 +112,8 @@ func (s *stage) must(err error) {
 }
 
 // record plays a fault after faultAt.
-func record(t *testing.T, fault func(*stage)) []moment {
-	s := &stage{t: t}
+func record(t *testing.T, voters int, fault func(*stage)) []moment {
+	s := &stage{t: t, processes: make([]nodeProcess, voters)}
 	file, _, err := config.Parse("", []byte(recordedConfig))
 	s.must(err)
 	synctest.Test(t, func(t *testing.T) {
@@ -111,14 +123,15 @@ func record(t *testing.T, fault func(*stage)) []moment {
 		s.Cluster = sim.New(sim.Config{Seed: 1, Dir: nodetest.Disk(t), Limits: file.Limits, Tune: s.tune})
 		defer func() { s.must(s.Close()) }()
 		s.Net.Default(memnet.Link{Delay: 40 * time.Millisecond})
-		for _, region := range []string{"eu", "us", "ap"} {
-			s.AddNamed(region+"-1", region)
+		for _, name := range nodeNames[:voters] {
+			region, _, _ := strings.Cut(name, "-")
+			s.AddNamed(name, region)
 		}
 		s.must(s.Found(time.Minute))
 		time.Sleep(recordEvery)
 		s.began = time.Now()
 		for i, m := range s.Machines {
-			nodetest.SetVoters(m.Node, recordedNodes)
+			nodetest.SetVoters(m.Node, voters)
 			s.attach(i)
 		}
 		s.pass(faultAt)
@@ -130,7 +143,7 @@ func record(t *testing.T, fault func(*stage)) []moment {
 func (s *stage) tune(c *config.Config) error {
 	c.Tick, c.RoundRegion = 100*time.Millisecond, 100*time.Millisecond
 	if !s.began.IsZero() { // the first node founds the cluster alone
-		c.Voters = recordedNodes
+		c.Voters = len(s.processes)
 	}
 	primary, err := cloudflare.New(cloudflare.Config{
 		AccountID: "account", NamespaceID: "namespace", Token: "token", BaseURL: "http://kv" + kv.BasePath,
@@ -208,7 +221,7 @@ func (s *stage) visit(i int, from, path string) {
 
 // scrape records /metrics of all nodes. Times count from the start of the recording, like promtool's clock.
 func (s *stage) scrape() {
-	now := moment{isPartitioned: s.isPartitioned}
+	now := moment{isPartitioned: s.isPartitioned, nodes: make([]nodeMetrics, len(s.processes))}
 	for i, p := range s.processes {
 		now.nodes[i].run = p.run
 		if s.Machines[i].Node == nil {

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -30,6 +31,11 @@ type situation struct {
 	warning   message            // besides any others; without one and without incidents, nothing may fire
 	resolves  bool
 	isBrief   bool // it recurs each minute, so scrapes at that interval may never see it
+	escalates bool // the warning must last until the first incident
+
+	voters        int           // 3 by default
+	sharesJob     bool          // another cluster runs in the same job
+	evaluateEvery time.Duration // in place of the rules' own interval
 }
 
 const (
@@ -116,6 +122,55 @@ var situations = map[string]situation{
 		},
 		incidents: pages(message{regionLost, 2 * minute, 4 * minute}, message{majorityLost, 6 * minute, 8 * minute}),
 	},
+	"the cluster dies beside another": {
+		sharesJob: true,
+		fault: func(s *stage) {
+			for _, m := range s.Machines {
+				s.must(s.Crash(m))
+			}
+			s.pass(5 * minute)
+		},
+		incidents: pages(message{"^No metrics from any node in cluster sim of job edge$", minute, 150 * time.Second}),
+	},
+	"with a spare voter, a region is cut off": {
+		voters:    5,
+		fault:     func(s *stage) { s.partition(5 * minute) },
+		incidents: partitionPages(150*time.Second, 4*minute, majorityLost),
+	},
+	"with a spare voter, a region stops": {
+		voters:  5,
+		fault:   func(s *stage) { s.Stop(s.Machines[eu]); s.pass(7 * minute) },
+		warning: message{"eu-1 has stopped", 4 * minute, 6 * minute},
+	},
+	"the majority crashes soon after a partition": {
+		fault: func(s *stage) {
+			s.partition(3 * minute)
+			s.pass(6 * minute)
+			s.must(s.Crash(s.Machines[us]))
+			s.must(s.Crash(s.Machines[ap]))
+			s.pass(3 * minute)
+			s.start(us)
+			s.start(ap)
+			s.pass(6 * minute)
+		},
+		incidents: pages(message{cutOff, minute, 150 * time.Second}, message{majorityLost, 10 * minute, 12 * minute}), resolves: true,
+	},
+	"the majority crashes after a warning": {
+		fault: func(s *stage) {
+			s.Cut(s.Machines[:us], s.Machines[us:ap])
+			s.pass(5 * minute)
+			s.must(s.Crash(s.Machines[us]))
+			s.must(s.Crash(s.Machines[ap]))
+			s.pass(4 * minute)
+		},
+		warning: message{"One more failure|link between", minute, 4 * minute}, escalates: true,
+		incidents: pages(message{majorityLost, 6 * minute, 8 * minute}),
+	},
+	"with an evaluation each minute, a region is cut off": {
+		evaluateEvery: minute,
+		fault:         func(s *stage) { s.partition(7 * minute); s.pass(7 * minute) },
+		incidents:     partitionPages(4*minute, 5*minute, majorityLost), resolves: true,
+	},
 	"a voter stops": {
 		fault:     func(s *stage) { s.Stop(s.Machines[eu]); s.pass(17 * minute) },
 		incidents: pages(message{atRisk, 14 * minute, 16 * minute}), warning: message{"eu-1 has stopped", 4 * minute, 6 * minute},
@@ -143,6 +198,16 @@ var situations = map[string]situation{
 	"Redis is down": {
 		fault:   func(s *stage) { s.redis.isDown.Store(true); s.pass(9 * minute) },
 		warning: message{"Redis fallback of .* is failing", minute, 8 * minute},
+	},
+	"the primary store fails after Redis": {
+		fault: func(s *stage) {
+			s.redis.isDown.Store(true)
+			s.pass(9 * minute)
+			s.kv.Fault(kv.Fault{Kind: kv.Failure, Rate: 1})
+			s.pass(5 * minute)
+		},
+		warning: message{"Redis fallback of .* is failing", minute, 8 * minute}, escalates: true,
+		incidents: pages(message{"The last snapshot", 11 * minute, 13 * minute}),
 	},
 	"a scanner, a config change and a rolling restart": {
 		fault: func(s *stage) {
@@ -172,7 +237,7 @@ func TestRecordedSituations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := situations[name]
-			moments := record(t, s.fault)
+			moments := record(t, cmp.Or(s.voters, 3), s.fault)
 			for v, view := range []view{everyNode, majorityOnly, minorityOnly}[:max(1, len(s.incidents))] {
 				all := variantsOf(view)
 				for i, variant := range all {
@@ -180,7 +245,7 @@ func TestRecordedSituations(t *testing.T) {
 						continue
 					}
 					t.Run(variant.String(), func(t *testing.T) {
-						s.check(t, variant, variant.evaluate(t, moments, rand.New(rand.NewPCG(seed, uint64(100*n+10*v+i)))))
+						s.check(t, variant, variant.evaluate(t, &s, moments, rand.New(rand.NewPCG(seed, uint64(100*n+10*v+i)))))
 					})
 				}
 			}
@@ -215,6 +280,13 @@ func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
 	if !slices.EqualFunc(want, incidents, func(m message, n *notification) bool { return m.matches(t, v, n) }) {
 		t.Fatalf("want the incidents %v", want)
 	}
+	if s.escalates && slices.ContainsFunc(all, func(n *notification) bool { return n.ended != 0 && n.ended < incidents[0].began && isWarning(n) }) {
+		t.Error("the warning resolves before the incident begins")
+	}
+	s.checkResolutions(t, incidents)
+}
+
+func (s *situation) checkResolutions(t *testing.T, incidents []*notification) {
 	for _, n := range incidents {
 		opened, resolved := subject(t, "firing", n.first), subject(t, "resolved", n.latest)
 		if s.resolves != (n.ended != 0) || s.resolves && resolved != opened {

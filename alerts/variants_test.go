@@ -77,9 +77,9 @@ func (v variant) scrape(m *moment, node int, isMissed bool, exprs string) map[st
 // series returns promtool's input, in steps of 5 s. Each target has its own phase, and no scrape coincides with an evaluation.
 func (v variant) series(moments []moment, random *rand.Rand, exprs string) (all []labels) {
 	values := map[string][]string{}
-	step, missedNode := int(v.interval/recordEvery), random.IntN(recordedNodes)
+	step, missedNode := int(v.interval/recordEvery), random.IntN(len(moments[0].nodes))
 	missedAt := int((faultAt + time.Duration(random.IntN(180))*time.Second) / v.interval)
-	for node := range recordedNodes {
+	for node := range len(moments[0].nodes) {
 		var last map[string]float64
 		for i := random.IntN(step); i < len(moments); i += step {
 			for series := range last {
@@ -103,6 +103,8 @@ func (v variant) series(moments []moment, random *rand.Rand, exprs string) (all 
 type alert struct {
 	Labels      labels `json:"labels"`
 	Annotations labels `json:"annotations"`
+
+	began, ended time.Duration // since the fault began; set by notifications
 }
 
 var (
@@ -119,7 +121,7 @@ func parseLabels(text string) labels {
 }
 
 // evaluate returns the alerts that fire at each moment, without the watchdog. promtool prints them because it is told to expect none.
-func (v variant) evaluate(t *testing.T, moments []moment, random *rand.Rand) [][]alert {
+func (v variant) evaluate(t *testing.T, s *situation, moments []moment, random *rand.Rand) [][]alert {
 	var exprs string
 	var checks []labels
 	for _, r := range rules(t) {
@@ -128,10 +130,17 @@ func (v variant) evaluate(t *testing.T, moments []moment, random *rand.Rand) [][
 			checks = append(checks, labels{"alertname": r.Alert, "eval_time": fmt.Sprint(15*i, "s")})
 		}
 	}
+	input := v.series(moments, random, exprs)
+	if s.sharesJob {
+		input = append(input, labels{
+			"series": `openclaw_build_info{job="edge",instance="staging:9100",node="eu-1",region="eu",cluster="staging"}`,
+			"values": fmt.Sprint("1x", 3*len(moments)),
+		})
+	}
 	files, _ := filepath.Abs("rules/*.yml")
 	order := []string{"openclaw-cluster", "openclaw-recording"} // the shared records come last, which delays the alerts most
-	text, err := json.Marshal(map[string]any{"rule_files": []string{files}, "evaluation_interval": "15s", "group_eval_order": order,
-		"tests": []any{map[string]any{"interval": "5s", "input_series": v.series(moments, random, exprs), "alert_rule_test": checks}}})
+	text, err := json.Marshal(map[string]any{"rule_files": []string{files}, "evaluation_interval": cmp.Or(s.evaluateEvery, recordEvery).String(), "group_eval_order": order,
+		"tests": []any{map[string]any{"interval": "5s", "input_series": input, "alert_rule_test": checks}}})
 	if err != nil {
 		t.Fatal(err)
 	}

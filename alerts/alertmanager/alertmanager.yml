@@ -71,12 +71,15 @@ route:
     - matchers: [severity = critical]
       receiver: page
 
-# An alert for a cause inhibits the alerts for its symptoms, on the same node or in the same job. Do not
+# An alert for a cause inhibits the alerts for its symptoms, on the same node or in the same cluster. Do not
 # inhibit an alert that has the failover label: the node's backup buckets would not be enabled.
 inhibit_rules:
   - source_matchers: [alertname = OpenClawAbsent]
-    target_matchers: [alertname = OpenClawNodeDown]
-    equal: [job]
+    target_matchers: [alertname =~ "OpenClawNodeDown|OpenClawLinkFailing"]
+    equal: [job, edge_cluster]
+  - source_matchers: [alertname =~ "OpenClawAbsent|OpenClawRegionCutOff|OpenClawMajorityLost"]
+    target_matchers: [alertname = OpenClawNoSpareVoter]
+    equal: [job, edge_cluster]
   - source_matchers: [alertname = OpenClawNodeDown]
     target_matchers: [alertname = OpenClawMembersMissing]
     equal: [job, edge_cluster]
@@ -102,7 +105,7 @@ inhibit_rules:
     target_matchers: [alertname = OpenClawConfigDrift]
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawSnapshotTooOld]
-    target_matchers: [alertname =~ "OpenClawStoreFallbackActive|OpenClawStoreDegraded|OpenClawReconcileStale"]
+    target_matchers: [alertname =~ "OpenClawStoreFallbackActive|OpenClawStoreFallbackFailing|OpenClawStoreDegraded|OpenClawReconcileStale"]
     equal: [job, instance]
   - source_matchers: [alertname = OpenClawStoreFallbackFailing]
     target_matchers: [alertname = OpenClawReconcileStale]

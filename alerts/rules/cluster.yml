@@ -48,19 +48,23 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawloadstalled
 
-      # Fires if no node is scraped at all, or none of a job that had nodes in the last 24 hours.
+      # Fires if no node is scraped at all, or none of a cluster that had nodes in the last 24 hours. A target counts
+      # only for its newest cluster, so renaming a cluster does not fire it.
       - alert: OpenClawAbsent
         expr: |
-          group by (job, namespace) (last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
-            unless on (job) last_over_time(openclaw_build_info[1m])
+          group by (job, namespace, edge_cluster) (label_replace(
+            topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
+              unless on (job, cluster) last_over_time(openclaw_build_info[1m]),
+            "edge_cluster", "$1", "cluster", "(.*)"
+          ))
             or on ()
           absent_over_time(openclaw_build_info[1m])
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "No metrics from any node{{ with $labels.job }} of job {{ . }}{{ end }}"
-          description: "Prometheus has not scraped any OpenClaw Edge node{{ with $labels.job }} of job {{ . }}{{ end }} for a minute. All nodes are down, or service discovery has lost them. Other alerts about these nodes cannot fire."
+          summary: "No metrics from any node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }}"
+          description: "Prometheus has not scraped any OpenClaw Edge node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }} for a minute. All nodes are down, or service discovery has lost them. Other alerts about these nodes cannot fire."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawabsent
 
@@ -142,6 +146,7 @@ groups:
             ) unless on (job, peer) label_replace(openclaw:node:down, "peer", "$1", "node", "(.+)")
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
+        keep_firing_for: 3m # if the peer is lost next, that incident inhibits this warning before it resolves
         labels:
           severity: warning
         annotations:

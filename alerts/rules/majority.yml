@@ -2,79 +2,47 @@
 # its title. They fire before the alerts for its symptoms, and resolve after them. keep_firing_for also makes
 # a fault that returns within two minutes one incident. It must not be set on an alert that switches failover.
 # The recording rules are in this group, because another one would add up to an interval of delay.
-# A sum_over_time of one counts evaluations, of which there are four in a minute.
+#
+#   Alert                          Its records
+#   RegionCutOff, MajorityLost     cut_off and in_majority, which read unstable
+#   RegionLost                     lost, which reads unreachable
+#   NoSpareVoter, MajorityAtRisk   no_spare_voter, which reads degraded
+#
+# 15 * sum_over_time(x[3m:15s]) is for how many seconds of three minutes x was 1, at any scrape or evaluation interval.
 groups:
   - name: openclaw-majority
     interval: 15s
     rules:
-      # The most spare voters that each node has seen in the last minute. Negative without a majority.
-      - record: openclaw:node:spare_voters
+      # Present for each node that had no majority for over 60 s of the last three minutes. The value is that time.
+      - record: openclaw:node:unstable
         expr: |
-          max_over_time(openclaw_cluster_spare_voters[1m])
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+          (15 * sum_over_time((last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0)[3m:15s]) > 60)
+            * on (job, instance) group_left (region, edge_cluster) openclaw:node:info_with_namespace
 
-      # The part of `openclaw:node:spare_voters` for the nodes that have been missing a voter for the whole minute. They must
-      # have run before that, or the starts of a rollout would add up to a partition.
-      - record: openclaw:node:degraded
-        expr: |
-          openclaw:node:spare_voters
-            and on (job, instance) min_over_time(openclaw_cluster_impaired_voters[1m]) > 0
-            and on (job, instance) last_over_time(openclaw_cluster_impaired_voters[1m] offset 1m)
-            unless on (job, instance) openclaw:node:loading
-
-      # Present for each cluster that has a majority, but misses voters and would lose it with one more. It is absent
-      # during a partition and for two minutes afterwards, because that has its own incident.
-      - record: openclaw:cluster:no_spare_voter
-        expr: |
-          group by (job, edge_cluster) (openclaw:node:degraded == 0)
-            unless on (job, edge_cluster) min_over_time(openclaw:node:degraded[2m]) < 0
-
-      # 1 if a node had no majority at its last scrape because it missed voters, otherwise 0.
-      - record: openclaw:node:minority
-        expr: |
-          (last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0) * (last_over_time(openclaw_cluster_impaired_voters[1m]) > bool 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
-            unless on (job, instance) openclaw:node:loading
-
-      # Present for each node that has had no majority for a minute, keeps losing it, or lacks it while its peers report a
-      # partition. Prometheus must have seen that over a minute ago, so that it has tried to scrape all other nodes since.
+      # Present for each node that misses too many voters for a majority, and has done so for a minute or is unstable.
+      # Prometheus must have seen that over a minute ago, so that it has tried to scrape all other nodes since.
       - record: openclaw:node:cut_off
         expr: |
-          (
-            openclaw:node:degraded < 0
-              or openclaw:node:minority == 1 and sum_over_time(openclaw:node:minority[10m]) > 10
-              or openclaw:node:minority == 1 and on (job, edge_cluster) openclaw:node:split
-          ) and on (job, instance) min_over_time(openclaw_cluster_spare_voters[1m] offset 1m) < 0
+          (last_over_time(openclaw_cluster_spare_voters[1m]) < 0 and last_over_time(openclaw_cluster_impaired_voters[1m]) > 0)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            and on (job, instance) (max_over_time(openclaw_cluster_spare_voters[1m]) < 0 or openclaw:node:unstable)
+            and on (job, instance) min_over_time(openclaw_cluster_spare_voters[1m] offset 1m) < 0
+            unless on (job, instance) openclaw:node:loading
 
       # Present for each node that has a majority, and has not just regained it.
       - record: openclaw:node:in_majority
-        expr: openclaw:node:spare_voters >= 0 unless sum_over_time(openclaw:node:minority[3m]) > 4
-
-      # 1 if a majority without a spare voter reaches no voter of a region, otherwise 0.
-      - record: openclaw:region:unreachable
         expr: |
-          max by (job, namespace, edge_cluster, region) (label_replace(
-            last_over_time(openclaw_cluster_region_unreachable[1m])
-              * on (job, instance) group_left (edge_cluster) openclaw:node:info_with_namespace
-              * ignoring (peer_region, edge_cluster) group_left () (last_over_time(openclaw_cluster_spare_voters[1m]) == bool 0),
-            "region", "$1", "peer_region", "(.*)"
-          ))
-
-      # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes. It must also
-      # have been for over one of the last three, or a brief pause after a repaired partition would page again.
-      # A region in which a replacement is loading is not lost.
-      - record: openclaw:region:lost
-        expr: |
-          openclaw:region:unreachable == 1
-            and sum_over_time(openclaw:region:unreachable[10m]) > 10
-            and sum_over_time(openclaw:region:unreachable[3m]) > 4
-            unless on (job, edge_cluster, region) openclaw:node:loading_voter
+          (max_over_time(openclaw_cluster_spare_voters[1m]) >= 0)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            unless on (job, instance) openclaw:node:unstable
 
       # A node that has only just appeared is no proof that a majority has existed elsewhere.
       - alert: OpenClawRegionCutOff
         expr: |
           count by (job, namespace, edge_cluster, region) (openclaw:node:cut_off)
-            and on (job, edge_cluster) (openclaw:node:in_majority and openclaw:node:spare_voters offset 1m)
+            and on (job, edge_cluster) (
+              openclaw:node:in_majority and on (job, instance) last_over_time(openclaw_cluster_spare_voters[1m] offset 1m)
+            )
         for: 15s
         keep_firing_for: 4m
         labels:
@@ -99,21 +67,57 @@ groups:
           promised: 1m30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmajoritylost
 
+      # 1 if a majority reaches no voter of a region, otherwise 0.
+      - record: openclaw:region:unreachable
+        expr: |
+          max by (job, namespace, edge_cluster, region) (label_replace(
+            last_over_time(openclaw_cluster_region_unreachable[1m])
+              * on (job, instance) group_left (edge_cluster) openclaw:node:info_with_namespace
+              * ignoring (peer_region, edge_cluster) group_left () (last_over_time(openclaw_cluster_spare_voters[1m]) >= bool 0),
+            "region", "$1", "peer_region", "(.*)"
+          ))
+
+      # The part of `openclaw:region:unreachable` that is 1, and has been for over 150 s of the last ten minutes. It must also
+      # have been for over 60 s of the last three, or a brief pause after a repaired partition would page again.
+      # A region in which a replacement is loading is not lost.
+      - record: openclaw:region:lost
+        expr: |
+          openclaw:region:unreachable == 1
+            and 15 * sum_over_time(openclaw:region:unreachable[10m:15s]) > 150
+            and 15 * sum_over_time(openclaw:region:unreachable[3m:15s]) > 60
+            unless on (job, edge_cluster, region) openclaw:node:loading_voter
+
       # The majority cannot tell a partition from a crash. If Prometheus sees the other side, OpenClawRegionCutOff says which it is.
       - alert: OpenClawRegionLost
         expr: |
-          openclaw:region:lost unless on (job, edge_cluster, region) (
-            sum_over_time(openclaw:node:minority[2m]) > 2 or ALERTS{alertname="OpenClawRegionCutOff"}
-          )
+          openclaw:region:lost
+            unless on (job, edge_cluster, region) (openclaw:node:unstable or ALERTS{alertname="OpenClawRegionCutOff"})
         for: 0s
         keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
           summary: "Region {{ $labels.region }} is cut off or down"
-          description: "Neither Prometheus nor the majority of cluster {{ $labels.edge_cluster }} reaches the voters in region {{ $labels.region }}. If they are running, they do not refill quorum limits, and deny requests to strict limits. One more failure would lose the majority, so do not stop another node."
+          description: "Neither Prometheus nor the majority of cluster {{ $labels.edge_cluster }} reaches the voters in region {{ $labels.region }}. If they are running, they do not refill quorum limits, and deny requests to strict limits. Do not stop another node."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawregionlost
+
+      # The spare voters of each node that has been missing a voter for a whole minute. Negative without a majority.
+      # The node must have run before that, so that the starts of a rollout do not count.
+      - record: openclaw:node:degraded
+        expr: |
+          max_over_time(openclaw_cluster_spare_voters[1m])
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+            and on (job, instance) min_over_time(openclaw_cluster_impaired_voters[1m]) > 0
+            and on (job, instance) last_over_time(openclaw_cluster_impaired_voters[1m] offset 1m)
+            unless on (job, instance) openclaw:node:loading
+
+      # Present for each cluster that has a majority, but misses voters and would lose it with one more. It is absent
+      # during a partition and for two minutes afterwards, because that has its own incident.
+      - record: openclaw:cluster:no_spare_voter
+        expr: |
+          group by (job, edge_cluster) (openclaw:node:degraded == 0)
+            unless on (job, edge_cluster) min_over_time(openclaw:node:degraded[2m]) < 0
 
       # A voter that has stopped cleanly may be restarting, and OpenClawMemberStopped covers it.
       - alert: OpenClawNoSpareVoter
@@ -123,6 +127,7 @@ groups:
               last_over_time(openclaw_cluster_impaired_voters[1m]) <= sum without (peer) (max_over_time(openclaw_cluster_member_stopped[1m]))
           ) and on (job, edge_cluster) openclaw:cluster:no_spare_voter
         for: 2m
+        keep_firing_for: 3m # if the majority is lost next, that incident inhibits this warning before it resolves
         labels:
           severity: warning
         annotations:

@@ -18,11 +18,12 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackactive
 
       # Nothing is written to an idle fallback, so only reconciliations notice. A failed one is retried after a minute.
+      # Once it fires, a failure of KV does not resolve it, because that is about to page.
       - alert: OpenClawStoreFallbackFailing
         expr: |
           (
             max without (store) (max_over_time(openclaw_store_healthy{store="redis"}[1m])) == 0
-              and on (job, instance) max_over_time(openclaw_store_healthy{store="kv"}[1m]) == 1
+              and on (job, instance) (max_over_time(openclaw_store_healthy{store="kv"}[1m]) == 1 or ALERTS{alertname="OpenClawStoreFallbackFailing"})
               and on (job, instance) changes(openclaw_reconcile_runs_total{result="failed"}[15m]) >= 2
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 0s

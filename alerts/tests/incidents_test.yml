@@ -1,7 +1,7 @@
 # What TestRecordedSituations does not show: exact delays and texts, and several clusters in one job. Trouble begins at 5m.
 # Cluster b is healthy, and shares the job and the names of cluster a.
-rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml, ../rules/compatibility.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict, openclaw-compatibility]
 evaluation_interval: 15s
 
 tests:
@@ -215,6 +215,41 @@ tests:
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 10m20s}
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 11m20s, exp_samples: [{labels: '{}', value: 1}]}
 
+  - name: a node keeps losing its majority
+    interval: 15s
+    input_series:
+      # For 45 s of each minute. The target of the same name in another job has lost it twice, for 30 s.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x2 1 -1x2 1x13'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x2 0 2x2 0x13'}
+      - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_cluster_spare_voters{job="other",instance="n1"}', values: '0x19 -1x1 0x1 -1x1 0x14'}
+      - {series: 'openclaw_cluster_impaired_voters{job="other",instance="n1"}', values: '1x19 2x1 1x1 2x1 1x14'}
+    promql_expr_test:
+      - {expr: 'openclaw:node:cut_off', eval_time: 6m5s}
+      - expr: '{__name__=~"openclaw:node:(unstable|cut_off|in_majority|spare_voters|minority)"}'
+        eval_time: 6m20s
+        exp_samples:
+          - {labels: 'openclaw:node:unstable{job="edge",instance="n1",region="eu",edge_cluster="a"}', value: 75}
+          - {labels: 'openclaw:node:cut_off{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: -1}
+          - {labels: 'openclaw:node:spare_voters{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
+          - {labels: 'openclaw:node:minority{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
+          - {labels: 'openclaw:node:in_majority{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 0}
+          - {labels: 'openclaw:node:spare_voters{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 0}
+          - {labels: 'openclaw:node:minority{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
+      - {expr: 'openclaw:node:cut_off', eval_time: 6m50s}
+
+  - name: the pods of one cluster are gone
+    interval: 15s
+    input_series:
+      # Cluster b is renamed to c. Another job has a cluster a too.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x19 stale'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x19 stale'}
+      - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="c"}', values: '_x20 1x20'}
+      - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: *ever, eval_time: 8m, exp_samples: [{labels: '{alertname="OpenClawAbsent",job="edge",edge_cluster="a",severity="critical"}', value: 1}]}
+
   - name: a link is broken
     interval: 15s
     input_series:
@@ -261,12 +296,12 @@ tests:
       - {series: 'openclaw_reconcile_runs_total{job="edge",instance="n1",result="failed"}', values: '0 1 2x28'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing"})', eval_time: 5m35s, exp_samples: [{labels: '{}', value: 1}]}
-      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing"})', eval_time: 6m5s}
+      - {expr: 'count(ALERTS{alertname="OpenClawStoreFallbackFailing"})', eval_time: 7m30s, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: a region is lost
     interval: 15s
     input_series:
-      # Cluster b can spare another voter.
+      # Cluster b can spare another voter, and its region does not return.
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x80'}
       - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 0x19 1x40'}
       - {series: 'openclaw_cluster_region_unreachable{job="edge",instance="n1",peer_region="ap"}', values: '0x19 1x19 0x40'}
@@ -276,9 +311,13 @@ tests:
       - {series: 'openclaw_cluster_region_unreachable{job="edge",instance="m1",peer_region="ap"}', values: '0x19 1x60'}
     promql_expr_test:
       - {expr: &lost 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawRegionLost",alertstate="firing"})', eval_time: 7m20s}
-      - {expr: *lost, eval_time: 7m35s, exp_samples: &ap [{labels: '{job="edge",edge_cluster="a",region="ap",severity="critical"}', value: 1}]}
+      - expr: *lost
+        eval_time: 7m35s
+        exp_samples: &ap
+          - {labels: '{job="edge",edge_cluster="a",region="ap",severity="critical"}', value: 1}
+          - &b {labels: '{job="edge",edge_cluster="b",region="ap",severity="critical"}', value: 1}
       - {expr: *lost, eval_time: 13m50s, exp_samples: *ap}
-      - {expr: *lost, eval_time: 14m20s}
+      - {expr: *lost, eval_time: 14m20s, exp_samples: [*b]}
 
   - name: stores are degraded
     interval: 15s
