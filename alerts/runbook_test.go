@@ -77,3 +77,12 @@ func TestTheRunbookNamesWhatExists(t *testing.T) {
 		}
 	}
 }
+
+func TestNoAdviceHasADestructiveCommand(t *testing.T) {
+	destructive := regexp.MustCompile(`.*(--force|openclaw-edge forget).*`)
+	for _, file := range append(glob(t, "rules/*.yml"), "RUNBOOK.md") {
+		for _, line := range destructive.FindAllString(read(t, file), -1) {
+			t.Errorf("%s: %s", file, line)
+		}
+	}
+}
