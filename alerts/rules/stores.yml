@@ -31,7 +31,7 @@ groups:
           severity: warning
         annotations:
           summary: "The Redis fallback of {{ $labels.node }} is failing"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has failed to reach Redis in two reconciliations. Its primary store works, but snapshots would have nowhere to go if that failed too."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has failed to reach Redis in two reconciliations. Snapshots have nowhere to go if its primary store fails too."
           promised: 7m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackfailing
 
