@@ -57,7 +57,8 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstoredegraded
 
       # Measures from the last success, or from process start if there was none (the metric is then 0).
-      # With the default interval of 10s, the threshold is one minute.
+      # With the default interval of 10s, the threshold is one minute. A snapshot that was recent at the last scrape
+      # does not count, because that scrape can itself be a minute old at every evaluation.
       - alert: OpenClawSnapshotTooOld
         expr: |
           (
@@ -65,6 +66,8 @@ groups:
               last_over_time(openclaw_snapshot_last_success_timestamp_seconds[1m]) > 0
                 or last_over_time(process_start_time_seconds[1m])
             ) > 6 * (last_over_time(openclaw_snapshot_interval_seconds[1m]) > 0)
+              unless timestamp(openclaw_snapshot_last_success_timestamp_seconds) - openclaw_snapshot_last_success_timestamp_seconds
+                < 3 * openclaw_snapshot_interval_seconds
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 2m

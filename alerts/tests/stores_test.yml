@@ -103,3 +103,16 @@ tests:
       - {expr: *journal, eval_time: 7m5s, exp_samples: &journal1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *journal, eval_time: 8m5s, exp_samples: *journal1}
       - {expr: *journal, eval_time: 10m20s}
+
+  - name: an old scrape is not an old snapshot
+    interval: 1m
+    input_series:
+      # At each scrape, the snapshot of n1 is 25 s old, and that of n2 35 s.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu"}', values: '1x2'}
+      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n1"}', values: '10x2'}
+      - {series: 'openclaw_snapshot_last_success_timestamp_seconds{job="edge",instance="n1"}', values: '0 35 95'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="eu"}', values: '1x2'}
+      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n2"}', values: '10x2'}
+      - {series: 'openclaw_snapshot_last_success_timestamp_seconds{job="edge",instance="n2"}', values: '0 25 85'}
+    promql_expr_test:
+      - {expr: 'group by (instance) (ALERTS{alertname="OpenClawSnapshotTooOld"})', eval_time: 1m50s, exp_samples: [{labels: '{instance="n2"}', value: 1}]}
