@@ -149,7 +149,8 @@ func groupWait(t *testing.T, g group) time.Duration {
 }
 
 // notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two alerts.
-func notifications(t *testing.T, firing [][]alert) (all []*notification) {
+// extraWait is added to the group_wait of the route that groups a cause with its symptoms.
+func notifications(t *testing.T, firing [][]alert, extraWait time.Duration) (all []*notification) {
 	open, known := map[string]*notification{}, map[string][]alert{}
 	for i, groups := range route(t, firing) {
 		now, ended := time.Duration(i)*recordEvery-faultAt, maps.Clone(open)
@@ -158,6 +159,9 @@ func notifications(t *testing.T, firing [][]alert) (all []*notification) {
 			delete(ended, key)
 			if open[key] == nil {
 				open[key] = &notification{receiver: g.Receiver.Name, began: now, sent: now + groupWait(t, g)}
+				if g.Receiver.Name == "page" && g.Labels["alertname"] == "" {
+					open[key].sent += extraWait
+				}
 				all = append(all, open[key])
 			}
 			n := open[key]

@@ -35,7 +35,7 @@ type situation struct {
 
 	voters        int           // 3 by default
 	sharesJob     bool          // another cluster runs in the same job
-	evaluateEvery time.Duration // in place of the rules' own interval
+	evaluateEvery time.Duration // in place of the rules' own interval; group_wait is that much longer, as the manual says
 }
 
 const (
@@ -169,7 +169,7 @@ var situations = map[string]situation{
 	"with an evaluation each minute, a region is cut off": {
 		evaluateEvery: minute,
 		fault:         func(s *stage) { s.partition(7 * minute); s.pass(7 * minute) },
-		incidents:     partitionPages(4*minute, 5*minute, majorityLost), resolves: true,
+		incidents:     partitionPages(5*minute, 5*minute, majorityLost), resolves: true,
 	},
 	"a voter stops": {
 		fault:     func(s *stage) { s.Stop(s.Machines[eu]); s.pass(17 * minute) },
@@ -260,7 +260,7 @@ func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
 			break
 		}
 	}
-	all, want := notifications(t, firing), s.incidents[v.view]
+	all, want := notifications(t, firing, s.evaluateEvery), s.incidents[v.view]
 	defer func() {
 		for i := 0; t.Failed() && i < len(all); i++ {
 			t.Logf("%s from %v to %v: %s", all[i].receiver, all[i].sent, all[i].ended, title(t, "firing", all[i].first))
