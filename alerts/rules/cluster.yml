@@ -272,6 +272,20 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawconfigmistake
 
+      # The node has the thresholds. "for" outlasts its memory of one burst.
+      - alert: OpenClawCallersRejected
+        expr: |
+          (min_over_time(openclaw_callers_rejected[1m]) == 1)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} rejects its callers: {{ if eq $labels.cause \"token\" }}wrong API token{{ else }}unknown limit{{ end }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) rejects many requests. {{ if eq $labels.cause \"token\" }}A token rotation has probably missed the node or its callers.{{ else }}A limit that they name was probably renamed or removed.{{ end }} Run openclaw-edge status."
+          promised: 3m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcallersrejected
+
       # The threshold is two days, so that seven-day certificates renewed on schedule do not fire.
       # The metric exists only with TLS.
       - alert: OpenClawCertificateExpiring
