@@ -21,6 +21,9 @@ const (
 	batchBytes = 2 << 20 // most bytes in one pipeline, unless a single value is larger
 	batchKeys  = 500
 	maxKeys    = 1 << 20 // most keys in a listing; that many take about 100 MB
+
+	// slowReads is how many times its size a value counts after a Get has failed. That gives a narrow link smaller pipelines, and more time for each byte.
+	slowReads = 8
 )
 
 // The scripts get the key as KEYS[1].
@@ -82,8 +85,11 @@ func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	sized := slices.Clone(keys)
 	for i := range sized {
 		sized[i].Size = cmp.Or(sized[i].Size, 1<<20)
+		if r.readsSlowly.Load() {
+			sized[i].Size *= slowReads
+		}
 	}
-	return r.each(ctx, "get", sized, nil, func(e persist.Entry) []any { return []any{"HMGET", e.Key, "v", "d"} }, func(key string, reply any) error {
+	err := r.each(ctx, "get", sized, nil, func(e persist.Entry) []any { return []any{"HMGET", e.Key, "v", "d"} }, func(key string, reply any) error {
 		fields := reply.([]any)
 		text, found := fields[0].(string)
 		if !found {
@@ -93,6 +99,8 @@ func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 		data, _ := fields[1].(string)
 		return each(persist.Value{Key: key, Version: version, Data: []byte(data)})
 	})
+	r.readsSlowly.Store(err != nil)
+	return err
 }
 
 // List walks over all keys of the database, so it takes longer where other programs use it too. Keys that hold no value of ours are left

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -44,6 +45,8 @@ type Store struct {
 	opts      *goredis.UniversalOptions
 	address   string
 	timeout   time.Duration
+
+	readsSlowly atomic.Bool // see slowReads
 }
 
 var _ interface {
@@ -68,7 +71,7 @@ func New(cfg Config) (*Store, error) {
 	}
 	r := &Store{opts: opts, timeout: opts.ReadTimeout, address: addressOf(opts)}
 	// Each call has a context with a deadline. The client's own timeout has to be longer than any of these.
-	opts.ReadTimeout += (persist.MaxValue>>20 + 1) * time.Second
+	opts.ReadTimeout += (slowReads*persist.MaxValue>>20 + 1) * time.Second
 	opts.WriteTimeout = opts.ReadTimeout
 	if opts.MasterName != "" {
 		r.sentinels = &sentinels{opts: opts, timeout: r.timeout, addrs: slices.Clone(opts.Addrs)}
