@@ -44,10 +44,7 @@ func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 			}
 			c.Close()
 			taken = slices.Compact(taken)
-			want := taken
-			if again == "" {
-				want = []string{"", taken[1]}
-			}
+			want := map[bool][]string{false: taken, true: {"", taken[1]}}[again == ""]
 			if len(taken) != 2 || !slices.Equal(refunded, want) {
 				t.Errorf("took %q and refunded %q, want %q", taken, refunded, want)
 			}
