@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/lifecycle"
@@ -32,7 +33,8 @@ func (c *lifeCycle) conditions(v *gossip.View) lifecycle.Conditions {
 	n := c.node
 	a := n.refill.State.Load()
 	return lifecycle.Conditions{
-		ReadsStores: n.storage.Restoring(), IsJoining: v.Phase == gossip.Joining, IsHeldBack: v.IsHeldBack, IsFetching: v.Phase == gossip.Syncing,
+		ReadsStores: n.storage.Restoring(), IsJoining: v.Phase == gossip.Joining, IsHeldBack: v.IsHeldBack,
+		IsFetching:    v.Phase == gossip.Syncing || v.Load.Source == protocol.Delivering,
 		RejectsLimits: n.CannotObey() != nil, AwaitsJWTKeys: !n.tokens.IsReady(),
 		Majority: a.Majority, RefillStopped: n.lacksMajority(), HasVote: a.HasVote(n.cfg.Node), NeverVotes: n.cfg.NoVote, HasStrict: n.HasStrict(),
 	}

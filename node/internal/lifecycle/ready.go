@@ -51,7 +51,7 @@ func (s Status) WaitsFor(c Conditions) Reason {
 		return Admission
 	case c.IsJoining:
 		return Peers
-	case c.IsFetching, s.data == Loading && s.Reached(Syncing), s.data == Stalled:
+	case c.IsFetching, s.data == Loading && s.CaughtUp(), s.data == Stalled:
 		return PeerData
 	case c.RejectsLimits:
 		return Limits

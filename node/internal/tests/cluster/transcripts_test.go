@@ -66,7 +66,7 @@ func (s *transcript) observe() {
 	if strings.TrimSuffix(got.Finding.Problem+"; "+got.Finding.Action, "; ") != got.Detail {
 		s.T.Fatalf("the finding differs from the detail: %s", body)
 	}
-	if now := strings.TrimSpace(fmt.Sprintln("readyz", status, got.State, got.Detail)); now != s.readyz {
+	if now := strings.TrimSpace(fmt.Sprintln("readyz", status, got.State, randomPeer.ReplaceAllString(got.Detail, "from a peer"))); now != s.readyz {
 		lines, s.readyz = append(lines, now), now
 	}
 	s.logged = len(log)
