@@ -409,3 +409,23 @@ func expect(t *testing.T, err error, kind persist.Kind, advice string) {
 		t.Errorf("the password is in %s", text)
 	}
 }
+
+func TestAGetHasMoreTimeAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := openRedis(t, "redis://127.0.0.1:1?read_timeout=1s", false)
+		var notes onlyNotes
+		r.client.AddHook(&notes)
+		keys := []persist.Entry{{Key: "a", Size: 1 << 20}, {Key: "b", Size: 1 << 20}}
+		late, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		if r.Get(late, keys, nil) == nil {
+			t.Fatal("a Get succeeded after its deadline")
+		}
+		if err := errors.Join(r.Get(t.Context(), keys, nil), r.Get(t.Context(), keys, nil)); err != nil {
+			t.Fatal(err)
+		}
+		if want := []string{"1 in 9s", "1 in 9s", "2 in 3s"}; !slices.Equal(notes.pipelines, want) {
+			t.Errorf("%q, want %q", notes.pipelines, want)
+		}
+	})
+}
