@@ -142,6 +142,7 @@ type Client struct {
 	needs   sync.Map           // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
 	slow    slowCalls
 	homes   homes
+	takes   homes // by takeRecords; separate, so that takes evict no idempotency key
 	backlog backlog
 	keys    atomic.Int32 // keysHonored or keysIgnored
 

@@ -185,7 +185,7 @@ type admission struct {
 
 // candidates yields the nodes for a call while it may be repeated, and sets call.requireReady for each. The caller updates reached.
 func (c *Client) candidates(ctx context.Context, call call, reached *[]*node) iter.Seq2[*node, admission] {
-	home := cmp.Or(call.first, c.homes.get(call.record()))
+	home := cmp.Or(call.first, c.homeOf(call))
 	nodes := movedToFront(c.nodes, home)
 	if len(call.only) > 0 {
 		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !slices.Contains(call.only, n) })

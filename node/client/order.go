@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"iter"
 	"net/http"
 	"slices"
@@ -106,7 +107,33 @@ func (c *Client) noteGrant(call call, n *node, resp *http.Response) {
 	if resp.StatusCode == http.StatusOK {
 		call.granter = n
 		c.homes.set(call.key, n)
+		if len(c.nodes) > 1 {
+			exact, customer := call.takeRecords("/v1/take/")
+			c.takes.set(exact, n)
+			c.takes.set(customer, n)
+		}
 	}
+}
+
+// homeOf returns the node that has the call's record, or nil.
+func (c *Client) homeOf(call call) *node {
+	if record := call.record(); record != "" {
+		return c.homes.get(record)
+	}
+	exact, customer := call.takeRecords("/v1/refund/")
+	return cmp.Or(c.takes.get(exact), c.takes.get(customer))
+}
+
+const maxTakeRecord = 1024 // bytes
+
+// takeRecords returns the names that a take shares with its refund, if the call has the given route. Middleware knows its takes' nodes.
+func (c call) takeRecords(route string) (exact, customer string) {
+	exact, ok := strings.CutPrefix(c.path, route)
+	if !ok || c.description != "" || len(exact) > maxTakeRecord {
+		return "", ""
+	}
+	customer, _, _ = strings.Cut(exact, "?")
+	return exact, customer
 }
 
 // record returns the call's name in homes, or "".

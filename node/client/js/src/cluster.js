@@ -11,6 +11,7 @@ import { denialOf } from "./protocol.js";
 
 const slowFor = 60_000; // ms; then the client asks again, as the limit may no longer be strict
 const maxTimeout = 60_000; // ms that a node can ask for
+const maxTakeRecord = 1024; // characters
 const probeTimeout = 250; // ms; too short for a strict limit
 
 /** Sends each call to the first node that serves it. */
@@ -20,6 +21,7 @@ export class Cluster {
   #adaptive;
   #gate = new Gate();
   #homes = new Homes();
+  #takes = new Homes(); // by takeRecords; separate, so that takes evict no idempotency key
   #liveness;
   #nodes;
   /** @type {Map<string, {timeout: number, until: number}>} By subjectOf, the calls for which a node has asked for a longer timeout. */
@@ -69,7 +71,7 @@ export class Cluster {
    */
   *#candidates(call, { reached, failures }) {
     const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once)); // a take needs a decision, so it does not wait for proof
-    const home = call.first === undefined ? this.#homes.get(call.key) : this.#nodes[call.first];
+    const home = call.first === undefined ? this.#homeOf(call) : this.#nodes[call.first];
     let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
     if (call.only?.length) nodes = nodes.filter(({ name }) => call.only?.includes(name));
     const trial = trialNode(nodes);
@@ -143,7 +145,7 @@ export class Cluster {
       node.noteReadiness(reply);
       if (served && status === 200) {
         call.granter = this.#nodes.indexOf(node);
-        this.#homes.set(call.key, node);
+        this.#noteGrant(call, node);
       }
       if (call.newRoute && lacksRoute(status, detail)) {
         fail("it lacks this route; upgrade the node", true);
@@ -206,8 +208,20 @@ export class Cluster {
     if (body.queue === "unavailable") node.avoid(true);
     else if ("allowed" in body) node.avoid(false);
     node.noteReadiness({ status, headers, text });
-    if (status === 200) this.#homes.set(call.key, node);
+    if (status === 200) this.#noteGrant(call, node);
     return { status, headers, body };
+  }
+
+  /** @param {import("./transport.js").Call} call @param {Node} node */
+  #noteGrant(call, node) {
+    this.#homes.set(call.key, node);
+    if (this.#nodes.length > 1) for (const record of takeRecords(call, /^\/v1\/(?:wait\/)?take\//)) this.#takes.set(record, node);
+  }
+
+  /** @param {import("./transport.js").Call} call */
+  #homeOf(call) {
+    if (call.key) return this.#homes.get(call.key);
+    return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
   }
 
   close() {
@@ -220,6 +234,17 @@ const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.st
 
 /** Reports whether a call concerns an earlier one. An unready node may have the only record of that. @param {import("./transport.js").Call} call */
 const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");
+
+/**
+ * Returns the names that a take shares with its refund, the exact one first, if the call has the given route. Middleware knows its takes' nodes.
+ * @param {import("./transport.js").Call} call @param {RegExp} route
+ */
+function takeRecords({ path, description }, route) {
+  if (description || path.length > maxTakeRecord || !route.test(path)) return [];
+  const exact = path.replace(route, "");
+  const query = exact.indexOf("?");
+  return query < 0 ? [`${exact}?`, exact] : [exact, exact.slice(0, query)];
+}
 
 /** Returns a call's limit, or "" if it names a reservation. @param {import("./transport.js").Call} call */
 function subjectOf(call) {

@@ -32,6 +32,7 @@ SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
 MAX_BODY = 2 << 20  # enough for the longest page of a ranking
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
+MAX_TAKE_RECORD = 1024  # characters
 GENERATED = "openclaw-generated-"
 
 
@@ -94,6 +95,12 @@ class Call:
     @property
     def has_generated_key(self) -> bool:
         return self.key is not None and self.key.startswith(GENERATED)
+
+    @property
+    def take_records(self) -> tuple[str, ...]:
+        """The names that a take shares with its refund, the exact one first."""
+        customer, _, query = self.path.partition("?")
+        return (f"{customer}?{query}", customer) if len(self.path) <= MAX_TAKE_RECORD else ()
 
     def encode(self) -> tuple[str, Mapping[str, str], bytes | None]:
         """Returns the path, the headers and the body.
@@ -219,6 +226,7 @@ class Cluster:
         self._run_blocking, self._send_blocking = run_blocking, send_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
         self._homes = Homes()
+        self._takes = Homes()  # by Call.take_records; separate, so that takes evict no idempotency key
         self.locals = Locals(max_waits)
         self.backlog = Backlog(self.complain)
         self.observer = Observer(self.complain)
@@ -262,6 +270,8 @@ class Cluster:
     def _candidates(self, call: Call) -> Iterator[tuple[Node | None, bool]]:
         """Yields each node and whether the call may try it even if it is down, and then None. It sets the call's `require_ready`."""
         home = call.first or self._homes.get(call.key)
+        if call.operation == "refund" and not (home or call.key):
+            home = next(filter(None, map(self._takes.get, call.take_records)), None)
         nodes = sorted(call.only or self.nodes, key=lambda node: node is not home)
         trial = trial_node(nodes)
         for node, require_ready in in_order(nodes, lambda node: Rank.HOME if node is home else node.rank()):
@@ -277,6 +287,9 @@ class Cluster:
         if response.status == 200:
             call.granter = node
             self._homes.set(call.key, node)
+            if call.operation == "take" and len(self.nodes) > 1:
+                for record in call.take_records:
+                    self._takes.set(record, node)
         elif response.status == 503 and "x-ratelimit-not-ready" in response.headers:
             node.declined()
 
