@@ -209,9 +209,12 @@ class Cluster {
     if (requireReady) headers["X-RateLimit-Require-Ready"] = "1";
     const began = Date.now();
     const signal = AbortSignal.timeout(share);
+    const outage = this.nodes.every((other) => this.#failed.has(other));
+    if (outage && probed?.hung) this.#checkOthers(node, signal);
     const answer = await post(new URL(path, node), headers, signal);
     if (probed && signal.aborted) {
-      this.#interval = Math.min(2 * this.#interval, Math.max(4 * pause, 4 * this.timeout));
+      const ceiling = outage ? Math.max(pause, 3 * this.timeout) : 4 * Math.max(pause, this.timeout);
+      this.#interval = Math.min(2 * this.#interval, ceiling);
       this.#nextTurn = Date.now() + this.#interval;
     } else if (probed?.hung) {
       this.#interval = pause;
@@ -227,6 +230,17 @@ class Cluster {
       this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + pause, hung });
     }
     return answer;
+  }
+
+  /** During a probe, finds other nodes that no longer hang. @param {string} probed @param {AbortSignal} signal */
+  #checkOthers(probed, signal) {
+    for (const [node, state] of this.#failed) {
+      if (node === probed || !state.hung) continue;
+      fetch(new URL("/readyz", node), { redirect: "manual", signal }).then(({ status, body }) => {
+        if (status === 200 || status === 503) Object.assign(state, { due: 0, hung: false });
+        return body?.cancel();
+      }).catch(() => {});
+    }
   }
 }
 
