@@ -140,7 +140,8 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) err
 // If only one node was reached, a call with an idempotency key is tried on that node a second time.
 func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) error) error {
 	var failures []error
-	var reached []*node // the nodes that may have applied the call
+	var reached []*node   // the nodes that may have applied the call
+	var misdirected error // stands unless another node serves the call
 	unconfirmed := 0
 	for n, turn := range c.candidates(ctx, call, &reached) {
 		err := turn.failure
@@ -148,16 +149,17 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 			began := time.Now()
 			err = c.watch(n, attempt)
 			c.end(n, turn.probe, began, err)
+			if c.yieldsToUnready(n, err) {
+				misdirected = err
+				continue
+			}
 			if err == nil || isRejection(err) {
 				call.silent = slices.DeleteFunc(reached, func(other *node) bool { return other == n })
 				return err
 			}
 			if !call.unsent && !call.hadNoEffect(err) {
 				reached = append(reached, n)
-				call.silent = reached
-				if len(reached) == 1 && !call.followsUp() {
-					c.homes.set(call.key, n)
-				}
+				c.noteSilent(call, reached)
 			}
 		}
 		failures = append(failures, err)
@@ -173,8 +175,27 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, errors.Join(failures...))
 	case ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+	case misdirected != nil && unconfirmed == 0:
+		return misdirected
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
+}
+
+// noteSilent records the nodes that may have applied the call. The first is its home.
+func (c *Client) noteSilent(call call, reached []*node) {
+	call.silent = reached
+	if len(reached) == 1 && !call.followsUp() {
+		c.homes.set(call.key, reached[0])
+	}
+}
+
+const checkAddress = "; check that the address is that of a node's HTTP API"
+
+// yieldsToUnready reports whether err shows that n has a wrong URL, while an unready node could still serve the call.
+func (c *Client) yieldsToUnready(n *node, err error) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	misdirected := ok && (lacksRoute(err) || strings.HasSuffix(refused.Detail, checkAddress))
+	return misdirected && !n.isUnready() && slices.ContainsFunc(c.nodes, (*node).isUnready)
 }
 
 // admission is the result of node.begin.
@@ -256,7 +277,7 @@ func (c call) hadNoEffect(err error) bool {
 // client must not fail open.
 func gatewayRefusal(resp *http.Response) error {
 	if s := resp.StatusCode; s/100 == 4 && s != http.StatusRequestTimeout && s != http.StatusTooManyRequests {
-		return &CallError{Status: s, Detail: resp.Status + "; check that the address is that of a node's HTTP API"}
+		return &CallError{Status: s, Detail: resp.Status + checkAddress}
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *n
 	var failures []error
 	for n, requireReady := range c.inOrder(nodes, (*node).queueRank) {
 		err := attempt(n, requireReady)
-		if err == nil || isRejection(err) && !lacksRoute(err) {
+		if err == nil || isRejection(err) && !lacksRoute(err) && !c.yieldsToUnready(n, err) {
 			return err
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())

@@ -158,6 +158,7 @@ class Cluster:
         last = {node for node, until in self._unready.items() if until > time.monotonic() and node not in request.silent}
         nodes = list(only or self._settings.nodes)
         threads, unconfirmed = self._retry_threads if retry else self._threads, None
+        misdirected = None  # the response from a wrong URL stands unless another node serves the request
         left = self._settings.timeout
         while nodes := sorted(filter(self._is_up, nodes), key=lambda node: (node != request.home, node in last)):
             if request.silent and request.operation in ("charge", "credit") and not self._honors_keys:
@@ -173,10 +174,13 @@ class Cluster:
                 last.add(node)
                 nodes.append(node)
                 continue
+            if answer and answer.detail.startswith("nothing is at this path") and last.intersection(nodes):
+                misdirected = answer
+                continue
             if answer and not (answer.unconfirmed and (retry or request.operation == "reserve")):
                 return answer
             unconfirmed = answer or unconfirmed
-        return unconfirmed
+        return unconfirmed or misdirected
 
     async def insist(self, request: Request, only: Sequence[str] = (), delayed: asyncio.Event | None = None) -> Answer | None:
         """Repeats a request every second, until a node confirms it or could have forgotten it.

@@ -112,6 +112,7 @@ export class Cluster {
     /** @type {Node[]} The nodes that may have applied the call. */
     const reached = [];
     let unconfirmed;
+    let misdirected; // stands unless another node serves the call
     for (const node of this.#candidates(call, { reached, failures })) {
       const { name, transport } = node;
       const fail = (/** @type {string} */ message, uncounted = false) => {
@@ -151,6 +152,10 @@ export class Cluster {
         fail("it lacks this route; upgrade the node", true);
         continue;
       }
+      if (!served && (isForeign(status, body) || lacksRoute(status, detail)) && this.#hasLastResort(node)) {
+        misdirected = new RequestError(status, detail, headers);
+        continue;
+      }
       if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"])) this.honorsKeys = "again" in body;
       if (served && isUnconfirmed(call, body)) {
         if (unconfirmed) break;
@@ -165,7 +170,7 @@ export class Cluster {
     }
     if (unconfirmed) return unconfirmed; // undecided must not fail open
     if (call.once && call.inDoubt) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
-    throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+    throw misdirected ?? new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
   }
 
   /**
@@ -205,6 +210,7 @@ export class Cluster {
       throw error;
     });
     const body = parseObject(text);
+    if (isForeign(status, body) && this.#hasLastResort(node)) throw Object.assign(new Error(`${status}: ${noDetail}`), { unsent: true });
     if (body.queue === "unavailable") node.avoid(true);
     else if ("allowed" in body) node.avoid(false);
     node.noteReadiness({ status, headers, text });
@@ -224,6 +230,11 @@ export class Cluster {
     return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
   }
 
+  /** Reports whether an unready node could still serve a call after this one. @param {Node} node */
+  #hasLastResort(node) {
+    return !node.unready && this.#nodes.some((other) => other.unready);
+  }
+
   close() {
     for (const node of this.#nodes) node.close();
   }
@@ -231,6 +242,9 @@ export class Cluster {
 
 /** @param {import("./transport.js").Call} call */
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+
+/** Reports whether a response is a rejection that no node has sent. @param {number} status @param {any} body */
+const isForeign = (status, body) => status >= 400 && status < 500 && !body.detail && !("allowed" in body);
 
 /** Reports whether a call concerns an earlier one. An unready node may have the only record of that. @param {import("./transport.js").Call} call */
 const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");

@@ -168,10 +168,11 @@ class Cluster {
       const began = Date.now();
       const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
+      const misdirected = /^nothing is at this path/.test(answer?.body.detail);
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);
-      } else if (answer) {
+      } else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
         // Throw on a wrong token or limit: failing open would silently allow everything.
         if (answer.body.detail && (home || !denialOf(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
         return { ...answer, node };

@@ -171,6 +171,11 @@ class Response:
         """Whether this is the 404 of an older node."""
         return self.status == 404 and self.detail.startswith("nothing is at this path")
 
+    @property
+    def foreign(self) -> bool:
+        """Whether this is a rejection that no node has sent."""
+        return 400 <= self.status < 500 and not self.detail and "allowed" not in self.body
+
     def error(self) -> RequestError:
         return RequestError(self.status, self.detail or "the request was rejected; check that the URL is that of a node's HTTP API")
 
@@ -293,10 +298,15 @@ class Cluster:
         elif response.status == 503 and "x-ratelimit-not-ready" in response.headers:
             node.declined()
 
+    def _has_last_resort(self, node: Node) -> bool:
+        """Whether an unready node could still serve a call after this one."""
+        return not node.unready() and any(other.unready() for other in self.nodes)
+
     def _send(self, call: Call) -> Steps[Response]:
         causes = []
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
+        misdirected = None  # stands unless another node serves the call
         for listed, due in self._candidates(call):
             # A take needs a decision, so it does not wait for proof.
             may_retry = call.idempotent or (call.key and (not call.once if self.honors_keys is None else self.honors_keys))
@@ -313,6 +323,9 @@ class Cluster:
                 if probing:
                     node.trial.release()
             if isinstance(outcome, Response):
+                if (outcome.foreign or outcome.lacks_route) and self._has_last_resort(node):
+                    misdirected = outcome
+                    continue
                 if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
                     call.silent = tuple(other for other in reached if other is not node)
                     return outcome
@@ -328,6 +341,8 @@ class Cluster:
             return unconfirmed
         if call.once and call.in_doubt:
             raise OutcomeUnknownError(f"the outcome of the {call.operation} call is unknown: " + "; ".join(causes))
+        if misdirected:
+            return misdirected
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
     def send_held(self, node: Node, call: Call, hold: float) -> Steps[Response | Failure]:
@@ -347,6 +362,8 @@ class Cluster:
             return outcome
         self._note(node, call, outcome)
         status = outcome.status
+        if outcome.foreign and self._has_last_resort(node):
+            return Failure(str(outcome.error()), sent=False)
         if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
             if "allowed" in outcome.body:
