@@ -195,10 +195,11 @@ class Cluster {
       const began = Date.now();
       const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
+      const misdirected = /^nothing is at this path/.test(answer?.body.detail);
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);
-      } else if (answer) {
+      } else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
         // Throw on a wrong token or limit: failing open would silently allow everything.
         if (answer.body.detail && (home || !denialOf(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
         return { ...answer, node };
@@ -236,9 +237,12 @@ class Cluster {
     if (requireReady) headers["X-RateLimit-Require-Ready"] = "1";
     const began = Date.now();
     const signal = AbortSignal.timeout(share);
+    const outage = this.nodes.every((other) => this.#failed.has(other));
+    if (outage && probed?.hung) this.#checkOthers(node, signal);
     const answer = await post(new URL(path, node), headers, signal);
     if (probed && signal.aborted) {
-      this.#interval = Math.min(2 * this.#interval, Math.max(4 * pause, 4 * this.timeout));
+      const ceiling = outage ? Math.max(pause, 3 * this.timeout) : 4 * Math.max(pause, this.timeout);
+      this.#interval = Math.min(2 * this.#interval, ceiling);
       this.#nextTurn = Date.now() + this.#interval;
     } else if (probed?.hung) {
       this.#interval = pause;
@@ -254,6 +258,17 @@ class Cluster {
       this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + pause, hung });
     }
     return answer;
+  }
+
+  /** During a probe, finds other nodes that no longer hang. @param {string} probed @param {AbortSignal} signal */
+  #checkOthers(probed, signal) {
+    for (const [node, state] of this.#failed) {
+      if (node === probed || !state.hung) continue;
+      fetch(new URL("/readyz", node), { redirect: "manual", signal }).then(({ status, body }) => {
+        if (status === 200 || status === 503) Object.assign(state, { due: 0, hung: false });
+        return body?.cancel();
+      }).catch(() => {});
+    }
   }
 }
 

@@ -10,12 +10,14 @@ const nodes_js_1 = require("./nodes.js");
 const protocol_js_1 = require("./protocol.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
+const maxTakeRecord = 1024;
 const probeTimeout = 250;
 class Cluster {
     honorsKeys;
     #adaptive;
     #gate = new gate_js_1.Gate();
     #homes = new nodes_js_1.Homes();
+    #takes = new nodes_js_1.Homes();
     #liveness;
     #nodes;
     #slow = new Map();
@@ -47,7 +49,7 @@ class Cluster {
     }
     *#candidates(call, { reached, failures }) {
         const mayRetry = () => call.idempotent || (call.key && (this.honorsKeys ?? !call.once));
-        const home = call.first === undefined ? this.#homes.get(call.key) : this.#nodes[call.first];
+        const home = call.first === undefined ? this.#homeOf(call) : this.#nodes[call.first];
         let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
         if (call.only?.length)
             nodes = nodes.filter(({ name }) => call.only?.includes(name));
@@ -78,6 +80,7 @@ class Cluster {
         const failures = [];
         const reached = [];
         let unconfirmed;
+        let misdirected;
         for (const node of this.#candidates(call, { reached, failures })) {
             const { name, transport } = node;
             const fail = (message, uncounted = false) => {
@@ -112,10 +115,14 @@ class Cluster {
             node.noteReadiness(reply);
             if (served && status === 200) {
                 call.granter = this.#nodes.indexOf(node);
-                this.#homes.set(call.key, node);
+                this.#noteGrant(call, node);
             }
             if (call.newRoute && (0, errors_js_1.lacksRoute)(status, detail)) {
                 fail("it lacks this route; upgrade the node", true);
+                continue;
+            }
+            if (!served && (isForeign(status, body) || (0, errors_js_1.lacksRoute)(status, detail)) && this.#hasLastResort(node)) {
+                misdirected = new errors_js_1.RequestError(status, detail, headers);
                 continue;
             }
             if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"]))
@@ -139,7 +146,7 @@ class Cluster {
             return unconfirmed;
         if (call.once && call.inDoubt)
             throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
-        throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+        throw misdirected ?? new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
     async tell(call) {
         const up = this.#nodes.filter((node) => !node.failed);
@@ -166,14 +173,30 @@ class Cluster {
             throw error;
         });
         const body = (0, nodes_js_1.parseObject)(text);
+        if (isForeign(status, body) && this.#hasLastResort(node))
+            throw Object.assign(new Error(`${status}: ${errors_js_1.noDetail}`), { unsent: true });
         if (body.queue === "unavailable")
             node.avoid(true);
         else if ("allowed" in body)
             node.avoid(false);
         node.noteReadiness({ status, headers, text });
         if (status === 200)
-            this.#homes.set(call.key, node);
+            this.#noteGrant(call, node);
         return { status, headers, body };
+    }
+    #noteGrant(call, node) {
+        this.#homes.set(call.key, node);
+        if (this.#nodes.length > 1)
+            for (const record of takeRecords(call, /^\/v1\/(?:wait\/)?take\//))
+                this.#takes.set(record, node);
+    }
+    #homeOf(call) {
+        if (call.key)
+            return this.#homes.get(call.key);
+        return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
+    }
+    #hasLastResort(node) {
+        return !node.unready && this.#nodes.some((other) => other.unready);
     }
     close() {
         for (const node of this.#nodes)
@@ -182,7 +205,15 @@ class Cluster {
 }
 exports.Cluster = Cluster;
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+const isForeign = (status, body) => status >= 400 && status < 500 && !body.detail && !("allowed" in body);
 const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");
+function takeRecords({ path, description }, route) {
+    if (description || path.length > maxTakeRecord || !route.test(path))
+        return [];
+    const exact = path.replace(route, "");
+    const query = exact.indexOf("?");
+    return query < 0 ? [`${exact}?`, exact] : [exact, exact.slice(0, query)];
+}
 function subjectOf(call) {
     if (call.path.startsWith("/v1/ratings/"))
         return "/ratings";

@@ -111,11 +111,12 @@ class Cluster {
             const began = Date.now();
             const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
             time -= Math.min(share, Date.now() - began);
+            const misdirected = /^nothing is at this path/.test(answer?.body.detail);
             if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
                 this.#unready.set(node, Date.now() + protocol_js_1.pause);
                 last.add(node);
             }
-            else if (answer) {
+            else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
                 if (answer.body.detail && (home || !(0, protocol_js_1.denialOf)(answer.body)))
                     throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
                 return { ...answer, node };
@@ -152,9 +153,13 @@ class Cluster {
             headers["X-RateLimit-Require-Ready"] = "1";
         const began = Date.now();
         const signal = AbortSignal.timeout(share);
+        const outage = this.nodes.every((other) => this.#failed.has(other));
+        if (outage && probed?.hung)
+            this.#checkOthers(node, signal);
         const answer = await post(new URL(path, node), headers, signal);
         if (probed && signal.aborted) {
-            this.#interval = Math.min(2 * this.#interval, Math.max(4 * protocol_js_1.pause, 4 * this.timeout));
+            const ceiling = outage ? Math.max(protocol_js_1.pause, 3 * this.timeout) : 4 * Math.max(protocol_js_1.pause, this.timeout);
+            this.#interval = Math.min(2 * this.#interval, ceiling);
             this.#nextTurn = Date.now() + this.#interval;
         }
         else if (probed?.hung) {
@@ -171,6 +176,17 @@ class Cluster {
             this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + protocol_js_1.pause, hung });
         }
         return answer;
+    }
+    #checkOthers(probed, signal) {
+        for (const [node, state] of this.#failed) {
+            if (node === probed || !state.hung)
+                continue;
+            fetch(new URL("/readyz", node), { redirect: "manual", signal }).then(({ status, body }) => {
+                if (status === 200 || status === 503)
+                    Object.assign(state, { due: 0, hung: false });
+                return body?.cancel();
+            }).catch(() => { });
+        }
     }
 }
 class Decision {

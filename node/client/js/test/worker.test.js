@@ -57,14 +57,16 @@ test("a settlement is given up before Cloudflare stops the Worker", async (t) =>
   assert.match(warning, /gave up on a settlement.*used=7/);
 });
 
-/** Simulates the nodes a, b and c in virtual time. A state is "unready", or a latency in milliseconds. */
+/** Simulates the nodes a, b and c in virtual time. A state is "unready", "wrong", or a latency in milliseconds. */
 function simulate(t, states, timeout) {
   t.mock.timers.enable({ apis: ["Date"] });
   t.mock.method(console, "warn", () => {});
   t.mock.method(AbortSignal, "timeout", (ms) => ({ ms, aborted: false }));
   const served = [];
-  t.mock.method(globalThis, "fetch", async ({ host }, { headers, signal }) => {
+  t.mock.method(globalThis, "fetch", async ({ host, pathname }, { headers, signal }) => {
+    if (states[host] === "wrong") return Response.json({ detail: "nothing is at this path" }, { status: 404 });
     const latency = states[host] === "unready" ? 1 : states[host];
+    if (pathname === "/readyz") return latency > signal.ms ? Promise.reject(new Error("timeout")) : new Response(); // concurrent with a take
     t.mock.timers.tick(Math.min(latency, signal.ms));
     signal.aborted = latency > signal.ms;
     if (signal.aborted) throw new Error("timeout");
@@ -121,4 +123,21 @@ test("hung nodes delay few calls, and a distant one is found when it returns", a
   states.c = 3_000;
   await run(60_000);
   assert.equal((await run(60_000)).undecided, 0);
+});
+
+test("after all nodes have hung, any that resumes is found within seconds", async (t) => {
+  const states = {};
+  const { run } = simulate(t, states, 500);
+  for (const node of "cbaabc") {
+    Object.assign(states, { a: Infinity, b: Infinity, c: Infinity });
+    await run(30_000);
+    states[node] = 1;
+    await run(3_000);
+    assert.equal((await run(10_000)).undecided, 0, node);
+  }
+});
+
+test("an unready node decides if the other URLs are wrong", async (t) => {
+  const { run } = simulate(t, { a: "unready", b: "wrong", c: "wrong" }, 500);
+  assert.equal((await run(5_000)).undecided, 0);
 });

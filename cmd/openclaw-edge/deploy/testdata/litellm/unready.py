@@ -44,6 +44,10 @@ class Unready(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(2 * edge.PAUSE)
         self.assertEqual([node for node in self.asked() if node in HUNG], HUNG)
 
+    async def test_an_unready_node_decides_if_the_other_url_is_wrong(self) -> None:
+        self.use(CUT_OFF, READY + "/v1")
+        self.assertEqual((await self.reserve("acme")).status, 200)
+
     async def test_an_idle_callback_finds_a_node_that_has_returned(self) -> None:
         self.use(READY)
         self.post.side_effect = [TimeoutError, mock.DEFAULT]
