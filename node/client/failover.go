@@ -146,10 +146,10 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 	for n, turn := range c.candidates(ctx, call, &reached) {
 		err := turn.failure
 		if err == nil {
-			began := time.Now()
+			began, lastResort := time.Now(), c.hasLastResort(n)
 			err = c.watch(n, attempt)
 			c.end(n, turn.probe, began, err)
-			if c.yieldsToUnready(n, err) {
+			if lastResort && isMisdirected(err) {
 				misdirected = err
 				continue
 			}
@@ -191,11 +191,15 @@ func (c *Client) noteSilent(call call, reached []*node) {
 
 const checkAddress = "; check that the address is that of a node's HTTP API"
 
-// yieldsToUnready reports whether err shows that n has a wrong URL, while an unready node could still serve the call.
-func (c *Client) yieldsToUnready(n *node, err error) bool {
+// isMisdirected reports whether err shows that a URL is wrong.
+func isMisdirected(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	misdirected := ok && (lacksRoute(err) || strings.HasSuffix(refused.Detail, checkAddress))
-	return misdirected && !n.isUnready() && slices.ContainsFunc(c.nodes, (*node).isUnready)
+	return ok && (lacksRoute(err) || strings.HasSuffix(refused.Detail, checkAddress))
+}
+
+// hasLastResort reports whether an unready node could still serve a call after n.
+func (c *Client) hasLastResort(n *node) bool {
+	return !n.isUnready() && slices.ContainsFunc(c.nodes, (*node).isUnready)
 }
 
 // admission is the result of node.begin.

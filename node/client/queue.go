@@ -153,8 +153,10 @@ func (w *waiter) leave(ctx context.Context) {
 func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *node, requireReady bool) error) error {
 	var failures []error
 	for n, requireReady := range c.inOrder(nodes, (*node).queueRank) {
+		lastResort := c.hasLastResort(n)
 		err := attempt(n, requireReady)
-		if err == nil || isRejection(err) && !lacksRoute(err) && !c.yieldsToUnready(n, err) {
+		movesOn := lacksRoute(err) || lastResort && isMisdirected(err)
+		if err == nil || isRejection(err) && !movesOn {
 			return err
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())

@@ -93,6 +93,7 @@ class Cluster {
                     this.#homes.set(call.key, node);
                 (call.silent ??= []).push(name);
             };
+            const lastResort = this.#hasLastResort(node);
             const end = node.begin();
             let reply;
             try {
@@ -121,7 +122,7 @@ class Cluster {
                 fail("it lacks this route; upgrade the node", true);
                 continue;
             }
-            if (!served && (isForeign(status, body) || (0, errors_js_1.lacksRoute)(status, detail)) && this.#hasLastResort(node)) {
+            if (!served && (isForeign(status, body) || (0, errors_js_1.lacksRoute)(status, detail)) && lastResort) {
                 misdirected = new errors_js_1.RequestError(status, detail, headers);
                 continue;
             }
@@ -165,6 +166,7 @@ class Cluster {
     }
     async sendTo(position, call) {
         const node = this.#nodes[position];
+        const lastResort = this.#hasLastResort(node);
         const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport;
         const { status, headers, text } = await sender.send(call).catch((error) => {
             const unreachable = error.unsent || error.silent || !call.key;
@@ -173,7 +175,7 @@ class Cluster {
             throw error;
         });
         const body = (0, nodes_js_1.parseObject)(text);
-        if (isForeign(status, body) && this.#hasLastResort(node))
+        if (isForeign(status, body) && lastResort)
             throw Object.assign(new Error(`${status}: ${errors_js_1.noDetail}`), { unsent: true });
         if (body.queue === "unavailable")
             node.avoid(true);

@@ -123,6 +123,7 @@ export class Cluster {
         if (reached.length === 1 && !followsUp(call)) this.#homes.set(call.key, node);
         (call.silent ??= []).push(name);
       };
+      const lastResort = this.#hasLastResort(node);
       const end = node.begin();
       let reply;
       try {
@@ -152,7 +153,7 @@ export class Cluster {
         fail("it lacks this route; upgrade the node", true);
         continue;
       }
-      if (!served && (isForeign(status, body) || lacksRoute(status, detail)) && this.#hasLastResort(node)) {
+      if (!served && (isForeign(status, body) || lacksRoute(status, detail)) && lastResort) {
         misdirected = new RequestError(status, detail, headers);
         continue;
       }
@@ -203,6 +204,7 @@ export class Cluster {
    */
   async sendTo(position, call) {
     const node = this.#nodes[position];
+    const lastResort = this.#hasLastResort(node);
     const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport; // a pause has no key, and is not held
     const { status, headers, text } = await sender.send(call).catch((error) => {
       const unreachable = error.unsent || error.silent || !call.key; // a wait may have been cut off by a proxy
@@ -210,7 +212,7 @@ export class Cluster {
       throw error;
     });
     const body = parseObject(text);
-    if (isForeign(status, body) && this.#hasLastResort(node)) throw Object.assign(new Error(`${status}: ${noDetail}`), { unsent: true });
+    if (isForeign(status, body) && lastResort) throw Object.assign(new Error(`${status}: ${noDetail}`), { unsent: true });
     if (body.queue === "unavailable") node.avoid(true);
     else if ("allowed" in body) node.avoid(false);
     node.noteReadiness({ status, headers, text });

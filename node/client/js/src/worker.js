@@ -168,7 +168,7 @@ class Cluster {
       const began = Date.now();
       const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
-      const misdirected = /^nothing is at this path/.test(answer?.body.detail);
+      const misdirected = `${answer?.body.detail}`.startsWith("nothing is at this path");
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);

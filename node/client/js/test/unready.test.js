@@ -8,7 +8,10 @@ function simulate(t, states) {
   const served = [];
   const connectWith = ({ host }) => ({
     async send({ path, requireReady }) {
-      if (!states[host].endsWith("ready")) return { status: 404, headers: {}, text: states[host] };
+      if (!states[host].endsWith("ready")) {
+        t.mock.timers.tick(3_000); // longer than a decline is believed
+        return { status: 404, headers: {}, text: states[host] };
+      }
       if (states[host] === "unready" && requireReady) {
         return { status: 503, headers: { "x-ratelimit-not-ready": "1" }, text: '{"detail":"nothing was counted"}' };
       }

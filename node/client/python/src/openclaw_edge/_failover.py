@@ -313,6 +313,7 @@ class Cluster:
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
                 break
             node = listed or reached[0]
+            last_resort = self._has_last_resort(node)
             probing = listed and node.down
             if probing and not (due and node.trial.acquire()):
                 causes.append(f"{node.origin}: skipped after a failure")
@@ -323,7 +324,7 @@ class Cluster:
                 if probing:
                     node.trial.release()
             if isinstance(outcome, Response):
-                if (outcome.foreign or outcome.lacks_route) and self._has_last_resort(node):
+                if (outcome.foreign or outcome.lacks_route) and last_resort:
                     misdirected = outcome
                     continue
                 if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
@@ -352,6 +353,7 @@ class Cluster:
         liveness = self._liveness.get(node) if call.takes else None
         fresh = call.takes and node is not min(self.nodes, key=Node.queue_rank)  # or retries would leave idle connections to every node
         send = Send(node.origin, "POST", target, {**self._headers_for(call), **headers}, connect, fresh, body, hold, liveness, call.takes)
+        last_resort = self._has_last_resort(node)
         started = time.monotonic()
         outcome: Response | Failure = yield send
         if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
@@ -362,7 +364,7 @@ class Cluster:
             return outcome
         self._note(node, call, outcome)
         status = outcome.status
-        if outcome.foreign and self._has_last_resort(node):
+        if outcome.foreign and last_resort:
             return Failure(str(outcome.error()), sent=False)
         if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
