@@ -121,7 +121,7 @@ func list(names []string) string {
 func (s *State) recoverMissing(nodes []string) string {
 	command := "openclaw-edge forget " + strings.Join(nodes[:min(len(nodes), maxNames)], " ")
 	return s.checkAddresses(nodes) + "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
-		"if they are down, start them with their disks; only if they are permanently gone, run: " + command
+		"if they are down, start them with their disks; removing a node loses the data that only it has; only if they are permanently gone, run: " + command
 }
 
 // checkAddresses returns the start of an action if one of the nodes has never responded, so that an advertised address may be wrong. Otherwise it returns "".
