@@ -199,6 +199,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--entrypoints": true, "--providers": true, "--no-proxy-headers": true, // traefik's, uvicorn's
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
+		"--alertmanager": true, "--duration": true, "--comment": true, // amtool's
 		"--data-urlencode": true, "--no-install-recommends": true} // curl's, apt's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
