@@ -121,12 +121,12 @@ func TestADeadNodeCostsNoTimeoutEach(t *testing.T) {
 	for choice, status := range map[client.Fallback]int{client.FailOpen: 200, client.FailClosed: 503} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			alive := false
+			var alive atomic.Bool
 			ask, served := guard(t, client.Config{
 				Addr: "http://node", Key: userOf, OnFailure: choice, Timeout: 100 * time.Millisecond,
 				Logger: slog.New(slog.NewTextHandler(&log, nil)),
 				Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
-					if !alive {
+					if !alive.Load() {
 						return hangs(r)
 					}
 					return answer(200, yes), nil
@@ -147,7 +147,7 @@ func TestADeadNodeCostsNoTimeoutEach(t *testing.T) {
 			if lines := strings.Count(log.String(), "\n"); lines != 1 || !strings.Contains(log.String(), "no response within 100ms") {
 				t.Errorf("%d lines: %s", lines, log.String())
 			}
-			alive = true
+			alive.Store(true)
 			time.Sleep(time.Second + time.Millisecond)
 			*served = 0
 			if w := ask(user("alice")); w.Code != 200 || *served != 1 {
