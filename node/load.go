@@ -34,6 +34,16 @@ func (c *lifeCycle) stored() lifecycle.Stored {
 	return s
 }
 
+// source returns what the node can expect from its peers. Voters that have crashed before their first snapshot, and serve as a majority again,
+// must not stop serving when a missing member returns.
+func (c *lifeCycle) source(v *gossip.View) protocol.Source {
+	serves := c.status().Reached(lifecycle.Serving) && c.node.refill.State.Load().Majority
+	if v.Load.Source == protocol.Unreachable && serves && c.node.files.IsBriefRestart() {
+		return protocol.NotNeeded
+	}
+	return v.Load.Source
+}
+
 // offer implements protocol.Config.Data.
 func (c *lifeCycle) offer() (protocol.Data, uint64) {
 	if c.hasLoaded() {

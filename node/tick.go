@@ -117,7 +117,7 @@ func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
 		if !stored.ReadsDisk {
 			c.node.files.ResumeShares(stored.HasCopy)
 		}
-		c.machine.Load(stored, v.Load.Source, !c.node.isolated() && c.node.gossip.Searching() != "")
+		c.machine.Load(stored, c.source(v), !c.node.isolated() && c.node.gossip.Searching() != "")
 		c.publish()
 	}
 	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {

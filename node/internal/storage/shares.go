@@ -36,6 +36,8 @@ type shares struct {
 	away    time.Duration  // how much of maxAway is used
 	resumed time.Time      // when ResumeShares was first called
 	limits  *limit.InForce // what saved.Windows was computed from
+
+	isRestart bool // see IsBriefRestart
 }
 
 // wall returns the machine's time. The agreed time is of no use here, because a node that starts in a minority does not know it.
@@ -52,6 +54,14 @@ func (f *Files) readShares(saved savedShares) {
 	defer s.mu.Unlock()
 	s.saved = saved
 	s.away = saved.Away + max(0, down)
+	s.isRestart = true
+}
+
+// IsBriefRestart reports whether an earlier run on this disk was serving a short time ago.
+func (f *Files) IsBriefRestart() bool {
+	f.shares.mu.Lock()
+	defer f.shares.mu.Unlock()
+	return f.shares.isRestart
 }
 
 // ResumeShares lets the node spend the shares of its previous run. Call it when the disk has been read. isComplete says whether it had the usage
