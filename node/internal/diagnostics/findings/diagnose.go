@@ -117,9 +117,12 @@ func list(names []string) string {
 }
 
 // recoverMissing is the action for nodes that do not respond. No node can tell a partition from a crash, and the two need opposite steps.
-// The command never has --force: without a majority it is refused, and the refusal says what would be lost.
+// Pasting the command does no harm: it names nodes only where it is refused for lack of a majority, and the refusal says what would be lost.
 func (s *State) recoverMissing(nodes []string) string {
-	command := "openclaw-edge forget " + strings.Join(nodes[:min(len(nodes), maxNames)], " ")
+	command := "openclaw-edge forget NAME"
+	if !s.Majority {
+		command = "openclaw-edge forget " + strings.Join(nodes[:min(len(nodes), maxNames)], " ")
+	}
 	return s.checkAddresses(nodes) + "if the missing nodes are running, repair the network (the gossip port needs UDP and TCP) and do not restart anything; " +
 		"if they are down, start them with their disks; removing a node loses the data that only it has; only if they are permanently gone, run: " + command
 }

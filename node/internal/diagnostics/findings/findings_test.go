@@ -117,7 +117,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a slow disk", func(s *State) { s.Members[ap].Disk = "slow" }, "disk_slow", 1, "ap-1 in region ap takes a second or more", "full"},
 		{"a new voter is not in the log yet", func(s *State) { s.Members[ap].InLog = false }, "", 0, "", ""},
 
-		{"a region is lost", func(s *State) { lose(s, us) }, "members_missing", 0, `unreachable: us-1 in region us.*forget us-1 \[`, "--force"},
+		{"a region is lost", func(s *State) { lose(s, us) }, "members_missing", 0, `unreachable: us-1 in region us.*forget NAME \[`, "--force"},
 		{"a peer has never responded", func(s *State) {
 			lose(s, us)
 			s.Members[us].NeverReached, s.Members[us].Address = true, "172.17.0.1:7946"
@@ -131,6 +131,8 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a restart", func(s *State) { lose(s, us); s.Members[us].Stopped = true }, "member_stopped", 0, "stopped: us-1.*lower gossip.voters", "unreachable|forget"},
 		{"a lagging peer", func(s *State) { s.Members[us].LagMS = 6000 }, "replication_lag", 1, "to us-1", ""},
 		{"a cluster of its own", alone, "only_member", 0, "configured to join us-1:7946.*second cluster", "a start takes"},
+		{"a rejected file would stop a restart", func(s *State) { s.FileRejected, s.NeedRestart = true, []string{"tls"} },
+			"config_rejected restart_pending", 1, "restarts: tls.*correct the file first", "one node at a time"},
 		{"too few voters", func(s *State) { s.Members = s.Members[:us] }, "too_few_voters", 0, "2, while gossip.voters is 3", ""},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},

@@ -100,10 +100,14 @@ func (d *diagnosis) checkSettings() {
 		id: "config_rejected", severity: warning, alert: "OpenClawReloadFailed",
 		problem: "the config file could not be loaded, so the previous config remains active", action: "the log says why, and what to do",
 	})
+	restart := "restart one node at a time, and wait until it is ready"
+	if d.FileRejected {
+		restart = "correct the file first, or the node may not start again"
+	}
 	add(len(d.NeedRestart) > 0, finding{
 		id: "restart_pending", severity: warning,
 		problem: "changes to the config file are not active until this node restarts: " + list(d.NeedRestart),
-		action:  "check the file with openclaw-edge check; restart one node at a time, and wait until it is ready",
+		action:  restart,
 	})
 	add(d.WithholdsLimits, limitsWithheld)
 	add(len(d.Drift) > 0, finding{
