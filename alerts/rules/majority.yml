@@ -19,13 +19,17 @@ groups:
           (15 * sum_over_time((last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0)[3m:15s]) > 60)
             * on (job, instance) group_left (region, edge_cluster) openclaw:node:info_with_namespace
 
-      # Present for each node that misses too many voters for a majority, and has done so for a minute or is unstable.
+      # Present for each node that misses too many voters for a majority, and has done so for a minute or keeps doing so.
       # Prometheus must have seen that over a minute ago, so that it has tried to scrape all other nodes since.
       - record: openclaw:node:cut_off
         expr: |
           (last_over_time(openclaw_cluster_spare_voters[1m]) < 0 and last_over_time(openclaw_cluster_impaired_voters[1m]) > 0)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
-            and on (job, instance) (max_over_time(openclaw_cluster_spare_voters[1m]) < 0 or openclaw:node:unstable)
+            and on (job, instance) (
+              max_over_time(openclaw_cluster_spare_voters[1m]) < 0
+                or openclaw:node:unstable
+                or 15 * sum_over_time((last_over_time(openclaw_cluster_spare_voters[1m]) < bool 0)[10m:15s]) > 150
+            )
             and on (job, instance) min_over_time(openclaw_cluster_spare_voters[1m] offset 1m) < 0
             unless on (job, instance) openclaw:node:loading
 

@@ -239,6 +239,17 @@ tests:
           - {labels: 'openclaw:node:minority{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
       - {expr: 'openclaw:node:cut_off', eval_time: 6m50s}
 
+  - name: a node loses its majority briefly but often
+    interval: 15s
+    input_series:
+      # For 30 s of every 105 s, so it is never unstable. In between, it has no spare voter.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x60'}
+      - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '0x19 -1x1 0x4 -1x1 0x4 -1x1 0x4 -1x1 0x4 -1x1 0x4 -1x1 0x4'}
+      - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '1x60'}
+    promql_expr_test:
+      - {expr: 'count(openclaw:node:cut_off)', eval_time: 12m20s}
+      - {expr: 'count(openclaw:node:cut_off)', eval_time: 13m50s, exp_samples: [{labels: '{}', value: 1}]}
+
   - name: the pods of one cluster are gone
     interval: 15s
     input_series:
