@@ -35,11 +35,14 @@ func lockDataDir(dir string) (unlock func(), err error) {
 
 // writeAddresses puts the file in place whole: a program that polls for it never reads half of it.
 // forget removes it, so that nobody talks to a node that is gone.
-func writeAddresses(dir string, a config.Addresses) (forget func(), err error) {
+func writeAddresses(dir string, a config.Addresses, certs *certificates) (forget func(), err error) {
 	if dir == "" {
 		return func() {}, nil
 	}
-	b, err := json.Marshal(a)
+	b, err := json.Marshal(struct {
+		config.Addresses
+		tlsIdentity
+	}{a, certs.identity()})
 	if err != nil {
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		bound.Redis = l.Addr().String()
 		g.Go(func() error { return s.serveRedis(ctx, l) })
 	}
-	forget, err := writeAddresses(cfg.DataDir, bound)
+	forget, err := writeAddresses(cfg.DataDir, bound, s.certs)
 	if storage.IsDiskUnavailable(err) {
 		s.node.log.Error("cannot write addresses.json", "err", err)
 		forget, err = func() {}, nil
@@ -217,7 +217,11 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		})
 	}
 	g.Go(func() error {
-		<-ctx.Done()
+		for s.certs.awaitReload(ctx) {
+			if _, err := writeAddresses(cfg.DataDir, bound, s.certs); err != nil {
+				s.node.log.Error("cannot write addresses.json", "err", err)
+			}
+		}
 		s.node.notifySystemd(daemon.SdNotifyStopping)
 		forget()
 		for _, srv := range servers {

@@ -2,10 +2,13 @@ package node
 
 import (
 	"bytes"
+	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -28,6 +31,8 @@ type certificates struct {
 	texts  [][]byte                   // of the files, as last read, good or bad; one reload at a time: see reloader
 	fault  string                     // why the last reload failed; empty if it succeeded
 	config atomic.Pointer[tls.Config] // in force
+
+	reloaded chan struct{} // holds an item after a reload, until awaitReload takes it
 }
 
 // newCertificates reads the files. Their metrics are there only if there is TLS.
@@ -35,7 +40,7 @@ func newCertificates(files config.TLS, log *slog.Logger, registry prometheus.Reg
 	if files.Cert == "" {
 		return nil, nil
 	}
-	c := &certificates{files: files, log: log,
+	c := &certificates{files: files, log: log, reloaded: make(chan struct{}, 1),
 		ok: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_last_reload_successful",
 			Help: "1 if the last reload of the certificate, private key and client CA succeeded, 0 if the previous ones remain active.",
@@ -76,6 +81,41 @@ func (c *certificates) reload(cause string) {
 		return
 	}
 	c.log.Info("tls: reloaded", "cause", cause, "cert", c.files.Cert)
+	select {
+	case c.reloaded <- struct{}{}:
+	default:
+	}
+}
+
+// awaitReload returns true after a successful reload, and false when ctx is done.
+func (c *certificates) awaitReload(ctx context.Context) bool {
+	var reloaded chan struct{}
+	if c != nil {
+		reloaded = c.reloaded
+	}
+	select {
+	case <-reloaded:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// tlsIdentity is the part of addresses.json by which commands on this machine verify the node. The fingerprint is that of the active certificate,
+// so that they also work while the files are invalid.
+type tlsIdentity struct {
+	Fingerprint string `json:"tls_sha256,omitempty"`
+	Cert        string `json:"tls_cert,omitempty"`
+	Key         string `json:"tls_key,omitempty"`
+}
+
+func (c *certificates) identity() (id tlsIdentity) {
+	if c != nil {
+		id.Fingerprint = fmt.Sprintf("%x", sha256.Sum256(c.config.Load().Certificates[0].Leaf.Raw))
+		id.Cert, _ = filepath.Abs(c.files.Cert) // commands can do without the paths
+		id.Key, _ = filepath.Abs(c.files.Key)
+	}
+	return id
 }
 
 // use puts what the files say in force, if it is good.

@@ -25,10 +25,10 @@ import (
 )
 
 type flags struct {
-	Addr    string        `env:"OPENCLAW_ADDR" default:"http://127.0.0.1:8080" placeholder:"URL|HOST:PORT" help:"Address of the node's HTTP API (default ${default})."`
+	Addr    string        `env:"OPENCLAW_ADDR" default:"auto" placeholder:"URL|HOST:PORT" help:"Address of the node's HTTP API (default ${default}). \"auto\" is the node that runs in --data-dir, or else http://127.0.0.1:8080."`
 	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"Output format: table, json, or csv for \"usage --all\" and \"plan list\" (default ${default})."`
 	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Timeout for each request (default ${default})."`
-	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"The node's data directory, from which operator.token is read (default: ./openclaw-data or /var/lib/openclaw-edge if --addr is a loopback address)."`
+	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"The node's data directory, which has its address and operator.token (default: ./openclaw-data or /var/lib/openclaw-edge, for a node on this machine)."`
 	Actor   string        `env:"OPENCLAW_ACTOR" placeholder:"NAME" help:"Who is changing or exporting data, for the node's audit log."`
 	TLSCA   string        `name:"tls-ca" env:"OPENCLAW_TLS_CA" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of the system's."`
 	TLSCert string        `name:"tls-cert" env:"OPENCLAW_TLS_CERT" placeholder:"FILE" help:"Client certificate (PEM) for mutual TLS."`

@@ -49,7 +49,18 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	if f.TLSCA != "" || f.TLSCert != "" {
 		scheme = "https://"
 	}
-	base, err := baseURL(f.Addr, scheme)
+	addr, dir := f.Addr, f.DataDir
+	local := findLocalNode(f)
+	switch {
+	case local != nil:
+		dir = local.dir
+		if addr == autoAddr || local.Fingerprint != "" {
+			addr = local.url()
+		}
+	case addr == autoAddr:
+		addr = defaultAddr
+	}
+	base, err := baseURL(addr, scheme)
 	if err != nil {
 		return nil, err
 	}
@@ -57,20 +68,22 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	if err != nil {
 		return nil, err
 	}
-	if who.pair != nil && onThisMachine(base) {
+	if local != nil && local.Fingerprint != "" {
+		local.trust(config, who)
+	} else if who.pair != nil && onThisMachine(base) {
 		who.trustOwnCertificate(config, base)
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = config
 	t.Proxy = func(r *http.Request) (*url.URL, error) {
-		if r.URL.Scheme == "http" { // bypass proxies for plain HTTP, because a proxy could read the token
+		if r.URL.Scheme == "http" || local != nil { // bypass proxies for plain HTTP, because a proxy could read the token
 			return nil, nil
 		}
 		return http.ProxyFromEnvironment(r)
 	}
 	s := &session{
 		ctx: ctx, out: out, errs: errs, json: f.Output == "json", csv: f.Output == "csv",
-		base: base, actor: f.Actor, timeout: f.Timeout, who: who, tokens: findTokens(f.DataDir, base),
+		base: base, actor: f.Actor, timeout: f.Timeout, who: who, tokens: findTokens(dir, base),
 	}
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	s.live, s.liveErrs = !s.json && isTerminal(out), isTerminal(errs)
@@ -189,6 +202,9 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	// A response means that the server has accepted the client's TLS identity.
 	s.who.asked.Store(false)
 	if strings.HasPrefix(string(body), "Client sent an HTTP request to an HTTPS server") { // the message of net/http's server
+		if t := s.tokens.operator; t.text == "" && strings.HasSuffix(t.from, "operator.token") {
+			return 0, nil, fmt.Errorf("%s requires TLS\nRun this command as root, to read the node's data directory, or set --addr and --tls-ca", s.base)
+		}
 		return 0, nil, fmt.Errorf("%s requires TLS\nUse --addr %s", s.base, strings.Replace(s.base, "http://", "https://", 1))
 	}
 	if resp.StatusCode == http.StatusNoContent && strings.HasPrefix(r.path, "/v1/refund/") {

@@ -35,19 +35,27 @@ func (f *flags) tls() (*tls.Config, *identity, error) {
 		return nil, nil, usageError{errors.New("--tls-cert and --tls-key must be used together")}
 	}
 	if f.TLSCert != "" {
-		files := config.TLS{Cert: f.TLSCert, Key: f.TLSKey}
-		texts, err := files.Read()
-		var own *tls.Config
-		if err == nil {
-			own, _, err = files.Parse(texts, time.Now())
-		}
+		pair, err := readPair(f.TLSCert, f.TLSKey)
 		if err != nil {
 			return nil, nil, usageError{fmt.Errorf("--tls-cert and --tls-key: %w", err)}
 		}
-		who.pair = &own.Certificates[0]
+		who.pair = pair
 	}
 	c.GetClientCertificate = who.show
 	return c, who, nil
+}
+
+func readPair(cert, key string) (*tls.Certificate, error) {
+	files := config.TLS{Cert: cert, Key: key}
+	texts, err := files.Read()
+	if err != nil {
+		return nil, err
+	}
+	own, _, err := files.Parse(texts, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return &own.Certificates[0], nil
 }
 
 // trustOwnCertificate makes c also accept a node that presents our own certificate, whatever names it has: that node holds our private key.
@@ -63,15 +71,20 @@ func (who *identity) trustOwnCertificate(c *tls.Config, base string) {
 		if bytes.Equal(chain[0].Raw, who.pair.Certificate[0]) {
 			return nil
 		}
-		intermediates := x509.NewCertPool()
-		for _, cert := range chain[1:] {
-			intermediates.AddCert(cert)
-		}
-		if _, err := chain[0].Verify(x509.VerifyOptions{DNSName: u.Hostname(), Roots: c.RootCAs, Intermediates: intermediates}); err != nil {
-			return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
-		}
-		return nil
+		return verifyChain(chain, u.Hostname(), c.RootCAs)
 	}
+}
+
+// verifyChain checks a server's certificates as package tls does. An empty host matches any name.
+func verifyChain(chain []*x509.Certificate, host string, roots *x509.CertPool) error {
+	intermediates := x509.NewCertPool()
+	for _, cert := range chain[1:] {
+		intermediates.AddCert(cert)
+	}
+	if _, err := chain[0].Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: intermediates}); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
 }
 
 // show answers a node that asks for a certificate. Why not tls.Config.Certificates: of these none

@@ -38,7 +38,7 @@ func findTokens(dir, base string) (t tokens) {
 	dirs := []string{dir}
 	if dir == "" {
 		if dirs = nil; onThisMachine(base) {
-			dirs = []string{"openclaw-data", "/var/lib/openclaw-edge"}
+			dirs = usualDataDirs
 		}
 	}
 	for _, dir := range dirs {

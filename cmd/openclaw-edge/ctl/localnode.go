@@ -1,0 +1,116 @@
+package ctl
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	autoAddr    = "auto"                  // the default of --addr
+	defaultAddr = "http://127.0.0.1:8080" // what it means if no data directory names a running node
+)
+
+// usualDataDirs are the data directories of a node without flags, and of the packages and the image.
+var usualDataDirs = []string{"openclaw-data", "/var/lib/openclaw-edge"}
+
+// localNode is what a node on this machine has written to addresses.json.
+type localNode struct {
+	HTTP        string `json:"http"`
+	Fingerprint string `json:"tls_sha256"` // of its active certificate; "" without TLS
+	Cert        string `json:"tls_cert"`
+	Key         string `json:"tls_key"`
+
+	dir string
+}
+
+// findLocalNode returns the node on this machine that the flags mean, or nil.
+func findLocalNode(f *flags) *localNode {
+	dirs := usualDataDirs
+	if f.DataDir != "" {
+		dirs = []string{f.DataDir}
+	}
+	for _, dir := range dirs {
+		n := readLocalNode(dir)
+		if n == nil {
+			continue
+		}
+		isMeant := slices.Contains([]string{autoAddr, n.HTTP, n.url()}, strings.TrimSuffix(f.Addr, "/"))
+		if isMeant && n.isListening() { // a crash leaves the file behind
+			return n
+		}
+	}
+	return nil
+}
+
+// readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.
+func readLocalNode(dir string) *localNode {
+	n := &localNode{dir: dir}
+	text, err := os.ReadFile(filepath.Join(dir, "addresses.json"))
+	if err != nil || json.Unmarshal(text, n) != nil {
+		return nil
+	}
+	bound, err := netip.ParseAddrPort(n.HTTP)
+	switch {
+	case err != nil:
+		return nil
+	case bound.Addr().IsUnspecified():
+		n.HTTP = fmt.Sprintf("127.0.0.1:%d", bound.Port())
+	case !isOwnAddress(bound.Addr()):
+		return nil
+	}
+	return n
+}
+
+func isOwnAddress(ip netip.Addr) bool {
+	if ip.IsLoopback() {
+		return true
+	}
+	own, _ := net.InterfaceAddrs() // without them, only loopback counts
+	return slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") })
+}
+
+func (n *localNode) url() string {
+	if n.Fingerprint != "" {
+		return "https://" + n.HTTP
+	}
+	return "http://" + n.HTTP
+}
+
+func (n *localNode) isListening() bool {
+	conn, err := net.DialTimeout("tcp", n.HTTP, time.Second)
+	if err != nil {
+		return os.IsTimeout(err) // a hung node
+	}
+	return conn.Close() == nil
+}
+
+// trust makes c accept the node's own certificate. Unless the flags name a client certificate or a CA, it also serves for mutual TLS.
+func (n *localNode) trust(c *tls.Config, who *identity) {
+	pair, _ := readPair(n.Cert, n.Key) // nil while the files are invalid
+	if who.pair == nil && c.RootCAs == nil {
+		who.pair = pair
+	}
+	c.InsecureSkipVerify = true // VerifyConnection takes its place
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		leaf := state.PeerCertificates[0]
+		isRenewed := pair != nil && leaf.Equal(pair.Leaf) // addresses.json follows a moment later
+		isOwn := isRenewed || fmt.Sprintf("%x", sha256.Sum256(leaf.Raw)) == n.Fingerprint
+		switch {
+		case !isOwn:
+			host, _, _ := net.SplitHostPort(n.HTTP)
+			return verifyChain(state.PeerCertificates, host, c.RootCAs)
+		case c.RootCAs == nil || who.pair != nil && leaf.Equal(who.pair.Leaf):
+			return nil
+		}
+		return verifyChain(state.PeerCertificates, "", c.RootCAs) // its name is the one that other machines use
+	}
+}

@@ -1,0 +1,76 @@
+package ctl
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// inEmptyShell moves to a new directory, and clears the variables of the commands. It returns a function that writes files.
+func inEmptyShell(t *testing.T) func(name, text string) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"ADDR", "ADMIN_TOKEN", "API_TOKEN", "DATA_DIR", "TLS_CA", "TLS_CERT", "TLS_KEY"} {
+		t.Setenv("OPENCLAW_"+name, "")
+		if err := os.Unsetenv("OPENCLAW_" + name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return func(name, text string) {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func expectOutput(t *testing.T, command string, code int, says string) {
+	t.Helper()
+	var out bytes.Buffer
+	if got := run(t.Context(), strings.Fields(command), &out, &out); got != code || !strings.Contains(out.String(), says) {
+		t.Errorf("%s: exit %d, want %d and %q\n%s", command, got, code, says, &out)
+	}
+}
+
+func TestCommandsFindANodeWithTLS(t *testing.T) {
+	write := inEmptyShell(t)
+	certify(t, ".")
+	write("edge.yaml", "limits: [{name: api, capacity: 5, refill_rate: 1}]\ntls: {cert: node.pem, key: node.key}\n")
+	_, _, stop := startNode(t, ".")
+	defer stop()
+	if err := os.Symlink("data", "openclaw-data"); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, "snapshot", 0, "")
+	expectOutput(t, "snapshot --tls-ca ca.pem", 0, "")
+	expectOutput(t, "snapshot --tls-ca other-ca.pem", 1, "failed to verify")
+	expectOutput(t, "snapshot --addr 127.0.0.1:1", 1, "connection refused")
+
+	before := readLocalNode("data").Fingerprint
+	certify(t, ".")
+	expectOutput(t, "reload", 0, "")
+	for deadline := time.Now().Add(time.Minute); readLocalNode("data").Fingerprint == before && time.Now().Before(deadline); {
+		time.Sleep(10 * time.Millisecond)
+	}
+	write("node.pem", "damaged")
+	expectOutput(t, "snapshot", 0, "")
+}
+
+func TestTheDataDirectoryLeadsToNoOtherServer(t *testing.T) {
+	write := inEmptyShell(t)
+	other := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("another server got the request") }))
+	write("addresses.json", fmt.Sprintf(`{"http": %q, "tls_sha256": "00"}`, other.Listener.Addr()))
+	expectOutput(t, "snapshot --data-dir .", 1, "failed to verify")
+
+	other.Close()
+	if n := findLocalNode(&flags{Addr: autoAddr, DataDir: "."}); n != nil {
+		t.Errorf("a crashed node is used: %+v", n)
+	}
+	write("addresses.json", `{"http": "203.0.113.254:8080"}`)
+	if n := readLocalNode("."); n != nil {
+		t.Errorf("another machine is used: %+v", n)
+	}
+}
