@@ -114,6 +114,9 @@ func New(cfg config.Config) (*Node, error) {
 	n.counts = newCounts(n)
 	n.judge = n.newJudge()
 	n.warnOfOpenGossip()
+	if action := findings.LoopbackGossip(n.gossipListener(), n.cfg.Join); action != "" {
+		n.log.Warn("this node cannot join other machines; " + action)
+	}
 	return n, nil
 }
 
@@ -260,6 +263,14 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodFindings] = n.status.Answer
 	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave
 	return all
+}
+
+// gossipListener returns the configured address of gossip, or "" if it does not use sockets.
+func (n *Node) gossipListener() string {
+	if n.cfg.Transport != nil {
+		return ""
+	}
+	return n.cfg.Gossip
 }
 
 func (n *Node) warnOfOpenGossip() {

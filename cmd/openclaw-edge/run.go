@@ -30,7 +30,7 @@ func run(f *flags) error {
 		return err
 	}
 	defer closeLog()
-	for _, w := range warnings {
+	for _, w := range append(warnings, misspelledVariables(os.Environ(), f.Config)...) {
 		log.Warn(w)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)

@@ -30,6 +30,7 @@ func testWebhook(file string) error {
 	if file == "" {
 		return fmt.Errorf("no config file; name one, as in: %s", new(webhookTestCmd).Examples())
 	}
+	loadEnvironment(file)
 	c, warnings, err := config.Read(file)
 	for _, w := range warnings {
 		fmt.Fprintln(os.Stderr, w)

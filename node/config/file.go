@@ -91,7 +91,7 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 func ReadFile(path string) (text []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, explainDenial(err)
 	}
 	defer f.Close()
 	text, err = io.ReadAll(io.LimitReader(f, maxFile+1))

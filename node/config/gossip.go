@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"path/filepath"
@@ -81,6 +82,10 @@ func (r *reader) keys(f *fileSchema, c *Config) {
 		path = filepath.Join(filepath.Dir(r.file), path)
 	}
 	text, err := ReadFile(path)
+	if errors.Is(err, fs.ErrPermission) {
+		r.fail(file.pos, "gossip.keys_file: %v", err)
+		return
+	}
 	if err != nil {
 		r.fail(file.pos, "gossip.keys_file: %v; use the path of a file with one key per line, from `openclaw-edge keygen`", reasonOnly(err))
 		return

@@ -127,8 +127,11 @@ func (s *State) recoverMissing(nodes []string) string {
 		"if they are down, start them with their disks; removing a node loses the data that only it has; only if they are permanently gone, run: " + command
 }
 
-// checkAddresses returns the start of an action if one of the nodes has never responded, so that an advertised address may be wrong. Otherwise it returns "".
+// checkAddresses returns the start of an action if an address may be wrong, as when one of the nodes has never responded. Otherwise it returns "".
 func (s *State) checkAddresses(nodes []string) string {
+	if action := LoopbackGossip(s.Gossip, s.Join); action != "" {
+		return action + "; "
+	}
 	i := slices.IndexFunc(nodes, func(node string) bool { return s.member(node).NeverReached })
 	if i < 0 {
 		return ""

@@ -133,6 +133,8 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a cluster of its own", alone, "only_member", 0, "configured to join us-1:7946.*second cluster", "a start takes"},
 		{"a rejected file would stop a restart", func(s *State) { s.FileRejected, s.NeedRestart = true, []string{"tls"} },
 			"config_rejected restart_pending", 1, "restarts: tls.*correct the file first", "one node at a time"},
+		{"gossip is on loopback", func(s *State) { alone(s); s.Gossip = "127.0.0.1:7946" }, "only_member", 0, "--gossip .* us-1:7946 can reach.*loopback", ""},
+		{"all nodes are on loopback", func(s *State) { alone(s); s.Gossip, s.Join = "[::1]:1", []string{"localhost:2"} }, "only_member", 0, "", "loopback"},
 		{"too few voters", func(s *State) { s.Members = s.Members[:us] }, "too_few_voters", 0, "2, while gossip.voters is 3", ""},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},

@@ -41,7 +41,7 @@ func (d *diagnosis) checkMembers() {
 		d.add(finding{
 			id: "only_member", severity: warning, alert: "OpenClawClusterSplit", nodes: []string{d.Node}, isLogged: true,
 			problem: "this node is the only member, although it is configured to join " + list(d.Join),
-			action: "if a cluster already exists, this node has formed a second cluster and admits the full limits on its own; " +
+			action: "if a cluster already exists, this node has formed a second cluster and admits the full limits on its own; " + d.checkAddresses(nil) +
 				"check that its gossip key and cluster name match those of the other nodes, and open the gossip port for UDP and TCP",
 		})
 	}

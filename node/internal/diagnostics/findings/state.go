@@ -38,6 +38,7 @@ type State struct {
 	Broken       []Link
 	Majority     bool
 	StopsRefill  bool     // the node has quorum limits that do not refill, because it has no majority
+	Gossip       string   // the address that gossip listens on; "" with another transport
 	WantedVoters int      // gossip.voters, or 0
 	Join         []string // the join list
 	OtherKey     []string // the nodes that use a different gossip key
