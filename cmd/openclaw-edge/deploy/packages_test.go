@@ -79,6 +79,18 @@ test "$(openclaw-edge version)" = "openclaw-edge v1.2.3+0123456789ab"
 runuser -u openclaw-edge -- openclaw-edge check /etc/openclaw-edge/edge.yaml
 if runuser -u nobody -- ls /etc/openclaw-edge; then exit 1; fi
 
+grep "^compatibility_level: 2" /etc/openclaw-edge/edge.yaml
+sed -i /^compatibility_level/d /etc/openclaw-edge/edge.yaml # as an earlier release installed it
+dpkg -i new.deb
+if grep ^compatibility_level /etc/openclaw-edge/edge.yaml; then exit 1; fi
+
+(umask 077; openclaw-edge keygen >/etc/openclaw-edge/gossip.key)
+echo "gossip: {keys_file: gossip.key}" >>/etc/openclaw-edge/edge.yaml
+openclaw-edge check /etc/openclaw-edge/edge.yaml 2>&1 | grep "gossip.key: permission denied for user openclaw-edge"
+chmod 640 /etc/openclaw-edge/gossip.key
+test -z "$(openclaw-edge check /etc/openclaw-edge/edge.yaml 2>&1 >/dev/null)"
+rm /etc/openclaw-edge/gossip.key
+
 echo "# mine" >>/etc/openclaw-edge/edge.yaml
 install -d -o openclaw-edge /var/lib/openclaw-edge/kept
 dpkg -i new.deb

@@ -21,6 +21,7 @@ for arch in ${architectures:-amd64 arm64}; do
 	files=$work/$arch
 	mkdir "$files"
 	cp ./*.service package/* "$files"
+	grep -v ^compatibility_level package/edge.yaml >"$files/level-1.yaml" # see package/postinst
 	bash manual.sh "$files/manual"
 	CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -tags=grpcnotrace -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
 		-ldflags "-s -w -X github.com/openclaw/edge/node.version=$version_with_commit" -o "$files" ..

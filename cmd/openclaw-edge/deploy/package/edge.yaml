@@ -4,6 +4,7 @@
 #   systemctl reload openclaw-edge
 #
 # Set listen addresses, the node name and secrets in /etc/openclaw-edge/environment.
+compatibility_level: 2
 version: 1                 # increase with every change
 limits:
   - name: per-user         # POST /v1/take/per-user/alice
