@@ -1,15 +1,13 @@
+//go:build unix
+
 package alerts
 
 import (
-	"embed"
 	"fmt"
 	"net/http"
 
 	"github.com/openclaw/edge/alerts/internal/monitoring"
 )
-
-//go:embed rules alertmanager
-var shipped embed.FS
 
 // Rehearse starts Prometheus and Alertmanager from the PATH, on loopback, with the shipped rules and routes at a
 // higher speed, for openclaw-testnet --alerts. Prometheus finds its targets at targetsURL. nodes maps each node's

@@ -139,7 +139,7 @@ func TestDocumentedPrometheusConfigIsValid(t *testing.T) {
 
 func TestDocumentedRouteOfTheWatchdogWorks(t *testing.T) {
 	amtool := tier.Tool(t, "amtool")
-	for _, page := range []string{"deploy.md", "kubernetes.md"} {
+	for _, page := range []string{"monitoring.md", "kubernetes.md"} {
 		route := regexp.MustCompile(`# alertmanager.yml.*\n- (.*)`).FindStringSubmatch(read(t, filepath.Join(filepath.Dir(monitoringPage), page)))
 		if route == nil {
 			t.Fatalf("%s has no route", page)

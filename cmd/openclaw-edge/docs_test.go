@@ -200,6 +200,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
 		"--alertmanager": true, "--duration": true, "--comment": true, // amtool's
+		"--chmod": true, "--chown": true, // rsync's
 		"--data-urlencode": true, "--no-install-recommends": true} // curl's, apt's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true

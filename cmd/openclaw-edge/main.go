@@ -43,6 +43,7 @@ type flags struct {
 	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file (default: standard error)."`
 
 	Run     runCmd     `cmd:"" default:"1" group:"Set up and run" help:"Run a node. This is the default command."`
+	Init    initCmd    `cmd:"" help:"Generate the files of a production cluster."`
 	Check   checkCmd   `cmd:"" help:"Validate a config file."`
 	Convert convertCmd `cmd:"" help:"Convert the config of another rate limiter."`
 	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
@@ -52,7 +53,7 @@ type flags struct {
 
 func (*flags) Help() string {
 	return `Without a command, openclaw-edge runs a node, configured by the flags below. Most other commands are clients: they send
-a request to the node at --addr, which is http://127.0.0.1:8080 by default.
+a request to the node at --addr, which is the one on this machine by default.
 
 The manual is at https://github.com/openclaw/edge/tree/main/cmd/openclaw-edge/docs and, if you have installed a package, starts at
 /usr/share/doc/openclaw-edge/cmd/openclaw-edge/docs/README.md`
@@ -88,7 +89,7 @@ type checkCmd struct {
 func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code,
 except those about ignored values with --strict. With compatibility_level: 2, such values are always errors.
-Environment variables and files that the config refers to must be present.`
+Environment variables and files that the config refers to must be present. Variables may be in the file "environment" beside it.`
 }
 
 func (*checkCmd) Examples() string {
@@ -172,6 +173,8 @@ func start(args []string) int {
 	switch c := command.Struct.(type) {
 	case *checkCmd:
 		err = check(c.File, c.Against, c.Strict)
+	case *initCmd:
+		err = c.run(program, args)
 	case *convertCmd:
 		err = c.run()
 	case *schemaCmd:
@@ -192,12 +195,16 @@ func start(args []string) int {
 
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
 func check(file, against string, strict bool) error {
+	loadEnvironment(file)
+	for _, w := range misspelledVariables(os.Environ(), file) {
+		fmt.Fprintln(os.Stderr, "warning:", w)
+	}
 	c, warnings, err := config.Read(file)
 	for _, w := range append(warnings, c.LevelWarnings()...) {
 		fmt.Fprintln(os.Stderr, w)
 	}
 	if err == nil {
-		err = access.Check(&c)
+		err = errors.Join(access.Check(&c), warnIfServiceCannotRead(file))
 	}
 	if err != nil {
 		return err

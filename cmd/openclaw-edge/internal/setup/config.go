@@ -1,0 +1,110 @@
+package setup
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/openclaw/edge/node/config"
+)
+
+const configFile = "edge.yaml"
+
+const configHead = `# The same on every node. A node's name, addresses and secrets are in the file "environment".
+compatibility_level: 2
+cluster: %q      # renaming a cluster sets all its data aside
+version: 1                 # increase with every change of the limits
+
+`
+
+const exampleLimits = `limits:
+  - name: per-ip           # POST /v1/take/per-ip/192.0.2.1
+    key: {ip: true}        # one bucket per client address
+    capacity: 100          # a burst of 100 requests
+    refill_rate: 10        # then 10 per second
+    # Who refills in a partition: the majority (quorum), each side its part (share), or each side in full (open).
+    on_partition: quorum
+    # What a node admits on top of that while it is cut off, or after a failover. Delete it to deny instead.
+    backup: {capacity: 10, refill_rate: 1}
+  - {name: votes, capacity: 20, refill_rate: 10/m}
+ratings: {limit: votes}    # only for the Rating API
+`
+
+const configTail = `
+# trusted_proxies: [10.0.0.5]   # proxies on other machines, which report their clients' addresses
+api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
+admin: {token_env: OPENCLAW_ADMIN_TOKEN}   # lets Alertmanager turn failover on
+%stls: {cert: edge.pem, key: edge.key}
+
+gossip:
+%s%s  keys_file: gossip.key
+`
+
+func joinList(nodes []node) string   { return "  join: " + addresses(nodes, gossipPort) + "\n" }
+func voterCount(nodes []node) string { return fmt.Sprintf("  voters: %d\n", len(nodes)) }
+
+func (g *generator) firstConfig() (string, error) {
+	tlsComment := ""
+	if g.Settings.NoTLS {
+		tlsComment = "# "
+		g.warn("without TLS, tokens travel in clear text; set tls in %s, or use a trusted network", configFile)
+	}
+	persist, err := g.Settings.persist()
+	return fmt.Sprintf(configHead, g.Settings.Cluster) + exampleLimits + fmt.Sprintf(configTail, tlsComment, joinList(g.Nodes), voterCount(g.Nodes)) + persist, err
+}
+
+// configs gives all nodes one config. An edited copy replaces those that are not edited. Nodes that this run removes get it too, because
+// they must learn the lower number of voters before they stop.
+func (g *generator) configs() (err error) {
+	if g.isNew() {
+		if g.Config, err = g.firstConfig(); err != nil {
+			return err
+		}
+	}
+	unedited, _ := g.relist(g.Config, joinList, voterCount)
+	edits, err := g.editedConfigs(unedited)
+	if err != nil {
+		return err
+	}
+	g.Config = unedited
+	if len(edits) == 1 {
+		g.Config = edits[0]
+	}
+	if len(edits) > 1 && len(without(g.Nodes, g.before.Nodes)) > 0 {
+		return fmt.Errorf("the files %s have different edits; merge them into one and delete the others, so that a new node gets the right config", g.dir.path("*/"+configFile))
+	}
+	for _, n := range slices.Concat(g.Nodes, without(g.before.Nodes, g.Nodes)) {
+		name := n.file(configFile)
+		switch text, exists := g.configOf(n); {
+		case !exists || text == unedited:
+			g.dir.write(name, g.Config, private)
+		case text != g.Config:
+			g.warn("%s differs from the other nodes' config, and keeps its edits; to replace it, delete it and run init again", g.dir.path(name))
+		}
+		g.maintain(name, g.Config, joinList, voterCount)
+	}
+	return nil
+}
+
+// configOf returns a node's config with updated lists, so that the copies can be compared after an interrupted run.
+func (g *generator) configOf(n node) (text string, exists bool) {
+	text, exists = g.dir.read(n.file(configFile))
+	text, _ = g.relist(text, joinList, voterCount)
+	return text, exists
+}
+
+// editedConfigs returns the distinct edited configs, and fails if one is invalid.
+func (g *generator) editedConfigs(unedited string) (edits []string, err error) {
+	for _, n := range g.before.Nodes {
+		text, exists := g.configOf(n)
+		if !exists || text == unedited || slices.Contains(edits, text) {
+			continue
+		}
+		_, warnings, err := config.ReadWithoutSecrets(g.dir.path(n.file(configFile)))
+		if err != nil {
+			return nil, err
+		}
+		g.warnings = append(g.warnings, warnings...)
+		edits = append(edits, text)
+	}
+	return edits, nil
+}
