@@ -43,7 +43,9 @@ func (g *generator) certificates() error {
 		return err
 	}
 	g.expires = ca.NotAfter
+	caText, _ := g.dir.read(caFile)
 	for _, n := range g.Nodes {
+		g.dir.create(n.file(caFile), caText, public) // for curl and proxies on that machine
 		if err := g.certify(n, ca); err != nil {
 			return err
 		}
