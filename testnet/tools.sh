@@ -67,6 +67,7 @@ install_debian() {
 	command -v redis-sentinel >/dev/null || packages+=(redis-sentinel)
 	command -v amtool >/dev/null || packages+=(prometheus-alertmanager)
 	command -v jq >/dev/null || packages+=(jq)
+	command -v rsync >/dev/null || packages+=(rsync)
 	command -v chromium >/dev/null || packages+=(chromium fonts-dejavu-core)
 	command -v nginx >/dev/null || packages+=(nginx-light)
 	command -v haproxy >/dev/null || packages+=(haproxy)

@@ -73,7 +73,7 @@ func parseHost(text string) (string, error) {
 	}
 	host := strings.ToLower(strings.TrimSuffix(text, "."))
 	if len(host) > 253 || !dnsName.MatchString(host+".") || numeric.MatchString(host) {
-		return "", fmt.Errorf("host %q: use a DNS name or an IP address, without a scheme or a port", api.Redact(text))
+		return "", fmt.Errorf("host %q: use a DNS name or an IP address, without a scheme or a port", redact(text))
 	}
 	if slices.Contains([]string{stateFile, caFile, caKeyFile, clientFile, monitoringDir}, host) {
 		return "", fmt.Errorf("host %s: init needs that name for its own files; use the machine's full name or its address", host)
@@ -81,14 +81,25 @@ func parseHost(text string) (string, error) {
 	return host, nil
 }
 
+// redact also hides what may be the password of a URL.
+func redact(text string) string {
+	if at := strings.LastIndex(text, "@"); at >= 0 {
+		text = "..." + text[at:]
+	}
+	return api.Redact(text)
+}
+
 func parseNodes(args []string) (nodes []node, err error) {
 	for _, arg := range args {
 		region, host, ok := strings.Cut(arg, "=")
 		if !ok {
-			return nil, fmt.Errorf("%q: expected REGION=HOST, such as eu=edge-1.example", api.Redact(arg))
+			return nil, fmt.Errorf("%q: expected REGION=HOST, such as eu=edge-1.example", redact(arg))
+		}
+		if region == kvTokenEnv || region == redisPasswordEnv {
+			return nil, fmt.Errorf("%s is not a region; export it as an environment variable", region)
 		}
 		if !plainName.MatchString(region) {
-			return nil, fmt.Errorf("region %q: %s", api.Redact(region), plainNameRule)
+			return nil, fmt.Errorf("region %q: %s", redact(region), plainNameRule)
 		}
 		if host, err = parseHost(host); err != nil {
 			return nil, err
