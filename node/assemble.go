@@ -26,6 +26,7 @@ import (
 	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
@@ -139,6 +140,7 @@ func newNode(cfg config.Config) *Node {
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.life = newLifeCycle(n)
 	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
+	n.memory = memory.NewBudget(0)
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.findings = findings.NewTracker(n.log)
