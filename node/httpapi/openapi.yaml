@@ -1228,6 +1228,8 @@ paths:
       parameters:
         - {name: dry_run, in: query, schema: *boolean, description: "Check the file, and change nothing."}
         - {name: add, in: query, schema: *boolean, description: Accept totals for subjects that have other votes.}
+        - {name: accept_raters, in: query, schema: *boolean, description: "Accept raters that look damaged, such as 17.0 or NULL."}
+        - {name: last_wins, in: query, schema: *boolean, description: "Accept changed votes. A rater's last row on a subject wins, and the others count as unchanged."}
       requestBody: {required: true, content: {text/csv: {schema: *string}}}
       responses:
         "200":

@@ -24,17 +24,16 @@ type ratingsImported struct {
 	Warnings       []string `json:"warnings,omitempty"`
 }
 
-// importRatings handles POST /-/ratings?dry_run=true&add=true, whose body is CSV.
+// importRatings handles POST /-/ratings, whose body is CSV.
 func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string) (_ int, err error) {
-	if err := onlyQuery(r, "dry_run", "add"); err != nil {
+	if err := onlyQuery(r, "dry_run", "add", "accept_raters", "last_wins"); err != nil {
 		return 0, err
 	}
 	var options private.ImportOptions
-	if options.DryRun, _, err = readBool(r, "dry_run"); err != nil {
-		return 0, err
-	}
-	if options.Add, _, err = readBool(r, "add"); err != nil {
-		return 0, err
+	for name, option := range map[string]*bool{"dry_run": &options.DryRun, "add": &options.Add, "accept_raters": &options.AcceptRaters, "last_wins": &options.LastWins} {
+		if *option, _, err = readBool(r, name); err != nil {
+			return 0, err
+		}
 	}
 	r = r.Clone(r.Context())
 	r.URL.RawQuery = "" // bulk rejects any query
@@ -53,7 +52,7 @@ func onlyQuery(r *http.Request, names ...string) error {
 func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int, error) {
 	var file *ratingcsv.File
 	err := t.receive(maxImport, func(body io.Reader) (err error) {
-		if file, err = ratingcsv.Read(body); err != nil {
+		if file, err = ratingcsv.Read(body, options.Options); err != nil {
 			return rejectImport(err)
 		}
 		return nil

@@ -33,6 +33,21 @@ type importPlan struct {
 	changes         []importChange
 	stamp           crdt.Stamp // above those of the imported votes that it replaces
 	subjects, votes int64      // the room that it needs
+	reversals       reversals
+}
+
+// reversals counts the rows that have the opposite vote of their rater's previous row on that subject, and describes the first in the file.
+type reversals struct {
+	count          int
+	subject        string
+	line, previous int32
+}
+
+func (r *reversals) add(subject string, line, previous int32) {
+	r.count++
+	if r.count == 1 || line < r.line {
+		*r = reversals{r.count, subject, line, previous}
+	}
 }
 
 // importChange has the votes or totals to merge into one subject.
@@ -57,6 +72,13 @@ func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (p
 		if err := plan(rows); err != nil {
 			return private.Imported{}, err
 		}
+	}
+	if v := p.reversals; v.count > 0 {
+		found := fmt.Sprintf("line %d: this rater has the opposite vote on %.64q on line %d (changed votes in the file: %d)", v.line, v.subject, v.previous, v.count)
+		if !options.LastWins {
+			return private.Imported{}, api.Refuse("%s; keep one row of each, or sort the oldest first and use --last-wins (over HTTP, ?last_wins=true)", found)
+		}
+		p.Warnings = append(p.Warnings, found+"; the last row of each counts")
 	}
 	if !options.DryRun {
 		p.apply()
@@ -134,10 +156,7 @@ func (p *importPlan) planTotals(row *ratingcsv.Subject) error {
 }
 
 func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
-	votes, err := p.distinctVotes(rows)
-	if err != nil {
-		return err
-	}
+	votes := p.distinctVotes(rows)
 	p.r.pages.RLock()
 	sub, imported, err := p.find(rows)
 	p.r.pages.RUnlock()
@@ -177,20 +196,23 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 	return nil
 }
 
-// distinctVotes returns one vote for each rater of a subject, in the order of the file.
-func (p *importPlan) distinctVotes(rows *ratingcsv.Subject) ([]importVote, error) {
+// distinctVotes returns the last vote of each rater of a subject, in the order of the file.
+func (p *importPlan) distinctVotes(rows *ratingcsv.Subject) []importVote {
 	votes := make([]importVote, 0, len(rows.Votes))
 	seen := make(map[uint64]int32, len(rows.Votes)) // indices into votes
 	for _, row := range rows.Votes {
 		b := Ballot{Subject: rows.Name, Rater: row.Rater}
 		at := b.registers(p.limit)
-		switch i, repeated := seen[at.normal]; {
-		case !repeated:
+		i, repeated := seen[at.normal]
+		if !repeated {
 			seen[at.normal] = int32(len(votes))
 			votes = append(votes, importVote{at, row.Line, row.Value})
-		case votes[i].value != row.Value:
-			return nil, rejectLine(http.StatusBadRequest, int(row.Line), "this rater has the opposite vote on %.64q on line %d; keep one of the two rows", rows.Name, votes[i].line)
+			continue
 		}
+		if votes[i].value != row.Value {
+			p.reversals.add(rows.Name, row.Line, votes[i].line)
+		}
+		votes[i].line, votes[i].value = row.Line, row.Value
 	}
-	return votes, nil
+	return votes
 }

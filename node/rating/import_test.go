@@ -11,7 +11,7 @@ import (
 )
 
 func (n *node) importText(text string) error {
-	file, err := ratingcsv.Read(strings.NewReader(text))
+	file, err := ratingcsv.Read(strings.NewReader(text), ratingcsv.Options{})
 	if err == nil {
 		_, err = operator{n.Ratings}.Import(file, private.ImportOptions{})
 	}

@@ -15,7 +15,14 @@ func (c *ratingsCmd) importFile(s *session) error {
 		IgnoredColumns []string `json:"ignored_columns"`
 		Warnings       []string
 	}
-	if err := s.upload(fmt.Sprintf("/-/ratings?dry_run=%t&add=%t", c.DryRun, c.Add), *c.Import, &got); err != nil {
+	path := fmt.Sprintf("/-/ratings?dry_run=%t&add=%t", c.DryRun, c.Add)
+	if c.AcceptRaters { // older nodes reject these two parameters, even if they are false
+		path += "&accept_raters=true"
+	}
+	if c.LastWins {
+		path += "&last_wins=true"
+	}
+	if err := s.upload(path, *c.Import, &got); err != nil {
 		return err
 	}
 	verb := "imported"

@@ -20,10 +20,12 @@ type ratingsCmd struct {
 	Rater    *string `placeholder:"NAME" help:"List the votes of one rater. Requires the operator token."`
 	Withdraw bool    `help:"With --rater, withdraw all of these votes."`
 
-	Import *string `placeholder:"FILE" help:"Import votes or totals from a CSV file, or - for standard input. Requires the operator token."`
-	DryRun bool    `help:"With --import, check the file and change nothing."`
-	Add    bool    `help:"With --import, add totals to subjects that have other votes. This cannot be undone."`
-	Export *string `placeholder:"FILE" help:"Write the totals of all subjects to a CSV file, or - for standard output. Requires the operator token."`
+	Import       *string `placeholder:"FILE" help:"Import votes or totals from a CSV file, or - for standard input. Requires the operator token."`
+	DryRun       bool    `help:"With --import, check the file and change nothing."`
+	Add          bool    `help:"With --import, add totals to subjects that have other votes. This cannot be undone."`
+	AcceptRaters bool    `help:"With --import, accept raters that look damaged, such as 17.0 or NULL."`
+	LastWins     bool    `help:"With --import, accept changed votes: a rater's last row on a subject wins."`
+	Export       *string `placeholder:"FILE" help:"Write the totals of all subjects to a CSV file, or - for standard output. Requires the operator token."`
 
 	Partial bool `help:"With --export, export even if the node knows that its data is incomplete."`
 }
@@ -59,6 +61,8 @@ func (c *ratingsCmd) checkFlags() error {
 		return errors.New("--withdraw requires --rater NAME")
 	case (c.DryRun || c.Add) && c.Import == nil:
 		return errors.New("--dry-run and --add require --import FILE")
+	case (c.AcceptRaters || c.LastWins) && c.Import == nil:
+		return errors.New("--accept-raters and --last-wins require --import FILE")
 	}
 	hasAction := c.Subject != "" || c.Top != 0 || c.Prefix != "" || c.Remove
 	for _, value := range []*string{c.Rater, c.Import, c.Export} {

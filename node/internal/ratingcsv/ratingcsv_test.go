@@ -14,7 +14,7 @@ import (
 )
 
 func describe(text string) string {
-	file, err := Read(strings.NewReader(text))
+	file, err := Read(strings.NewReader(text), Options{})
 	if err != nil {
 		return err.Error()
 	}
@@ -86,9 +86,28 @@ func TestErrorsAndWarningsNameTheLine(t *testing.T) {
 	}
 }
 
+func TestDamagedRatersAreRejectedUnlessAccepted(t *testing.T) {
+	for rater, isDamaged := range map[string]bool{
+		"17.0": true, `"17.0"`: true, `"1,017"`: true, "3-Mar": true, "NULL": true, `\N`: true, "nan": true, "<NA>": true, "-": true,
+		"123456789012345000,1\nb,223456789012345000": true,
+		"123456789012345000,1\nb,123456789012345000": false,
+		`"""17.0"""`: false, `"""NULL"""`: false, "17.5": false, "10.0.0.0": false, "Nat": false,
+	} {
+		text := "subject,rater,vote\n17.0,ann,1\na," + rater + ",1"
+		_, err := Read(strings.NewReader(text), Options{})
+		if isDamaged != (err != nil) || isDamaged && !strings.HasPrefix(err.Error(), "line 3: the rater") {
+			t.Errorf("%s: %v", rater, err)
+		}
+		file, err := Read(strings.NewReader(text), Options{AcceptRaters: true})
+		if err != nil || isDamaged && len(file.Warnings) != 2 {
+			t.Errorf("%s, accepted: %+v, %v", rater, file, err)
+		}
+	}
+}
+
 func TestTheNumberOfRowsIsLimited(t *testing.T) {
 	tier.Full(t)
-	_, err := Read(io.MultiReader(strings.NewReader("subject,up,down\n"), strings.NewReader(strings.Repeat("a,1,1\n", 5_000_001))))
+	_, err := Read(io.MultiReader(strings.NewReader("subject,up,down\n"), strings.NewReader(strings.Repeat("a,1,1\n", 5_000_001))), Options{})
 	if want := "line 5000002: more than 5000000 rows; split the file"; fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

@@ -44,6 +44,17 @@ type Vote struct {
 	Value int8 // 1 or -1
 }
 
+// Options are the options of Read.
+type Options struct {
+	AcceptRaters bool // only warn of raters that look damaged
+}
+
+// A damaged rater is an error, because no import can be undone, and the corrected file would add each vote again under the right name.
+const damageAdvice = "correct the file, or if these are the real raters, use --accept-raters (over HTTP, ?accept_raters=true)"
+
+// personalNames look like missing values, but programs spell those differently.
+var personalNames = []string{"Nan", "Nat", "nat", "Na", "na", "Nil", "Blank"}
+
 // reader holds the state of Read.
 type reader struct {
 	*sheet.Reader
@@ -58,14 +69,16 @@ type idColumn struct {
 	name     string
 	maxBytes int
 	rounding sheet.Rounding
+
+	rejectsDamage bool
 }
 
 // Read parses a file. It stops at the first invalid row, and returns an error with its line.
-func Read(in io.Reader) (_ *File, err error) {
+func Read(in io.Reader, options Options) (_ *File, err error) {
 	r := &reader{
 		byName:   map[string]*Subject{},
 		subjects: idColumn{name: "subject", maxBytes: ratings.MaxSubject},
-		raters:   idColumn{name: "rater", maxBytes: crdt.MaxKey},
+		raters:   idColumn{name: "rater", maxBytes: crdt.MaxKey, rejectsDamage: !options.AcceptRaters},
 	}
 	if r.Reader, err = sheet.Open(in, bothHeaders, r.readHeader); err != nil {
 		return nil, err
@@ -75,6 +88,9 @@ func Read(in io.Reader) (_ *File, err error) {
 	}
 	for _, column := range []*idColumn{&r.subjects, &r.raters} {
 		if id, line, ok := column.rounding.Found(); ok {
+			if column.rejectsDamage && column.rounding.Several {
+				return nil, fmt.Errorf("line %d: the %s %.64q %s; %s", line, column.name, id, sheet.Rounded, damageAdvice)
+			}
 			r.Warn(line, "the %s %.64q %s", column.name, id, sheet.Rounded)
 		}
 	}
@@ -170,6 +186,9 @@ func (r *reader) id(column *idColumn, cell string, line int) (string, error) {
 		return "", fmt.Errorf("the %s %w", column.name, err)
 	}
 	if doubt != "" {
+		if column.rejectsDamage && !slices.Contains(personalNames, id) {
+			return "", fmt.Errorf("the %s %q %s; %s", column.name, id, doubt, damageAdvice)
+		}
 		r.Warn(line, "the %s %q %s", column.name, id, doubt)
 	}
 	column.rounding.Add(id, line)

@@ -23,8 +23,10 @@ type Ratings interface {
 
 // ImportOptions are the options of Ratings.Import.
 type ImportOptions struct {
-	DryRun bool // only check the file
-	Add    bool // accept totals for subjects that have other votes
+	ratingcsv.Options
+	DryRun   bool // only check the file
+	Add      bool // accept totals for subjects that have other votes
+	LastWins bool // accept opposite votes of a rater on a subject, and keep the last
 }
 
 // Imported says what has become of the rows of a file. The others were already imported.

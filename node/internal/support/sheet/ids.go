@@ -50,6 +50,8 @@ type Rounding struct {
 	first string
 	line  int
 	exact bool
+
+	Several bool // at least two different IDs look rounded, which is unlikely to be chance
 }
 
 // Add adds an ID of the column.
@@ -60,6 +62,8 @@ func (r *Rounding) Add(id string, line int) {
 		r.exact = true
 	case r.line == 0:
 		r.first, r.line = id, line
+	case id != r.first:
+		r.Several = true
 	}
 }
 

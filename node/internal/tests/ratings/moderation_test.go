@@ -102,6 +102,24 @@ func TestImportsCountOnceAndApplyWhollyOrNotAtAll(t *testing.T) {
 	})
 }
 
+func TestDamagedRatersAndChangedVotesNeedAParameter(t *testing.T) {
+	harness.Story(t, 1, fmt.Sprintf(fourVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+		const damaged = " subject,rater,vote\nc,ann,1\nc,17.0,1"
+		const changed = " subject,rater,vote\na,ann,1\nb,bob,1\nb,BOB,-1\na,ann,-1\na,ann,1\na,ann,1"
+		for _, step := range [][3]string{
+			{damaged, "^400 .*line 3.*--accept-raters", ""},
+			{"?last_wins=true" + damaged, "^400 .*--accept-raters", ""},
+			{changed, `^400 .*line 4: .* line 3 \(changed votes in the file: 3\).*--last-wins`, ""},
+			{"?last_wins=true" + changed, `"changed":2,.*in the file: 3`, "a,1,0 b,0,1"},
+			{"?last_wins=true" + changed, `"changed":0,`, "a,1,0 b,0,1"},
+			{"?accept_raters=true" + damaged, `"changed":2,.*reformatted`, "a,1,0 b,0,1 c,2,0"},
+		} {
+			nodes[0].Want("POST /-/ratings"+step[0], step[1])
+			wantTotals(t, nodes[0], step[2])
+		}
+	})
+}
+
 func TestAnEarlierVoteBeyondAPartitionWinsOverAnImport(t *testing.T) {
 	harness.Story(t, 2, limits, func(net *memnet.Network, nodes []*harness.Operator) {
 		nodes[1].OK(importVotes + "c,ann,-1")
