@@ -243,3 +243,6 @@ func (b *Bucket) joinCells(theirs *sliding.Log) (learned, lacks bool) {
 
 // CopyCells merges the cells of o into b.
 func (b *Bucket) CopyCells(o *Bucket) { b.joinCells(o.cells) }
+
+// CellBytes returns the heap that the cells of a bucket's sliding window need. It is for use within this module.
+func CellBytes(b *Bucket) int64 { return b.cells.Bytes() }

@@ -78,6 +78,7 @@ func New(cfg config.Config) (*Node, error) {
 	}
 	private.Of(n.Limiter).Compatibility().Set(cfg.CompatibilityLevel)
 	private.Of(n.Limiter).SetProxies(cfg.TrustedProxies)
+	private.Of(n.Limiter).Store().SetBudget(n.memory)
 	n.start = private.Of(n.Limiter).StartGate()
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)
@@ -140,7 +141,7 @@ func newNode(cfg config.Config) *Node {
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.life = newLifeCycle(n)
 	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
-	n.memory = memory.NewBudget(0)
+	n.memory = memory.NewBudget(cfg.MaxMemory, n.measure)
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.findings = findings.NewTracker(n.log)

@@ -57,6 +57,7 @@ func (c *lifeCycle) parts() []part {
 
 		{name: "refill", run: infallible(c.refillLoop), endsIn: lifecycle.Saving, needsTick: true},
 		{name: "limiter", run: infallible(n.Limiter.Run), endsIn: lifecycle.Saving},
+		{name: "memory", run: infallible(n.memory.Run), endsIn: lifecycle.Saving},
 		{name: "strict limits", run: infallible(n.strict.Run), endsIn: lifecycle.Saving},
 		{name: "accounts", run: infallible(n.accounts.Run), endsIn: lifecycle.Saving},
 		{name: "audit log", run: infallible(n.audit.Run), endsIn: lifecycle.Saving},

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/listen"
 )
@@ -50,8 +49,8 @@ func newMetrics(n *Node) *metrics {
 	m.registry.MustRegister(n.counts, m.grpc, m.refused, m.panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "openclaw_memory_limit_bytes",
-		Help: "Memory that the process can use: the lowest of the limit of its container or systemd unit, GOMEMLIMIT, and what other processes leave of the machine's memory.",
-	}, memory.Limit))
+		Help: "Memory that the process can use: the lowest of --max-memory, the limit of its container or systemd unit, GOMEMLIMIT, and what other processes leave of the machine's memory.",
+	}, n.memory.Limit))
 	return m
 }
 
@@ -76,7 +75,7 @@ func newCounts(n *Node) *prometheus.Registry {
 	})
 	n.mistakes.Set(float64(len(n.cfg.Mistakes)))
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
+	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens, n.memoryFullMetric())
 	counts.MustRegister(n.life.metrics()...)
 	counts.MustRegister(n.storage.Metrics()...)
 	counts.MustRegister(n.webhooks.Metrics()...)

@@ -72,14 +72,17 @@ groups:
       # The threshold is below 90% of a container's limit, where the garbage collector holds the usage for as long as it can.
       - alert: OpenClawMemoryNearlyFull
         expr: |
-          (min_over_time(process_resident_memory_bytes[1m]) / max_over_time(openclaw_memory_limit_bytes[1m]) > 0.8)
+          (
+            min_over_time(process_resident_memory_bytes[1m]) / max_over_time(openclaw_memory_limit_bytes[1m]) > 0.8
+            or last_over_time(process_resident_memory_bytes[1m]) / last_over_time(openclaw_memory_limit_bytes[1m]) and min_over_time(openclaw_memory_full[1m]) == 1
+          )
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses {{ $value | humanizePercentage }} of the memory that is available to it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses {{ $value | humanizePercentage }} of the memory that is available to it. With --max-memory, it may admit no new keys. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull
 

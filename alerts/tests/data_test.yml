@@ -236,6 +236,18 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: "edge-1 uses 81% of its memory"
-              description: "Node edge-1 (n1) uses 81% of the memory that is available to it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+              description: "Node edge-1 (n1) uses 81% of the memory that is available to it. With --max-memory, it may admit no new keys. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull
+
+  - name: a node that admits no new keys is reported below 80% of its memory
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x80'}
+      - {series: 'process_resident_memory_bytes{job="edge",instance="n1"}', values: '600x27 stale 600x51'}
+      - {series: 'openclaw_memory_limit_bytes{job="edge",instance="n1"}', values: '1000x27 stale 1000x51'}
+      - {series: 'openclaw_memory_full{job="edge",instance="n1"}', values: '0x19 1x7 stale 1x30 0x20'}
+    promql_expr_test:
+      - {expr: *memory, eval_time: 7m35s}
+      - {expr: 'count(ALERTS{alertname="OpenClawMemoryNearlyFull",alertstate="firing"})', eval_time: 8m20s, exp_samples: [{value: 1}]}
+      - {expr: *memory, eval_time: 15m30s}

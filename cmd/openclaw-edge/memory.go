@@ -1,12 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"log/slog"
 	"math"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"strconv"
+	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -40,9 +44,59 @@ func limitHeapGrowth() {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
+	debug.SetGCPercent(gcPercent(liveHeap()))
+	afterCollection(limitHeapGrowth)
+}
+
+// codeBytes is the resident part of the executable, which Go's memory limit does not count.
+const codeBytes = 16 << 20
+
+// collectBelow is like limitMemory for --max-memory. Stored data loads even above that, so Go's limit follows a larger heap, up to the container's
+// limit. Otherwise the collector would never rest.
+func collectBelow(maxMemory, container int64) {
+	if maxMemory == 0 || os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	wanted := min(container, int64(float64(maxMemory)*memoryShare)) - codeBytes
+	needed := int64(liveHeap())*9/8 + 16<<20
+	debug.SetMemoryLimit(min(container, max(wanted, needed)))
+	afterCollection(func() { collectBelow(maxMemory, container) })
+}
+
+func liveHeap() uint64 {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetGCPercent(gcPercent(live[0].Value.Uint64()))
+	return live[0].Value.Uint64()
+}
+
+func afterCollection(f func()) {
 	// The next collection frees this object. It is a pointer because the runtime packs small objects without pointers together.
-	runtime.AddCleanup(new(*byte), func(struct{}) { limitHeapGrowth() }, struct{}{})
+	runtime.AddCleanup(new(*byte), func(struct{}) { f() }, struct{}{})
+}
+
+var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?))?b?$`)
+
+// parseMaxMemory returns the value for config.Config.MaxMemory. As in Kubernetes, M is a million bytes, and Mi is 2^20.
+func parseMaxMemory(text string) (int64, error) {
+	switch text {
+	case "", "off", "0":
+		return 0, nil
+	case "auto":
+		return math.MaxInt64, nil
+	}
+	invalid := fmt.Errorf("--max-memory %q: use a size such as 512MiB or 2GB, auto, or off", text)
+	parts := sizePattern.FindStringSubmatch(strings.ToLower(text))
+	if parts == nil {
+		return 0, invalid
+	}
+	base := 1000.0
+	if parts[3] == "i" {
+		base = 1024
+	}
+	bytes, err := strconv.ParseFloat(parts[1], 64)
+	bytes *= math.Pow(base, float64(strings.Index(" kmgt", parts[2])))
+	if err != nil || bytes < 1 || bytes >= math.MaxInt64 {
+		return 0, invalid
+	}
+	return int64(bytes), nil
 }

@@ -47,3 +47,25 @@ func TestGCPercent(t *testing.T) {
 		}
 	}
 }
+
+func TestParseMaxMemory(t *testing.T) {
+	for text, want := range map[string]int64{"": 0, "off": 0, "auto": 1<<63 - 1, "512MiB": 512 << 20, "512Mi": 512 << 20, "1.5GiB": 3 << 29, "550 MB": 550e6, "2g": 2e9, "67108864": 64 << 20} {
+		if got, err := parseMaxMemory(text); got != want || err != nil {
+			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"-1GiB", "50%", "MiB", "0MiB", "1e9", "99999999TiB", "lots"} {
+		if got, err := parseMaxMemory(text); err == nil {
+			t.Errorf("%q is accepted as %d", text, got)
+		}
+	}
+}
+
+func FuzzParseMaxMemory(f *testing.F) {
+	f.Add("8388607.9999999999TiB")
+	f.Fuzz(func(t *testing.T, text string) {
+		if got, _ := parseMaxMemory(text); got < 0 {
+			t.Errorf("%q overflows to %d", text, got)
+		}
+	})
+}

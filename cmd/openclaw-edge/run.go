@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
@@ -45,6 +46,7 @@ func run(f *flags) error {
 	}
 	limitMemory(log)
 	limitHeapGrowth()
+	collectBelow(c.MaxMemory, debug.SetMemoryLimit(-1))
 	if c.HTTPSocket != "" {
 		if err := stopPreempting(); err != nil {
 			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)
@@ -124,6 +126,9 @@ func (f *flags) config() (config.Config, []string, error) {
 			return c, warnings, fmt.Errorf("--http-socket-mode %q: use octal permissions up to 0777, such as 0660", f.SocketMode)
 		}
 		c.HTTPSocketMode = os.FileMode(mode)
+	}
+	if c.MaxMemory, err = parseMaxMemory(f.MaxMemory); err != nil {
+		return c, warnings, err
 	}
 	return c, warnings, c.Check()
 }

@@ -50,6 +50,10 @@ type Config struct {
 	Join        []string
 	DataDir     string // "": keep nothing on disk (no lock, no addresses.json)
 
+	// MaxMemory is how many bytes the node should stay below, by admitting no new keys or subjects. The hard limit of the container, unit or machine
+	// applies if it is lower, so math.MaxInt64 selects that. 0: off.
+	MaxMemory int64
+
 	HTTPSocket     string      // path of a Unix socket that also serves the API, without TLS; "": off
 	HTTPSocketMode os.FileMode // its permission bits
 
@@ -200,6 +204,9 @@ func (c *Config) Check() error {
 	}
 	if c.Gossip == "" && c.Transport == nil && c.NoVote {
 		return fmt.Errorf("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
+	}
+	if c.MaxMemory != 0 && c.MaxMemory < 32<<20 {
+		return fmt.Errorf("--max-memory is %d bytes, but a node needs at least 32MiB", c.MaxMemory)
 	}
 	if c.Voters < 0 || c.Voters > maxVoters {
 		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)

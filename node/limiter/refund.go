@@ -74,7 +74,7 @@ func (e Exact) Apply(n *Limiter) bool {
 	}
 	mode := store.Find
 	if e.Until != 0 {
-		mode = store.Create
+		mode = store.Copy
 	}
 	b := n.store.Open(l.For(e.Key), e.Key, mode)
 	defer b.Close()

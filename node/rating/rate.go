@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -195,12 +196,14 @@ func (r *Ratings) admit(b *Ballot, rater uint64) error {
 		return errRemoved
 	case sub == nil && r.rated() >= r.bounds.subjects:
 		return errFull(b)
-	case rater == 0 || sub != nil && sub.page(rater).Has(rater):
+	case sub != nil && (rater == 0 || sub.page(rater).Has(rater)):
 		return nil
-	case sub != nil && sub.held >= r.bounds.raters || r.votes >= r.bounds.votes:
+	case sub != nil && sub.held >= r.bounds.raters || rater != 0 && r.votes >= r.bounds.votes:
 		return errFull(b)
+	case sub == nil:
+		return r.checkMemory(b, memory.New)
 	}
-	return nil
+	return r.checkMemory(b, memory.NewRater)
 }
 
 func errFull(b *Ballot) error {

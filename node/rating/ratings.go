@@ -45,6 +45,8 @@ type Ratings struct {
 	subjects map[string]*subject
 	removed  int64 // of the subjects; see remover
 	votes    int64 // registers, withdrawn ones included
+	slots    int64 // of anonymous votes
+	names    int64 // the bytes of all subjects' names
 	ranking  *ranking.Index
 	marks    delta.Marks // the pages that have changed, for snapshots
 	cleared  uint64      // the segments from which votes were removed since the last snapshot, as a set
@@ -144,6 +146,7 @@ func (r *Ratings) getOrCreate(name string, most int64) *subject {
 	sub.of = sub
 	sub.place = r.pages.Add(&sub.votePage)
 	r.subjects[name] = sub
+	r.names += int64(len(name))
 	return sub
 }
 
@@ -198,7 +201,7 @@ type totals struct{ up, down int64 }
 // changeUnranked is change for a caller that makes many changes, and then ranks the subject once by sums. Ranking costs most of a change.
 func (r *Ratings) changeUnranked(p *votePage, sums *totals, do func() bool) bool {
 	up, down := p.Counts()
-	held := len(p.Votes())
+	held, slots := len(p.Votes()), len(p.Slots())
 	if !do() {
 		return false
 	}
@@ -207,6 +210,7 @@ func (r *Ratings) changeUnranked(p *votePage, sums *totals, do func() bool) bool
 	nowUp, nowDown := p.Counts()
 	sub.held += grown
 	r.votes += grown
+	r.slots += int64(len(p.Slots()) - slots)
 	sums.up += nowUp - up
 	sums.down += nowDown - down
 	r.marks.Add(p.place)

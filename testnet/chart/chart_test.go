@@ -102,6 +102,20 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	}
 }
 
+func TestMaxMemoryIsOffByDefault(t *testing.T) {
+	for text, want := range map[string]string{"": "", "maxMemory: auto": "auto", "maxMemory: 512Mi": "512Mi"} {
+		got := ""
+		for _, e := range install(t, read(t, text), nil).set().Spec.Template.Spec.Containers[0].Env {
+			if e.Name == "OPENCLAW_MAX_MEMORY" {
+				got = e.Value
+			}
+		}
+		if got != want {
+			t.Errorf("%q sets OPENCLAW_MAX_MEMORY to %q", text, got)
+		}
+	}
+}
+
 // Helm reads numbers as floats, and writes some with an exponent, which a node does not accept in a rate.
 func TestNumbersReachTheNodeUnchanged(t *testing.T) {
 	for given, want := range map[string]string{

@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 	"time"
+	"unsafe"
 )
 
 // Log is the recent usage of one key. The zero value is empty. Methods that only read also accept nil.
@@ -218,4 +219,16 @@ func (l *Log) Reset() bool {
 	}
 	l.total = 0
 	return true
+}
+
+// Bytes returns the heap that the log needs.
+func (l *Log) Bytes() int64 {
+	if l == nil {
+		return 0
+	}
+	shares := 0
+	for i := range l.cells {
+		shares += cap(l.cells[i].shares)
+	}
+	return int64(unsafe.Sizeof(*l) + uintptr(cap(l.cells))*unsafe.Sizeof(cell{}) + uintptr(shares)*unsafe.Sizeof(share{}))
 }

@@ -84,6 +84,9 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 		return row{shard: sh}
 	}
 	mayExceed := limit.IsOverflow(key) || m == Admit && hasAccountRoom(l)
+	if m == Create && !mayExceed && !s.hasMemoryFor(sh, l, key) {
+		return row{shard: sh}
+	}
 	if isFull(l) && !mayExceed && !s.makeRoom(sh, l, key) {
 		return row{shard: sh}
 	}

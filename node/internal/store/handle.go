@@ -14,6 +14,7 @@ type Mode uint8
 const (
 	Find   Mode = iota // it creates none
 	Create             // it creates one, if the limit has room or another bucket can be evicted
+	Copy               // like Create, but even near --max-memory, for usage that has been admitted before
 	Admit              // it creates one even beyond max_buckets, for what must not be lost
 )
 

@@ -176,7 +176,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	}
 	isNew := here.entry == nil || l.Stale(&here.Bucket)
 	if here.entry == nil && (in.Taken.Opened || l.Sliding > 0 && s.CaughtUp()) {
-		here = s.create(here.shard, l, key, Create)
+		here = s.create(here.shard, l, key, Copy)
 	}
 	known := false
 	if here.entry != nil {

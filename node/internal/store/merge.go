@@ -183,7 +183,7 @@ func (s *Store) mergeCopies(m *merging) (replace, learnt, lacks bool) {
 // createForCopy creates a row for a received bucket whose key has none. The row has no entry if there is no room, or if the bucket would be evicted again
 // at once.
 func (s *Store) createForCopy(sh *shard, m *merging) row {
-	l, mode := m.limit, Create
+	l, mode := m.limit, Copy
 	isPaidFor := m.theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(m.key)
 	switch {
 	case s.mayLackPlan(m) || l.Strict || isPaidFor:

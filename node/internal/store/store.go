@@ -52,6 +52,7 @@ type table struct {
 
 	catalog  catalog
 	reach    reach
+	meter    meter
 	editing  sync.Mutex                      // held during an edit, which a sweep must not see half done
 	restart  atomic.Pointer[edit]            // see previousRun
 	earlier  atomic.Pointer[crdt.Set]        // see noteEarlier

@@ -58,6 +58,7 @@ func (w *sweep) visit(b row) {
 	if l == nil {
 		isSafe := w.reachesAll || b.is(setAside) || b.series > w.reach.lastSeries
 		if isSafe && w.cfg.Time.Known() {
+			w.holdPlace(b)
 			w.review(b)
 		}
 		return
@@ -73,7 +74,7 @@ func (w *sweep) visit(b row) {
 func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()
 	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // wait, because concurrent credits on other nodes may still leave a surplus
-	hasExpired := w.reachesAll && w.hasExpired(l, &b.Bucket)
+	hasExpired := w.reachesAll && !b.is(holdsPlace) && w.hasExpired(l, &b.Bucket)
 	switch {
 	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
 		w.erase(b)

@@ -72,8 +72,9 @@ type entry struct {
 type entryFlags uint8
 
 const (
-	setAside entryFlags = 1 << iota // the bucket is set aside, and has a note in shard.notes
-	buried                          // it has a tombstone, and no snapshot has copied it since
+	setAside   entryFlags = 1 << iota // the bucket is set aside, and has a note in shard.notes
+	buried                            // it has a tombstone, and no snapshot has copied it since
+	holdsPlace                        // it stays until its window ends, even if unused; see holdPlace
 )
 
 func (e *entry) is(flag entryFlags) bool { return e.flags&flag != 0 }

@@ -43,6 +43,9 @@ checks:
 resources:
   requests: {cpu: 100m, memory: 256Mi} # enough for 450,000 buckets; request 550 MB per million
 
+# Memory that a node stays below, by admitting no new keys: a size such as 512Mi, or auto for resources.limits.memory. Empty: off.
+maxMemory: ""
+
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:
   accessModes: [ReadWriteOnce]

@@ -75,6 +75,7 @@ func diagnose(s *State) []finding {
 		d.checkStrict()
 	}
 	d.checkStores(isStarted)
+	d.checkMemory()
 	d.checkCallers()
 	d.checkSettings()
 

@@ -75,6 +75,18 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 	return f
 }
 
+func (d *diagnosis) checkMemory() {
+	if d.GrownTable == "" {
+		return
+	}
+	d.add(finding{
+		id: "memory_full", severity: warning, alert: "OpenClawMemoryNearlyFull", nodes: []string{d.Node},
+		problem: "this node is near its --max-memory, so new keys share overflow buckets, strict limits deny them, and new subjects cannot be rated; " +
+			"the table that has grown most is " + d.GrownTable + " (largest: " + list(d.LargestTables) + ")",
+		action: "if the keys are invented, block their source, and this ends when their buckets expire; otherwise give each node more memory",
+	})
+}
+
 var limitsWithheld = finding{
 	id: "limits_withheld", severity: warning, after: settling,
 	problem: "this node enforces its new limits, but has not sent them to other nodes, because it started with a new config file and has no majority",

@@ -7,7 +7,7 @@
 //	members.go   missing members and clocks
 //	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
-//	local.go     the node's stores, config file and switches
+//	local.go     the node's stores, memory, config file and switches
 //	callers.go   callers that the node keeps rejecting
 //	tracker.go   how long findings have lasted, and the log
 package findings
@@ -52,6 +52,9 @@ type State struct {
 	DiskAge       time.Duration // of the copy on the node's disk beside shared stores; 0 if there is none
 
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
+
+	GrownTable    string // "" unless the node is near --max-memory
+	LargestTables []string
 
 	Rejected rejections.Causes
 

@@ -1,4 +1,4 @@
-// Package memory finds out how much memory this process can use.
+// Package memory finds out how much memory this process can use, and whether more data fits into it.
 package memory
 
 import (
@@ -10,9 +10,25 @@ import (
 	"github.com/prometheus/procfs"
 )
 
+// unlimited stands for an unknown limit in integer arithmetic.
+const unlimited = 1 << 56
+
 // Limit returns the size in bytes that the process's resident memory can reach now, or +Inf if no limit is known. It reads several files.
 func Limit() float64 {
-	return lowest(memlimit.FromCgroup, memlimit.FromSystem, fromEnvironment, available(procfs.DefaultMountPoint))
+	return min(hardLimit(), lowest(fromEnvironment, available(procfs.DefaultMountPoint)))
+}
+
+// hardLimit returns the limit of the container, unit or machine. Other processes do not change it.
+func hardLimit() float64 { return lowest(memlimit.FromCgroup, memlimit.FromSystem, fromDataLimit) }
+
+// fromDataLimit returns three quarters of ulimit -d, because that also counts memory that is mapped but not resident.
+func fromDataLimit() (uint64, error) {
+	self, err := procfs.Self()
+	if err != nil {
+		return 0, err
+	}
+	limits, err := self.Limits()
+	return limits.DataSize / 4 * 3, err
 }
 
 // lowest returns the smallest limit that any source reports, or +Inf. It ignores sources that fail, because most systems lack some of them.

@@ -1,9 +1,6 @@
 package memory
 
-import (
-	"math"
-	"runtime/metrics"
-)
+import "runtime/metrics"
 
 // Room is how many more bytes of heap fit into a node. No field is negative.
 type Room struct {
@@ -13,22 +10,22 @@ type Room struct {
 	Working  int64 // all that an operation holds at its peak, including the data that it adds
 }
 
-// Room returns what fits now. It reads several files. Working is as of the last garbage collection.
+// Room returns what fits now. It reads several files, and visits all buckets. Working is as of the last garbage collection.
 func (b *Budget) Room() Room {
 	if b == nil {
 		b = new(Budget)
 	}
 	limit := b.max
 	if limit == 0 {
-		limit = int64(min(Limit(), math.MaxInt64/16))
+		limit = int64(min(Limit(), unlimited))
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	heap, used := limit-programBytes, b.used()
+	heap, used := limit-programBytes, b.sizes(true).total(threshold(limit))
 	room := Room{Limit: limit, Data: max(0, heap*2/3-used), Working: max(0, heap*9/10-max(used, int64(live[0].Value.Uint64())))}
 	room.Admitted = room.Data
 	if b.max > 0 {
-		room.Admitted = max(0, b.Threshold()-used)
+		room.Admitted = max(0, threshold(limit)-used)
 	}
 	return room
 }

@@ -96,6 +96,10 @@ containers:
         value: /etc/openclaw-edge/edge.yaml
       - name: OPENCLAW_DATA_DIR
         value: /var/lib/openclaw-edge
+      {{- with .Values.maxMemory }}
+      - name: OPENCLAW_MAX_MEMORY
+        value: {{ quote . }}
+      {{- end }}
       {{- with include "openclaw-edge.internal.redisPort" . }}
       - name: OPENCLAW_REDIS
         value: ":{{ . }}"

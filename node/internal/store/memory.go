@@ -1,0 +1,149 @@
+package store
+
+import (
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/support/memory"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// Near --max-memory, requests get no buckets for new keys. Unlike max_buckets, that evicts nothing, and does not apply to copies from peers and stores.
+
+const (
+	entryBytes = int64(unsafe.Sizeof(entry{})) + 16     // with its average share of the index
+	noteBytes  = int64(unsafe.Sizeof(note{})+8) * 3 / 2 // with its average share of the map
+
+	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
+)
+
+// meter holds the results of Measure.
+type meter struct {
+	budget *memory.Budget
+	inUse  atomic.Pointer[[]series] // the series that have buckets; unlike the catalog, it needs no lock
+	turn   int                      // the shard to visit even if its number of buckets is the same
+	shards [Shards]struct {
+		buckets int32
+		bytes   map[uint32]int64 // by series
+	}
+}
+
+// SetBudget must be called before the store is used.
+func (s *Store) SetBudget(b *memory.Budget) {
+	s.meter.budget = b
+	s.meter.inUse.Store(new([]series))
+}
+
+// Budget returns the node's memory budget, which may be nil.
+func (s *Store) Budget() *memory.Budget { return s.meter.budget }
+
+// hasMemoryFor reports whether the budget lets a request create a bucket. Caller holds the shard's lock.
+func (s *Store) hasMemoryFor(sh *shard, l *Limit, key string) bool {
+	// Only a key with a bucket of its own is ever locked out.
+	if s.Budget().Admits(memory.New) || isLocks(l) || key == limit.GlobalKey {
+		return true
+	}
+	isKnown := !s.CaughtUp() // its bucket or plan may not have arrived
+	hash, inUse := s.hash(key), *s.meter.inUse.Load()
+	for i := range inUse {
+		if sh.find(hash, inUse[i].id, key).entry == nil {
+			continue
+		}
+		if inUse[i].name == l.Name { // in another window, or from before an edit
+			return true
+		}
+		isKnown = true
+	}
+	return isKnown && s.Budget().Admits(memory.KnownKey) || l.HasAccount(key)
+}
+
+// holdPlace gives the key of an ended window's bucket an empty one in the present window, if memory is short. Otherwise the key would be new when it
+// returns. A key that does not use that bucket gets no further one.
+func (s *Store) holdPlace(b row) {
+	if s.Budget().Shortage() == nil || b.is(setAside) || !b.IsQuota() {
+		return
+	}
+	key := b.key()
+	l := s.InForce().Find(s.catalog.get(b.series).name)
+	if l == nil || l.Window == crdt.NoWindow || l.Previous() != nil || isFull(l) {
+		return
+	}
+	next := b.shard.find(s.hash(key), l.Series, key)
+	if next.entry == nil {
+		next = s.create(b.shard, l, key, Admit)
+	}
+	if next.entry != nil {
+		next.flags |= holdsPlace
+	}
+}
+
+// bytes returns the heap that a bucket needs.
+func (e *entry) bytes() int64 {
+	size := entryBytes + (int64(e.keyLen)+7)&^7 + crdt.CellBytes(&e.Bucket)
+	if slots := cap(e.Slots()); slots > len(e.room) {
+		size += int64(slots) * int64(unsafe.Sizeof(crdt.Slot{}))
+	}
+	if e.is(setAside) {
+		size += noteBytes
+	}
+	return size
+}
+
+// Measure returns the size of each limit's buckets. Unless all is true, it visits only the shards that have grown or shrunk, and one other. So takes
+// need not count bytes. Calls must not overlap.
+func (s *Store) Measure(all bool) memory.Sizes {
+	m := &s.meter
+	m.turn = (m.turn + 1) % Shards
+	sizes := memory.Sizes{Tables: map[string]int64{}}
+	bySeries := map[uint32]int64{}
+	for i := range s.shards {
+		sh, last := &s.shards[i], &m.shards[i]
+		sh.mu.LockToLook()
+		buckets := sh.live
+		sizes.Spare += int64(len(sh.free)) * entryBytes
+		sh.mu.Unlock()
+		if all || i == m.turn || max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare {
+			last.buckets, last.bytes = buckets, sh.measure()
+		}
+		for id, bytes := range last.bytes {
+			bySeries[id] += bytes
+		}
+	}
+	// A quota that keeps its previous window doubles if all keys return. Half of that is counted in advance, and the rest fits above the threshold.
+	for _, l := range s.InForce().All {
+		if previous := l.Previous(); previous != nil {
+			bySeries[l.Series] += max(0, bySeries[l.Series]-bySeries[previous.Series]) / 2
+		}
+	}
+	inUse := s.catalog.inUse()
+	m.inUse.Store(&inUse)
+	for _, in := range inUse {
+		if owner := s.active.Load().owners[in.name]; owner != nil {
+			in.name = owner.Name
+		}
+		sizes.Tables["limit "+in.name] += bySeries[in.id]
+	}
+	return sizes
+}
+
+// measure returns the size of the shard's buckets by series.
+func (s *shard) measure() map[uint32]int64 {
+	bytes := map[uint32]int64{}
+	for from, more := uint32(0), true; more; from += stride {
+		more = s.walk(from, func(b row) { bytes[b.series] += b.bytes() })
+	}
+	return bytes
+}
+
+// inUse returns copies of the series that have buckets.
+func (c *catalog) inUse() (all []series) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, in := range c.byID {
+		if in.counts.Held.Load() > 0 {
+			all = append(all, *in)
+		}
+	}
+	return all
+}

@@ -1,0 +1,39 @@
+package memory
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
+	const bucket = 162 + 96 // used through three nodes
+	for limit, data := range map[int64]int64{256 << 20: 450_000 * bucket, 550e6: 1e6 * bucket, 2*1e9 + 50e6: 1e9, 2*1e6 + 50e6: 1e6} {
+		if data >= threshold(limit) {
+			t.Errorf("%d bytes of data do not fit into %d", data, limit)
+		}
+	}
+}
+
+func TestSpareMemoryCountsButNeverFillsANode(t *testing.T) {
+	for spare, want := range map[int64]int64{20: 0, 80: 55, 1000: 75} {
+		if got := (Sizes{Spare: spare}).total(100); got != want {
+			t.Errorf("%d spare bytes count as %d, want %d", spare, got, want)
+		}
+	}
+}
+
+func TestAShortageNamesTheTableThatHasGrown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var flood atomic.Int64
+		b := NewBudget(programBytes+200, func(bool) Sizes { return Sizes{Tables: map[string]int64{"steady": 80, "flood": flood.Load()}} })
+		go b.Run(t.Context())
+		time.Sleep(time.Hour)
+		flood.Store(20)
+		time.Sleep(time.Second)
+		if s := b.Shortage(); s == nil || s.Grown != "flood" || s.Largest[0] != "steady" {
+			t.Errorf("the shortage is %+v", s)
+		}
+	})
+}

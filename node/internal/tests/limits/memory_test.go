@@ -1,0 +1,230 @@
+package limits
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/rating"
+	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+const memoryLimits = `limits:
+  - {name: lasting, key: org, capacity: 100, window: lifetime}
+  - {name: brief, key: org, capacity: 100, refill_rate: 10, ttl: 30s}
+  - {name: minute, key: org, capacity: 100, window: minute}
+  - {name: daily, key: org, capacity: 100, window: day}
+  - {name: strict, key: org, capacity: 100, window: minute, strict: true}
+  - {name: sliding, key: org, capacity: 100, window: hour, sliding: true}
+  - {name: login, key: org, capacity: 2, refill_rate: 1/m, lockout: 1h}
+  - {name: ban, key: org, capacity: 2, refill_rate: 1/h, count_when: {path: /trap}}
+  - {name: trial, key: org, capacity: 5, window: lifetime, then: paid}
+  - {name: paid, key: org, capacity: 100, window: lifetime}
+  - {name: votes, key: org, capacity: 1000000, refill_rate: 1000}
+groups: {api: [lasting, daily]}
+plans: {pro: {lasting: {capacity: 1000}}}
+`
+
+const (
+	smallMemory = 32 << 20
+	floodKeys   = 20_000 // nearly twice what fits into smallMemory
+)
+
+// withMemory plays a story on one node for each value of --max-memory.
+func withMemory(t *testing.T, sizes []int64, play func(nodes []*harness.Operator)) {
+	seeds.SkipSlow(t)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		machines := harness.StartCluster(t, net, len(sizes), func(c *config.Config) {
+			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, memoryLimits))
+			c.RatingsLimit = "votes"
+			c.MaxMemory, sizes = sizes[0], sizes[1:]
+		})
+		defer harness.StopAll(machines...)
+		time.Sleep(5 * time.Second)
+		var nodes []*harness.Operator
+		for _, m := range machines {
+			nodes = append(nodes, harness.NewOperator(m))
+		}
+		play(nodes)
+	})
+}
+
+func junk(i int) string { return fmt.Sprintf("%0200d", i) }
+
+func flood(o *harness.Operator, limit string) {
+	for i := range floodKeys {
+		o.MustTake(limit, junk(i), 1)
+		if i%100 == 0 {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+}
+
+// wantOwn checks the level of a key's own bucket. Takes from an overflow bucket leave it full.
+func wantOwn(o *harness.Operator, limit, key string, level float64) {
+	o.T.Helper()
+	o.ExpectLevel(limit+" of "+key, limit, key, level, 0.5)
+}
+
+func wantShortage(o *harness.Operator, want bool) {
+	o.T.Helper()
+	finding := strings.Contains(o.Send("GET /v1/cluster"), `"memory_full"`)
+	metric := strings.Contains(o.Server().Page(), "\nopenclaw_memory_full 1")
+	if finding != want || metric != want {
+		o.T.Errorf("the finding is %v and the metric %v, want %v", finding, metric, want)
+	}
+}
+
+func TestFullMemoryAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
+	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+		o := nodes[0]
+		o.OK("POST /v1/take/lasting/ann", "POST /v1/take/trial/bob?cost=5", `POST /v1/ratings/old {"vote":1,"rater":"ann"}`)
+		wantShortage(o, false)
+		flood(o, "lasting")
+		wantShortage(o, true)
+		o.Want("GET /v1/cluster", "grown most is limit lasting ")
+		wantOwn(o, "lasting", junk(0), 99)
+
+		for _, limit := range []string{"lasting", "minute", "sliding"} {
+			o.OK("POST /v1/take/" + limit + "/new?cost=3")
+			wantOwn(o, limit, "new", 100)
+		}
+		o.Want("POST /v1/take/strict/new", "undecided")
+		o.Want(`POST /v1/ratings/new {"vote":1}`, "^507 .*max-memory")
+		o.Want(`POST /v1/ratings/old {"vote":1,"rater":"bob"}`, `"up":2`)
+
+		o.OK("POST /v1/take/api/ann?cost=3", "POST /v1/take/trial/bob?cost=7", "POST /v1/charge/ban/ann?cost=2")
+		wantOwn(o, "lasting", "ann", 96)
+		wantOwn(o, "daily", "ann", 97)
+		wantOwn(o, "paid", "bob", 93)
+		o.Want("POST /v1/take/ban/ann", "^429")
+
+		flood(o, "sliding") // the same keys must not get a bucket in each limit
+		if held := o.Find("sliding").Held.Load(); held > 4096+2000 {
+			t.Errorf("a second limit holds %d buckets", held)
+		}
+		o.OK("PUT /-/plans/org=paying?plan=pro", "POST /v1/topup/lasting/paying?tokens=50")
+		_, reserved, _ := strings.Cut(o.Want("POST /v1/reserve/lasting/paying?cost=10", "^200"), "{")
+		o.OK("POST /v1/settle/" + fixture.IDOf(reserved) + "?used=30")
+		for range 2 {
+			o.OK("POST /v1/take/lasting/paying?cost=5&idempotency_key=once")
+		}
+		wantOwn(o, "lasting", "paying", 1015)
+	})
+}
+
+func TestFullMemoryKeepsKeysExactInTheirNextWindow(t *testing.T) {
+	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+		o := nodes[0]
+		o.OK("POST /v1/take/minute/early", "POST /v1/take/minute/late", "POST /v1/take/minute/gone", "POST /v1/take/strict/bob",
+			"POST /v1/take/daily/cat", "POST /v1/take/login/dan?cost=2")
+		flood(o, "lasting")
+		flood(o, "paid") // uses up the room for known keys
+		o.Want("POST /v1/take/login/dan", `^429 .*"retry_after_ms":3[56]\d{5}`)
+		take := func(limit, key string, level float64) {
+			t.Helper()
+			o.OK("POST /v1/take/" + limit + "/" + key + "?cost=3")
+			wantOwn(o, limit, key, level)
+		}
+		for range 2 {
+			time.Sleep(time.Until(o.Find("minute").End()) + 100*time.Millisecond)
+			take("minute", "early", 97)
+			time.Sleep(50 * time.Second) // the ended window has been swept
+			take("minute", "late", 97)
+			take("strict", "bob", 97)
+		}
+		take("minute", "gone", 100)
+
+		harness.RestartAfter(24*time.Hour, o.Machine)
+		take("daily", "cat", 97)
+		take("daily", "new", 100)
+	})
+}
+
+func TestPeersAndStoresLoadAboveMaxMemory(t *testing.T) {
+	withMemory(t, []int64{0, smallMemory}, func(nodes []*harness.Operator) {
+		large, small := nodes[0], nodes[1]
+		flood(large, "lasting")
+		large.OK("POST /v1/take/sliding/ann?cost=3", `POST /v1/ratings/post {"vote":1}`)
+		check := func() {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			wantShortage(small, true)
+			wantOwn(small, "sliding", "ann", 97)
+			small.Want("GET /v1/ratings/post", `"up":1`)
+			if held := small.Find("lasting").Held.Load(); held != floodKeys {
+				t.Errorf("the node holds %d of %d buckets", held, floodKeys)
+			}
+		}
+		check()
+		wantShortage(large, false)
+		small.Restart()
+		check()
+	})
+}
+
+func TestFullMemoryEndsWhenTheFloodExpires(t *testing.T) {
+	for _, limit := range []string{"brief", "minute"} {
+		withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+			o := nodes[0]
+			flood(o, limit)
+			wantShortage(o, true)
+			time.Sleep(150 * time.Second)
+			wantShortage(o, false)
+			o.OK("POST /v1/take/lasting/new", `POST /v1/ratings/new {"vote":1}`)
+			wantOwn(o, "lasting", "new", 99)
+		})
+	}
+}
+
+func TestOtherMemoryOfTheProcessChangesNoVerdict(t *testing.T) {
+	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+		buffer := make([]byte, 2*smallMemory)
+		runtime.GC()
+		time.Sleep(time.Second)
+		wantShortage(nodes[0], false)
+		runtime.KeepAlive(buffer)
+	})
+}
+
+func TestTablesKnowTheirHeap(t *testing.T) {
+	const count = 60_000
+	heap := func() float64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc)
+	}
+	vote := func(o *harness.Operator, subject int, rater string) {
+		if _, err := o.Rate(rating.Ballot{Subject: fmt.Sprint("subject-", subject), Rater: rater, Vote: 1, Payer: "ann"}); err != nil {
+			o.T.Fatal(err)
+		}
+	}
+	for name, add := range map[string]func(o *harness.Operator, i int){
+		"long keys":       func(o *harness.Operator, i int) { o.MustTake("lasting", junk(i), 1) },
+		"sliding windows": func(o *harness.Operator, i int) { o.MustTake("sliding", fmt.Sprint(i), 1) },
+		"subjects":        func(o *harness.Operator, i int) { vote(o, i, "ann") },
+		"anonymous votes": func(o *harness.Operator, i int) { vote(o, i, "") },
+		"raters":          func(o *harness.Operator, i int) { vote(o, i%100, fmt.Sprint(i)) },
+	} {
+		withMemory(t, []int64{1 << 30}, func(nodes []*harness.Operator) {
+			budget := private.Of(nodes[0].Limiter).Store().Budget()
+			room, before := budget.Room().Data, heap()
+			for i := range count {
+				add(nodes[0], i)
+			}
+			counted, used := float64(room-budget.Room().Data)/count, (heap()-before)/count
+			t.Logf("%s: %.0f bytes are counted, and %.0f used", name, counted, used)
+			if counted < used*0.8 || counted > used*1.2 {
+				t.Errorf("%s: they differ by more than a fifth", name)
+			}
+		})
+	}
+}

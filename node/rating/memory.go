@@ -1,0 +1,35 @@
+package rating
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/memory"
+	"github.com/openclaw/edge/node/internal/support/private"
+)
+
+// The average heap of each item, in bytes.
+const (
+	heapPerSubject = 250 // without its name and its votes
+	heapPerVote    = 25
+	heapPerSlot    = 60 // of anonymous votes
+)
+
+func init() {
+	private.RatingBytes = func(ratings any) int64 {
+		r := ratings.(*Ratings)
+		r.pages.RLock()
+		defer r.pages.RUnlock()
+		return int64(len(r.subjects))*heapPerSubject + r.names + r.votes*heapPerVote + r.slots*heapPerSlot
+	}
+}
+
+// checkMemory rejects a ballot that adds an item for which --max-memory leaves no room.
+func (r *Ratings) checkMemory(b *Ballot, adds memory.Class) error {
+	if private.Of(r.Takes).Store().Budget().Admits(adds) {
+		return nil
+	}
+	return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("cannot add a vote on %q: this node is near its --max-memory; "+
+		"existing votes can still be changed; to store more, give the nodes more memory", b.Subject)}
+}
