@@ -100,15 +100,11 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 	return nil
 }
 
-// restoreBackup verifies a backup, merges it, and stores the result. Gossip then replicates the changes to the peers. If it returns an error, the result
+// restoreBackup merges a backup, and stores the result. Gossip then replicates the changes to the peers. If it returns an error, the result
 // is the zero value unless some data may have been merged.
-func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, error) {
-	h, batches, err := backup.Decode(file)
+func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
-	if err == nil {
-		err = n.inspectBackup(batches, &done)
-	}
-	if err != nil {
+	if err := n.inspectBackup(batches, &done); err != nil {
 		return api.Restored{}, api.Refuse("%v; nothing was changed", err)
 	}
 	if err := account.AwaitStart(ctx, n.accounts); err != nil { // the usage added to a bucket depends on its current state, which must be loaded first

@@ -66,6 +66,7 @@ type Config struct {
 	Denials        any              // for use within this module; nil: there is no denial log
 	Status         any              // for use within this module; nil: there is no GET /v1/status
 	Tokens         any              // for use within this module; nil: limits that use claims are unsupported
+	Uploads        any              // for use within this module; nil: backups go to Restore
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too

@@ -1,12 +1,16 @@
 package httpapi
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"io"
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/settings/compat"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
@@ -50,12 +54,16 @@ func (s *API) hasData() bool {
 }
 
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
-	var file []byte
+	var restore private.Restore
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
 		if !merge && private.Of(s.Limiter).Compatibility().Rejects(compat.RestoreOverData) && s.hasData() {
 			return errNotEmpty
 		}
-		if file, err = backup.Receive(body); err != nil {
+		restore, err = s.uploads().ReadBackup(body)
+		if errors.As(err, new(*memory.NoRoomError)) {
+			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: err.Error() + "; nothing was changed"}
+		}
+		if err != nil {
 			return api.Refuse("%v; nothing was changed", err)
 		}
 		return nil
@@ -63,10 +71,22 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	done, err := s.Restore(t.r.Context(), file)
+	done, err := restore(t.r.Context())
 	s.recordRestore(t.r, &done, err)
 	if err != nil {
 		return 0, err
 	}
 	return reply(t.w, done)
+}
+
+// uploads returns Config.Uploads, or a substitute for an API outside a node.
+func (s *API) uploads() private.Uploads {
+	if uploads, ok := s.Uploads.(private.Uploads); ok {
+		return uploads
+	}
+	return private.Uploads{Room: new(memory.Budget).Room, ReadBackup: func(in io.Reader) (private.Restore, error) {
+		var file bytes.Buffer
+		_, err := backup.Read(io.TeeReader(in, &file), func(backup.Header, backup.Batch) {})
+		return func(ctx context.Context) (api.Restored, error) { return s.Restore(ctx, file.Bytes()) }, err
+	}}
 }

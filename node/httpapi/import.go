@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account/plancsv"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
+	"github.com/openclaw/edge/node/internal/support/memory"
 )
 
 // maxImport is the size of the largest import, in bytes.
@@ -23,7 +24,7 @@ const maxRepeated = 10
 // importPlans handles POST /-/plans, whose body is CSV. It applies all rows or none.
 func (s *API) importPlans(t *transfer) (int, error) {
 	set := s.Limiter.InForce()
-	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now()}
+	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now(), Memory: memory.NewEstimate(s.uploads().Room)}
 	for _, l := range set.All {
 		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
 		for i, part := range key.Parts(l.KeySpec) {
@@ -42,22 +43,28 @@ func (s *API) importPlans(t *transfer) (int, error) {
 		return 0, err
 	}
 	changes := make([]account.Change, len(file.Rows))
+	lines := make([]int, len(file.Rows))
 	for i := range file.Rows {
+		lines[i] = file.Rows[i].Line
 		if changes[i], err = changeOf(&file.Rows[i]); err != nil {
 			return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[i].Line, err))
 		}
 	}
+	file.Rows = nil // frees them before the table grows
+	if err := schema.Memory.Check(account.ImportNeed(s.accounts, changes)); err != nil {
+		return 0, rejectImport(err)
+	}
 	receipt, err := s.accounts.Apply(t.r.Context(), changes)
 	s.recordImport(t.r, len(changes), receipt, err)
 	if bad, ok := errors.AsType[*account.ChangeError](err); ok {
-		return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[bad.Index].Line, bad.Err))
+		return 0, rejectImport(fmt.Errorf("line %d: %w", lines[bad.Index], bad.Err))
 	}
 	if err != nil {
 		return 0, err
 	}
 	for _, pair := range account.Repeated(s.accounts, changes, maxRepeated) {
 		file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: this is the customer of line %d in another spelling; where the rows differ, the later one applies",
-			file.Rows[pair[1]].Line, file.Rows[pair[0]].Line))
+			lines[pair[1]], lines[pair[0]]))
 	}
 	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: receipt.Nodes})
 }
@@ -84,6 +91,10 @@ func rejectImport(why error) error {
 	status := http.StatusBadRequest
 	if refusal, ok := errors.AsType[*api.Refusal](why); ok {
 		status = refusal.Status
+	}
+	if errors.As(why, new(*memory.NoRoomError)) {
+		status = http.StatusInsufficientStorage
+		why = fmt.Errorf("%w, or split the file if its data fits", why)
 	}
 	return &api.Refusal{Status: status, Detail: "nothing was applied: " + why.Error()}
 }

@@ -1278,7 +1278,7 @@ paths:
       description: |-
         All rows are applied or none. `openclaw-edge plan import --help` describes the file.
 
-        A file can have up to 2 million rows and 256 MiB; a larger body returns 413. A row can have up to 256 KiB, and a file up to 8 million overrides. The node parses the file
+        A file can have up to 2 million rows and 256 MiB; a larger body returns 413, and a lack of memory 507. A row can have up to 256 KiB, and a file up to 8 million overrides. The node parses the file
         as it arrives, and stops at a wrong format or an oversized row. A node runs one import, backup or restore at a time, and returns 409 for
         a second one. An import times out after 15 minutes, or after 30 seconds without progress.
       tags: [customers]
@@ -1328,7 +1328,7 @@ paths:
       operationId: restore
       summary: Merge a backup into the cluster
       description: >-
-        The quota usage of another cluster is added, once. A file of more than 4 GiB returns 413, and a node that is still loading its own data returns 503.
+        The quota usage of another cluster is added, once. A file of more than 4 GiB returns 413, one that does not fit into memory 507, and a node that is still loading its own data returns 503.
         A node runs one import, backup or restore at a time, and returns 409 for a second one. Each may take 15 minutes, with no stall longer than 30 s.
       tags: [operations]
       security: *operator

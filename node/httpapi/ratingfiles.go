@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/ratingcsv"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
@@ -51,6 +52,11 @@ func onlyQuery(r *http.Request, names ...string) error {
 
 func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int, error) {
 	var file *ratingcsv.File
+	options.Memory = memory.NewEstimate(func() memory.Room {
+		room := s.uploads().Room()
+		room.Data = room.Admitted // ratings never expire, so they must not take the room of new keys for good
+		return room
+	})
 	err := t.receive(maxImport, func(body io.Reader) (err error) {
 		if file, err = ratingcsv.Read(body, options.Options); err != nil {
 			return rejectImport(err)

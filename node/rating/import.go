@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/ratingcsv"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -33,6 +34,7 @@ type importPlan struct {
 	changes         []importChange
 	stamp           crdt.Stamp // above those of the imported votes that it replaces
 	subjects, votes int64      // the room that it needs
+	bytes           int64      // of its new subjects and totals
 	reversals       reversals
 }
 
@@ -80,6 +82,9 @@ func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (p
 		}
 		p.Warnings = append(p.Warnings, found+"; the last row of each counts")
 	}
+	if err := options.Memory.Check(memory.Need{Data: p.bytes + p.votes*heapPerVote}); err != nil {
+		return private.Imported{}, err
+	}
 	if !options.DryRun {
 		p.apply()
 	}
@@ -124,6 +129,7 @@ func (p *importPlan) find(rows *ratingcsv.Subject) (sub *subject, imported crdt.
 		sub = new(subject)
 		if rows.Votes != nil || rows.Up+rows.Down > 0 {
 			p.subjects++
+			p.bytes += subjectBytes(len(rows.Name))
 		}
 		if p.r.rated()+p.subjects > p.r.bounds.subjects {
 			return nil, imported, rejectLine(http.StatusInsufficientStorage, rows.Line, "no room for %.64q; a cluster holds %d subjects", rows.Name, p.r.bounds.subjects)
@@ -149,6 +155,9 @@ func (p *importPlan) planTotals(row *ratingcsv.Subject) error {
 	case !p.add && sub.Up+sub.Down > imported.P+imported.N:
 		return rejectLine(http.StatusConflict, row.Line, "%.64q has other votes (%d up, %d down), which would count twice if the file includes them, as an export of this cluster does; "+
 			"if it does not, use --add (over HTTP, ?add=true)", row.Name, sub.Up-imported.P, sub.Down-imported.N)
+	}
+	if imported.P+imported.N == 0 {
+		p.bytes += heapPerSlot
 	}
 	p.Changed++
 	p.changes = append(p.changes, importChange{Subject: row})

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
@@ -46,8 +47,20 @@ type Vote struct {
 
 // Options are the options of Read.
 type Options struct {
-	AcceptRaters bool // only warn of raters that look damaged
+	AcceptRaters bool             // only warn of raters that look damaged
+	Memory       *memory.Estimate // is given the need of each row; may be nil
 }
+
+// The heap that an import needs, in bytes and without names. It includes what package rating derives from a File.
+const (
+	workingPerSubject = 170
+	workingPerVote    = 24 // once for each row, and once for each place in Subject.Votes
+	workingPerRater   = 40 // only for the subject with the most rows
+
+	// Rough sizes in the node's table, for a file that is too large to compare with it.
+	dataPerSubject = 290
+	dataPerVote    = 25
+)
 
 // A damaged rater is an error, because no import can be undone, and the corrected file would add each vote again under the right name.
 const damageAdvice = "correct the file, or if these are the real raters, use --accept-raters (over HTTP, ?accept_raters=true)"
@@ -62,6 +75,8 @@ type reader struct {
 	file             File
 	byName           map[string]*Subject
 	subjects, raters idColumn
+	memory           *memory.Estimate
+	mostVotes        int // on one subject
 }
 
 // idColumn is the column of the subjects, or that of the raters.
@@ -76,6 +91,7 @@ type idColumn struct {
 // Read parses a file. It stops at the first invalid row, and returns an error with its line.
 func Read(in io.Reader, options Options) (_ *File, err error) {
 	r := &reader{
+		memory:   options.Memory,
 		byName:   map[string]*Subject{},
 		subjects: idColumn{name: "subject", maxBytes: ratings.MaxSubject},
 		raters:   idColumn{name: "rater", maxBytes: crdt.MaxKey, rejectsDamage: !options.AcceptRaters},
@@ -84,7 +100,7 @@ func Read(in io.Reader, options Options) (_ *File, err error) {
 		return nil, err
 	}
 	if err := r.readRows(); err != nil {
-		return nil, err
+		return nil, memory.Extrapolate(err, r.SkipRest)
 	}
 	for _, column := range []*idColumn{&r.subjects, &r.raters} {
 		if id, line, ok := column.rounding.Found(); ok {
@@ -135,19 +151,33 @@ func (r *reader) readRow(cells []string, line int) error {
 	if err != nil {
 		return err
 	}
+	var need memory.Need
 	sub := r.byName[name]
 	if sub == nil {
+		text := memory.TextBytes(len(name))
+		need = memory.Need{Data: dataPerSubject + text, Working: workingPerSubject + text}
 		sub = &Subject{Name: strings.Clone(name), Line: line}
 		r.byName[sub.Name] = sub
 		r.file.Subjects = append(r.file.Subjects, sub)
 	}
 	if r.hasTotals {
-		return r.readTotals(sub, cells, line)
+		return cmp.Or(r.readTotals(sub, cells, line), r.memory.Add(need))
 	}
 	rater, badRater := r.id(&r.raters, r.cell(cells, 1), line)
 	value, badVote := r.vote(r.cell(cells, 2))
-	sub.Votes = append(sub.Votes, Vote{strings.Clone(rater), int32(line), value})
-	return cmp.Or(badRater, badVote)
+	need.Add(r.addVote(sub, Vote{strings.Clone(rater), int32(line), value}))
+	return cmp.Or(badRater, badVote, r.memory.Add(need))
+}
+
+func (r *reader) addVote(sub *Subject, v Vote) memory.Need {
+	places := cap(sub.Votes)
+	sub.Votes = append(sub.Votes, v)
+	need := memory.Need{Data: dataPerVote, Working: int64(1+cap(sub.Votes)-places)*workingPerVote + memory.TextBytes(len(v.Rater))}
+	if len(sub.Votes) > r.mostVotes {
+		r.mostVotes++
+		need.Working += workingPerRater
+	}
+	return need
 }
 
 func (r *reader) readTotals(sub *Subject, cells []string, line int) error {

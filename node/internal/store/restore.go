@@ -16,12 +16,7 @@ import (
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
-		l := c.store.InForce().Of(in.Limit, in.Policy)
-		if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
-			l = nil // the limit is of another kind now, so the bucket is set aside, and must not be refilled
-		}
-		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-		if !r.skips(l, in) && r.convert(l, in) {
+		if l, ok := r.prepare(in); ok {
 			r.merge(l, in)
 		}
 	})
@@ -32,6 +27,16 @@ type restoring struct {
 	*Collection
 	made         time.Time
 	theirs, ours crdt.Readings
+}
+
+// prepare converts a bucket of the backup, and returns its limit and whether it is to be merged.
+func (r *restoring) prepare(in *crdt.Entry) (*Limit, bool) {
+	l := r.store.InForce().Of(in.Limit, in.Policy)
+	if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
+		l = nil // the limit is of another kind now, so the bucket is set aside, and must not be refilled
+	}
+	r.store.handOverCopy(in, r.loader.Edition, r.loader.Set)
+	return l, !r.skips(l, in) && r.convert(l, in)
 }
 
 // skips reports whether a bucket of the backup is not restored at all.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
@@ -32,6 +33,8 @@ type Schema struct {
 	// Check, if set, validates a sample of the rows while the file is read. A file that is wrong throughout, or has absurd values, is then
 	// rejected before it uses much memory. The caller still has to validate all rows.
 	Check func(*Row) error
+
+	Memory *memory.Estimate // is given the need of each row that is kept; may be nil
 }
 
 // Schema.Check is called for the first firstRows rows, then for one in every firstRows rows, and for all rows larger than longRow.
@@ -89,7 +92,7 @@ func Read(in io.Reader, schema Schema) (_ *File, err error) {
 	file := &File{Ignored: h.ignored}
 	file.Rows, err = h.withoutRepeats(rows) // this error takes precedence over badLine, because these rows come earlier in the file
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
-		return nil, err
+		return nil, memory.Extrapolate(err, h.SkipRest)
 	}
 	h.warnOfRounding(file.Rows)
 	file.Warnings = h.Warnings()
@@ -128,7 +131,7 @@ func (h *header) rows() (rows []Row, _ error) {
 		}
 		rows = append(rows, Row{Line: line})
 		row, long := &rows[len(rows)-1], h.RowSize() > longRow
-		err = h.readRow(row, cells, long)
+		err = h.readRow(row, cells)
 		switch overrides += len(row.Overrides); {
 		case err != nil:
 		case !row.hasChange():
@@ -140,6 +143,9 @@ func (h *header) rows() (rows []Row, _ error) {
 		case h.Check != nil && (long || len(rows) <= firstRows || len(rows)%firstRows == 0):
 			err = h.Check(row)
 		}
+		if err == nil && row.hasChange() {
+			err = h.Memory.Add(row.need())
+		}
 		if err != nil {
 			return rows[:len(rows)-1], fmt.Errorf("line %d: %w", row.Line, err)
 		}
@@ -150,6 +156,15 @@ func (h *header) rows() (rows []Row, _ error) {
 			rows = slices.Grow(rows, len(rows)) // append grows by a quarter, and would copy a million rows five times over
 		}
 	}
+}
+
+// need estimates the heap for importing a row of a new customer, up to the journal. The sizes are measured.
+func (r *Row) need() memory.Need {
+	text, overrides := memory.TextBytes(len(r.Key)+len(r.Value)), int64(len(r.Overrides))
+	if r.Blocked != nil {
+		text += memory.TextBytes(len(*r.Blocked))
+	}
+	return memory.Need{Data: 190 + text + 100*overrides, Working: 320 + 3*text + 150*min(1, overrides) + 200*overrides}
 }
 
 func (r *Row) hasChange() bool {
@@ -179,6 +194,8 @@ func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 		if !reflect.DeepEqual(row, &kept[j]) {
 			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Key, row.Value), row.Line)
 		}
+		freed := row.need()
+		_ = h.Memory.Add(memory.Need{Data: -freed.Data, Working: -freed.Working}) // a lower need is no new error
 	}
 	return kept, nil
 }
@@ -195,7 +212,7 @@ func (f *File) checkLastRow() error {
 }
 
 // readRow reads the cells of one row. Cells that are missing at its end count as empty.
-func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
+func (h *header) readRow(row *Row, cells []string) (err error) {
 	for i, raw := range cells {
 		cell := api.UnescapeCell(raw)
 		if cell == "" {
@@ -204,7 +221,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 		if i >= len(h.columns) {
 			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.Delimiter)
 		}
-		if long && h.columns[i].role != ignoredColumn { // copy the cell, or it would keep its whole long line in memory
+		if h.columns[i].role != ignoredColumn { // copy the cell, or it would keep its whole line in memory
 			cell = strings.Clone(cell)
 		}
 		switch c := h.columns[i]; c.role {

@@ -10,7 +10,6 @@
 package backup
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -60,7 +59,7 @@ type Batch struct {
 	Data []byte
 }
 
-// Writer writes a backup. After an error, the output has no end marker, so Decode rejects it.
+// Writer writes a backup. After an error, the output has no end marker, so Read rejects it.
 type Writer struct {
 	out  io.Writer
 	sum  hash.Hash
@@ -104,44 +103,6 @@ func (w *Writer) write(b []byte) error {
 	w.sum.Write(b)
 	_, err := w.out.Write(b)
 	return err
-}
-
-// Decode verifies a whole backup, and returns its contents. The batches point into file.
-func Decode(file []byte) (h Header, batches []Batch, err error) {
-	body, err := verify(file)
-	if err != nil {
-		return h, nil, err
-	}
-	for len(body) > 0 {
-		if len(body) < 5 || uint64(binary.BigEndian.Uint32(body[1:])) > uint64(len(body)-5) {
-			return h, nil, errors.New("the backup is damaged: a batch is longer than the rest of the file")
-		}
-		end := 5 + int(binary.BigEndian.Uint32(body[1:]))
-		batches, body = append(batches, Batch{body[0], body[5:end:end]}), body[end:]
-	}
-	if len(batches) == 0 || json.Unmarshal(batches[0].Data, &h) != nil || !h.valid() {
-		return Header{}, nil, errInvalidHeader
-	}
-	return h, batches[1:], nil
-}
-
-// verify returns what is between the magic number and the end marker.
-func verify(file []byte) ([]byte, error) {
-	sumAt := len(file) - sha256.Size
-	endAt := sumAt - len(endMarker)
-	switch {
-	case len(file) == 0:
-		return nil, errors.New("the backup is empty")
-	case !bytes.HasPrefix([]byte(magic), file[:min(len(file), len(magic))]):
-		return nil, errNotABackup
-	case endAt <= len(magic) || string(file[endAt:sumAt]) != endMarker:
-		return nil, fmt.Errorf("the backup is truncated or damaged: no end marker after %d bytes", len(file))
-	case sha256.Sum256(file[:sumAt]) != [sha256.Size]byte(file[sumAt:]):
-		return nil, errors.New("the backup is damaged: its checksum does not match")
-	case file[len(magic)] != version:
-		return nil, fmt.Errorf("the backup has format version %d, but this node supports version %d; upgrade the node", file[len(magic)], version)
-	}
-	return file[len(magic):endAt], nil
 }
 
 // maxReading keeps sums of readings and ages from overflowing. It is 73 years.

@@ -71,11 +71,11 @@ func TestEveryTruncationAndBitFlipIsRejected(t *testing.T) {
 
 func TestErrorsSayWhy(t *testing.T) {
 	for want, file := range map[string][]byte{
-		"is empty":            nil,
-		"decompress it first": []byte("\x1f\x8b\x08"),
-		"format version 2":    withChecksum(strings.Replace(goldenBody, "OCbk\x01", "OCbk\x02", 1)),
-		"header is invalid":   withChecksum(strings.Replace(goldenBody, "[1,2,3]", "[-1, 2]", 1)),
-		"a batch is longer":   withChecksum(strings.Replace(goldenBody, "\x05plans", "\x06plans", 1)),
+		"is empty":             nil,
+		"decompress it first":  []byte("\x1f\x8b\x08"),
+		"format version 2":     withChecksum(strings.Replace(goldenBody, "OCbk\x01", "OCbk\x02", 1)),
+		"header is invalid":    withChecksum(strings.Replace(goldenBody, "[1,2,3]", "[-1, 2]", 1)),
+		"a batch has a length": withChecksum(strings.Replace(goldenBody, "\x05plans", "\x06plans", 1)),
 	} {
 		if _, _, err := Decode(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -107,7 +107,7 @@ func TestReceiveStopsEarlyInAWrongFile(t *testing.T) {
 		string(withChecksum(goldenBody)): "continues after its end",
 	} {
 		rest := bytes.NewReader(zeros)
-		_, err := Receive(io.MultiReader(strings.NewReader(start), rest))
+		_, err := Read(io.MultiReader(strings.NewReader(start), rest), func(Header, Batch) {})
 		if read := len(zeros) - rest.Len(); err == nil || !strings.Contains(err.Error(), want) || read > 1<<20 {
 			t.Errorf("%q: got %v after %d bytes, want %q", start, err, read, want)
 		}
@@ -120,9 +120,6 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		Decode([]byte(body))
 		file := withChecksum(body)
-		if got, err := Receive(bytes.NewReader(file)); err == nil && !bytes.Equal(got, file) || err != nil && body == goldenBody {
-			t.Errorf("received %q, %v", got, err)
-		}
 		h, batches, err := Decode(file)
 		if err != nil {
 			return

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/openclaw/edge/node/internal/ratingcsv"
+	"github.com/openclaw/edge/node/internal/support/memory"
 )
 
 // RatingsOf returns the operations of a *rating.Ratings that only operators use.
@@ -19,6 +20,8 @@ type Ratings interface {
 	Totals() iter.Seq[ratingcsv.Subject]
 	// Import checks a whole file, and then merges it. After an error, nothing has changed.
 	Import(file *ratingcsv.File, options ImportOptions) (Imported, error)
+	// RestoreNeeds returns a function that estimates what each batch of one backup needs.
+	RestoreNeeds() func(batch []byte) memory.Need
 }
 
 // ImportOptions are the options of Ratings.Import.

@@ -110,6 +110,12 @@ func (r *Reader) Next() (cells []string, line int, err error) {
 
 func notBlank(cell string) bool { return strings.TrimSpace(cell) != "" }
 
+// SkipRest discards the rest of the file. It returns the size of the rows that were read, and of all rows, in bytes.
+func (r *Reader) SkipRest() (read, all int64) {
+	rest, _ := io.Copy(io.Discard, r.text.in) // the file is rejected anyway
+	return r.rows.InputOffset(), r.rows.InputOffset() + rest
+}
+
 // RowSize returns the size of the last row in bytes.
 func (r *Reader) RowSize() int { return r.text.rowSize }
 

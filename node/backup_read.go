@@ -1,0 +1,55 @@
+package node
+
+import (
+	"context"
+	"io"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/memory"
+	"github.com/openclaw/edge/node/internal/support/private"
+)
+
+// readBackup implements private.Uploads.ReadBackup. Once the file is too large to hold, its batches are only counted, to tell how much it needs.
+func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
+	var batches []backup.Batch
+	var data int64
+	estimate, needOf := memory.NewEstimate(n.memory.Room), n.restoreNeeds()
+	h, err := backup.Read(in, func(h backup.Header, b backup.Batch) {
+		need := needOf(h, b)
+		need.Working += int64(len(b.Data))
+		data += need.Data
+		batches = append(batches, b)
+		if estimate.Add(need) != nil { // the need only grows, so Check fails too
+			batches = nil
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := estimate.Check(memory.Need{Data: data}); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) (api.Restored, error) { return n.restoreBackup(ctx, h, batches) }, nil
+}
+
+// restoreNeeds returns a function that compares each batch of one backup with the node's data.
+func (n *Node) restoreNeeds() func(backup.Header, backup.Batch) memory.Need {
+	buckets := private.CollectionOf(n.Limiter.Buckets())
+	ratings := private.RatingsOf(n.Ratings).RestoreNeeds()
+	return func(h backup.Header, b backup.Batch) memory.Need {
+		switch b.Kind {
+		case recordsKind:
+			return account.RestoreNeed(n.customers, b.Data)
+		case bucketsKind, slidingKind:
+			return store.RestoreNeed(buckets, b.Data, h.Time, h.ReadingsAt(n.Now()))
+		case ratingsKind:
+			return ratings(b.Data)
+		case reservationsKind, account.KeysKind:
+			return private.ReservationsNeed(n.Reservations, b.Data)
+		}
+		return memory.Need{} // inspectBackup rejects it
+	}
+}

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/support/memory"
+)
+
+// RestoreNeed estimates what Collection.Restore would add to the heap. It is not a method, because that would make it part of the public API.
+func RestoreNeed(c *Collection, batch []byte, made time.Time, theirs crdt.Readings) (need memory.Need) {
+	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
+	_ = eachEntry(&c.loader, batch, func(in *crdt.Entry) { // the restore reports the error
+		if l, ok := r.prepare(in); ok && in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
+			need.Data += r.growth(l, in)
+		}
+	})
+	return need
+}
+
+// growth merges a prepared bucket into a copy of the live one, and returns the difference in bytes.
+func (r *restoring) growth(l *Limit, in *crdt.Entry) int64 {
+	var live Handle
+	merged := entry{keyLen: uint8(len(in.Key))}
+	switch gen := in.Bucket.Gen; {
+	case l != nil && r.holds(l.Holding(gen), in):
+		r.reconcile(l.Holding(gen), in, r.made, crdt.Owed{})
+		live = r.store.Open(l.Holding(gen), keyOf(in), Find)
+	case l != nil && l.Holding(gen) == nil && l.HeldAt(gen, r.made): // its window has ended
+		return 0
+	default:
+		merged.flags = setAside
+		sh := r.store.lockShard(keyOf(in))
+		live.row = r.store.findAside(r.store.active.Load(), sh, window{in.Limit, windowOf(&in.Bucket)}, keyOf(in), nil)
+		if live.row.entry != nil { // nothing takes from it here, so it hardly grows
+			live.Close()
+			return 0
+		}
+	}
+	defer live.Close()
+	if live.Bucket == nil {
+		merged.Bucket = in.Bucket.Clone()
+		return merged.bytes()
+	}
+	merged.Bucket = live.Clone()
+	before := merged.bytes()
+	merged.Join(&in.Bucket)
+	return max(0, merged.bytes()-before)
+}

@@ -1,0 +1,113 @@
+package memory
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+)
+
+// Need is the heap that an import or a restore needs, in bytes.
+type Need struct {
+	Data    int64 // what it adds to the node's tables
+	Working int64 // what it holds besides, until it ends
+}
+
+// Add adds other to n.
+func (n *Need) Add(other Need) {
+	n.Data += other.Data
+	n.Working += other.Working
+}
+
+// TextBytes returns the heap that a string of the given length needs.
+func TextBytes(length int) int64 { return int64(length+15) &^ 15 }
+
+const (
+	alwaysFits    = 1 << 20  // the working memory that is granted to any file, as it is to an ordinary request
+	snapshotBytes = 20 << 20 // the most that the snapshot of a file's data holds, after the file has been freed
+	slackShare    = 8        // this part of the limit stays free, because a file's short-lived items leave gaps in the heap
+)
+
+// An Estimate sums what one file needs while it is read. It reserves nothing, because a node handles one file at a time. With a nil Estimate,
+// everything fits.
+type Estimate struct {
+	need   Need
+	room   func() Room
+	before *Room // from before the file filled the heap; nil while the file is small
+}
+
+// NewEstimate returns an Estimate that compares with Room.Data and Room.Working.
+func NewEstimate(room func() Room) *Estimate { return &Estimate{room: room} }
+
+func (e *Estimate) usableRoom() Room {
+	room := e.room()
+	room.Working = max(0, room.Working-room.Limit/slackShare)
+	return room
+}
+
+// Add counts a part of the file. It returns a *NoRoomError if the caller must keep no more of the file. That does not depend on part.Data, so the
+// caller may count every row as new, and give Check the exact sum.
+func (e *Estimate) Add(part Need) error {
+	if e == nil {
+		return nil
+	}
+	e.need.Add(part)
+	if e.need.Working <= alwaysFits {
+		return nil
+	}
+	if e.before == nil {
+		runtime.GC() // the last collection may have counted an earlier file
+		e.before = new(e.usableRoom())
+	}
+	if e.need.Working > e.before.Working {
+		return &NoRoomError{e.need, *e.before}
+	}
+	return nil
+}
+
+// Check returns a *NoRoomError unless the whole file fits. final.Data replaces the sum so far, and final.Working is added to it.
+func (e *Estimate) Check(final Need) error {
+	if e == nil {
+		return nil
+	}
+	e.need.Data = 0
+	if err := e.Add(final); err != nil {
+		return err
+	}
+	e.need.Working = max(e.need.Working, min(e.need.Data/2, snapshotBytes))
+	room, fits := e.usableRoom(), true
+	if e.before != nil { // the heap now includes the file, and requests may have added data during the upload
+		room.Working = max(0, e.before.Working-max(0, e.before.Data-room.Data))
+		fits = e.need.Data+e.need.Working <= room.Working
+	}
+	if !fits || e.need.Data > room.Data {
+		return &NoRoomError{e.need, room}
+	}
+	return nil
+}
+
+// NoRoomError reports that a file does not fit.
+type NoRoomError struct {
+	Need Need
+	Room Room
+}
+
+// Extrapolate turns a *NoRoomError about the start of a file into one about all of it, and returns other errors as they are.
+// skipRest returns the size of that start, and of the whole file.
+func Extrapolate(err error, skipRest func() (read, all int64)) error {
+	e, ok := errors.AsType[*NoRoomError](err)
+	if !ok {
+		return err
+	}
+	read, all := skipRest()
+	factor := float64(all) / float64(read)
+	return &NoRoomError{Need{int64(float64(e.Need.Data) * factor), int64(float64(e.Need.Working) * factor)}, e.Room}
+}
+
+func (e *NoRoomError) Error() string {
+	mib := func(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
+	peak := e.Need.Data + e.Need.Working
+	lacks := max(2*(e.Need.Data-e.Room.Data), (peak-e.Room.Working)*3/2) // only a part of a higher limit becomes room
+	return fmt.Sprintf("the file needs about %d MiB of memory, of which up to %d MiB is new data, but this node's limit of %d MiB leaves %d MiB, and %d MiB for data; "+
+		"raise the memory limit and any --max-memory of every node by %d MiB or more",
+		mib(peak), mib(e.Need.Data), e.Room.Limit>>20, e.Room.Working>>20, min(e.Room.Data, e.Room.Working)>>20, mib(lacks))
+}
