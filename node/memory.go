@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/internal/support/memory"
@@ -19,8 +21,19 @@ func (n *Node) measure(all bool) memory.Sizes {
 	records := n.customers.Len()
 	sizes.Tables["customers"] = int64(records.Customers+records.Tombstones) * heapPerCustomer
 	sizes.Tables["top-ups"] = int64(records.Grants) * heapPerTopUp
-	sizes.Tables["ratings"] = private.RatingBytes(n.Ratings)
 	sizes.Tables["reservations"], sizes.Tables["idempotency keys"] = private.ReservationBytes(n.Reservations)
+
+	ratings, own, copied := private.RatingBytes(n.Ratings)
+	sizes.Tables["ratings"] = ratings
+	sizes.Added.Own += own
+	sizes.Added.Copied += copied
+	view := n.gossip.View()
+	for i := range view.Members {
+		// An overloaded peer can be silent for longer than a lease.
+		if m := &view.Members[i]; m.Node != view.Self && time.Since(m.HeardAt) < time.Minute {
+			sizes.Lags = append(sizes.Lags, m.Lag+time.Since(view.At))
+		}
+	}
 	return sizes
 }
 

@@ -17,11 +17,12 @@ const (
 )
 
 func init() {
-	private.RatingBytes = func(ratings any) int64 {
+	private.RatingBytes = func(ratings any) (bytes int64, own, copied uint32) {
 		r := ratings.(*Ratings)
 		r.pages.RLock()
 		defer r.pages.RUnlock()
-		return int64(len(r.subjects))*heapPerSubject + r.names + r.votes*heapPerVote + r.slots*heapPerSlot
+		bytes = int64(len(r.subjects))*heapPerSubject + r.names + r.votes*heapPerVote + r.slots*heapPerSlot
+		return bytes, r.own, uint32(len(r.subjects)) - r.own
 	}
 }
 

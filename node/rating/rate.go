@@ -220,7 +220,9 @@ func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err
 	if err != nil {
 		return out, false, err
 	}
+	subjects := len(r.subjects)
 	sub := r.getOrCreate(b.Subject, r.bounds.subjects)
+	r.own += uint32(len(r.subjects) - subjects)
 	before, old := sub.rating(), sub.page(at.spelled)
 	moved := rater != at.spelled && old.Has(at.spelled) && r.change(old, func() bool { return old.Vote(at.spelled, 0, stamp) })
 	if moved {

@@ -43,10 +43,11 @@ type Ratings struct {
 
 	pages    items.Table[votePage] // its lock guards what follows, too
 	subjects map[string]*subject
-	removed  int64 // of the subjects; see remover
-	votes    int64 // registers, withdrawn ones included
-	slots    int64 // of anonymous votes
-	names    int64 // the bytes of all subjects' names
+	removed  int64  // of the subjects; see remover
+	votes    int64  // registers, withdrawn ones included
+	slots    int64  // of anonymous votes
+	names    int64  // the bytes of all subjects' names
+	own      uint32 // the subjects that votes on this node have added
 	ranking  *ranking.Index
 	marks    delta.Marks // the pages that have changed, for snapshots
 	cleared  uint64      // the segments from which votes were removed since the last snapshot, as a set

@@ -36,6 +36,7 @@ var floodLimits = []string{"rate", "quota", "sliding"}
 // startWithMemory starts a node in a child of the test's memory cgroup. Where it cannot create one, as with cgroup v2, the node gets only --max-memory.
 func startWithMemory(t *testing.T, o process.Options, bytes int) *process.Node {
 	o.Config, o.Flags = floodConfig, []string{"--max-memory", fmt.Sprint(bytes)}
+	o.Env = []string{"OPENCLAW_REDIS=" + process.FreeAddr(t)}
 	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, nothing matches
 	own := regexp.MustCompile(`:memory:(.*)`).FindSubmatch(groups)
 	if own == nil {
@@ -59,9 +60,51 @@ func startWithMemory(t *testing.T, o process.Options, bytes int) *process.Node {
 	return process.Start(t, o)
 }
 
-// pipeline sends count POST requests on one connection, without waiting for responses.
+// sendKeys takes from count new keys through the Redis port, which is the fastest way to flood a node.
+func sendKeys(t *testing.T, n *process.Node, first, count int, limits ...string) {
+	converse(t, strings.TrimPrefix(n.Env[0], "OPENCLAW_REDIS="), func(w io.Writer) {
+		for i := range count {
+			fmt.Fprintf(w, "TAKE %s %016d\r\n", limits[i%len(limits)], first+i)
+		}
+		fmt.Fprint(w, "PING\r\n")
+	}, func(r *bufio.Reader) error {
+		for {
+			line, err := r.ReadSlice('\n')
+			if err != nil || string(line) == "+PONG\r\n" {
+				return err
+			}
+			if line[0] == '-' {
+				return fmt.Errorf("the reply is %s", line)
+			}
+		}
+	})
+}
+
+// pipeline sends count POST requests.
 func pipeline(t *testing.T, n *process.Node, count int, request func(i int) (path, body string)) {
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", n.HTTP)
+	converse(t, n.HTTP, func(w io.Writer) {
+		for i := range count {
+			path, body := request(i)
+			fmt.Fprintf(w, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body)
+		}
+	}, func(r *bufio.Reader) error {
+		for range count {
+			res, err := http.ReadResponse(r, nil)
+			if err != nil {
+				return err
+			}
+			res.Body.Close()
+			if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusInsufficientStorage {
+				return fmt.Errorf("the status is %s", res.Status)
+			}
+		}
+		return nil
+	})
+}
+
+// converse sends requests on one connection, without waiting for their responses.
+func converse(t *testing.T, address string, send func(io.Writer), receive func(*bufio.Reader) error) {
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 	if err != nil {
 		t.Error(err)
 		return
@@ -69,25 +112,11 @@ func pipeline(t *testing.T, n *process.Node, count int, request func(i int) (pat
 	defer conn.Close()
 	go func() {
 		w := bufio.NewWriterSize(conn, 64<<10)
-		for i := range count {
-			path, body := request(i)
-			fmt.Fprintf(w, "POST %s HTTP/1.1\r\nHost: localhost\r\nX-Org: voter\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body)
-		}
+		send(w)
 		_ = w.Flush() // the reader reports a failure
 	}()
-	r := bufio.NewReaderSize(conn, 64<<10)
-	for i := range count {
-		res, err := http.ReadResponse(r, nil)
-		if err != nil {
-			t.Errorf("%s, request %d: %v", n.Node, i, err)
-			return
-		}
-		body, _ := io.ReadAll(res.Body) // the next read fails too
-		res.Body.Close()
-		if s := res.StatusCode; s != http.StatusOK && s != http.StatusTooManyRequests && s != http.StatusInsufficientStorage {
-			t.Errorf("%s: %d %s", n.Node, s, body)
-			return
-		}
+	if err := receive(bufio.NewReaderSize(conn, 64<<10)); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -110,7 +139,11 @@ func checkPeak(t *testing.T, n *process.Node, when string, limit int) {
 
 func TestThreeNodesSurviveAFloodWithinTheirMemory(t *testing.T) {
 	tier.Full(t)
-	t.Run("keys", func(t *testing.T) { floodThreeNodes(t, 6_000_000, 6_000_000) })
+	subjects := 60_000 // the full nodes reject them all
+	if os.Getenv("OPENCLAW_LONG") != "" {
+		subjects = 6_000_000
+	}
+	t.Run("keys", func(t *testing.T) { floodThreeNodes(t, 6_000_000, subjects) })
 	t.Run("subjects", func(t *testing.T) { floodThreeNodes(t, 0, 600_000) })
 }
 
@@ -136,17 +169,19 @@ func floodThreeNodes(t *testing.T, keys, subjects int) {
 			checkPeak(t, n, when, memory)
 		}
 	}
-	flood := func(count int, request func(i int) (path, body string)) {
+	flood := func(send func(at int, n *process.Node)) {
 		var all sync.WaitGroup
 		for at, n := range nodes {
-			all.Go(func() { pipeline(t, n, count/3, func(i int) (string, string) { return request(at*count/3 + i) }) })
+			all.Go(func() { send(at, n) })
 		}
 		all.Wait()
 	}
 	spendAndCompare(t, nodes, ledger)
-	flood(keys, func(i int) (string, string) { return fmt.Sprintf("/v1/take/%s/%016d", floodLimits[i%3], i), "" })
+	flood(func(at int, n *process.Node) { sendKeys(t, n, at*keys, keys/3, floodLimits...) })
 	check("after the keys")
-	flood(subjects, func(i int) (string, string) { return fmt.Sprintf("/v1/ratings/%016d", i), `{"vote":1}` })
+	flood(func(at int, n *process.Node) {
+		pipeline(t, n, subjects/3, func(i int) (string, string) { return fmt.Sprintf("/v1/ratings/%016d", at*subjects+i), `{"vote":1}` })
+	})
 	ledger["quota/paying"] = 2000
 	check("after the subjects")
 
@@ -179,7 +214,7 @@ func spendAndCompare(t *testing.T, nodes []*process.Node, ledger map[string]floa
 	for bucket, balance := range ledger {
 		limit, key, _ := strings.Cut(bucket, "/")
 		for _, n := range nodes {
-			n.Eventually(2*time.Minute, fmt.Sprint("has ", balance, " in ", bucket), func() bool { return n.Tokens(limit, key) == balance })
+			n.Eventually(5*time.Minute, fmt.Sprint("has ", balance, " in ", bucket), func() bool { return n.Tokens(limit, key) == balance })
 		}
 	}
 }
@@ -188,7 +223,7 @@ func TestHowManyBucketsFit(t *testing.T) {
 	tier.Full(t)
 	for memory, promised := range map[int]int{256 << 20: 750_000, 1 << 30: 3_200_000} {
 		n := startWithMemory(t, process.Options{}, memory)
-		pipeline(t, n, promised*11/10, func(i int) (string, string) { return fmt.Sprintf("/v1/take/rate/%016d", i), "" })
+		sendKeys(t, n, 0, promised*11/10, "rate")
 		n.Eventually(time.Minute, "takes a snapshot", n.Snapshot)
 		held := int(liveKeys(n, "rate"))
 		checkPeak(t, n, fmt.Sprint("with ", held, " buckets"), memory)

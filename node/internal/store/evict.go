@@ -90,6 +90,11 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 	if isFull(l) && !mayExceed && !s.makeRoom(sh, l, key) {
 		return row{shard: sh}
 	}
+	if m == Create {
+		sh.added.Own++
+	} else {
+		sh.added.Copied++
+	}
 	return sh.insert(s.hash(key), l.Counts, newEntry(key, l.Series, l.Segment(key), crdt.NewBucket(l.Reading())))
 }
 

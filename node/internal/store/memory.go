@@ -102,6 +102,8 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sh.mu.LockToLook()
 		buckets := sh.live
 		sizes.Spare += int64(len(sh.free)) * entryBytes
+		sizes.Added.Own += sh.added.Own
+		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
 		if all || i == m.turn || max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare {
 			last.buckets, last.bytes = buckets, sh.measure()

@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refusal"
 )
@@ -49,7 +50,7 @@ type shard struct {
 	echoes map[uint32]bool // positions of buckets to send because a peer's copy is incomplete; see Store.echo
 	notes  map[uint32]note // the notes of the buckets that are set aside, by position
 	newer  map[uint32]bool // see Store.noteNewer
-	_      [8]byte
+	added  memory.Added
 
 	refused refusal.Last
 	_       [24]byte

@@ -20,7 +20,7 @@ type Class int64
 // The classes.
 const (
 	New      Class = 100 // a key or a subject that the node does not have
-	KnownKey Class = 115 // a bucket for a key that has one in another limit, as in a group or a spending chain
+	KnownKey Class = 120 // a bucket for a key that has one in another limit, as in a group or a spending chain
 	NewRater Class = 130 // a further vote on an existing subject
 )
 
@@ -38,6 +38,9 @@ const (
 type Sizes struct {
 	Tables map[string]int64 // by a name for operators
 	Spare  int64            // left by removed buckets; only other buckets can reuse it
+
+	Added Added
+	Lags  []time.Duration // of the replication to each running peer; see backlog.go
 }
 
 // A Shortage describes the data at the moment when the node stopped admitting new keys.
@@ -60,6 +63,7 @@ type Budget struct {
 
 	// Only Run uses these.
 	averages map[string]float64 // the moving average of each table's size
+	backlog  backlog
 	fullAt   time.Time
 }
 
@@ -127,7 +131,8 @@ func (b *Budget) Run(ctx context.Context) {
 		}
 		sizes := b.sizes(false)
 		total := sizes.total(most)
-		b.percent.Store(total * 100 / most)
+		coming := b.backlog.estimate(sample{time.Now(), total, sizes.Added}, sizes.Lags)
+		b.percent.Store(max(total*100/most, (total+coming)*100/most-backlogAllowance))
 		b.noteShortage(sizes.Tables, wait)
 		wait = min(idleInterval, wait+growingInterval)
 		if total-before > most/500 {

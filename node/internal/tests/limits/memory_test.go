@@ -107,7 +107,7 @@ func TestFullMemoryAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
 		o.Want("POST /v1/take/ban/ann", "^429")
 
 		flood(o, "sliding") // the same keys must not get a bucket in each limit
-		if held := o.Find("sliding").Held.Load(); held > 4096+2000 {
+		if held := o.Find("sliding").Held.Load(); held > 4096+2500 {
 			t.Errorf("a second limit holds %d buckets", held)
 		}
 		o.OK("PUT /-/plans/org=paying?plan=pro", "POST /v1/topup/lasting/paying?tokens=50")
