@@ -66,6 +66,10 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	if later < 0 || later == 0 && used <= 0 {
 		return next
 	}
+	if !next.KeepsSurplus(made.UnixMilli()) {
+		next.Discard()
+	}
+	before := next.Used() - next.Surplus() // the previous restore may have repeated a refund, which its record has yet to take back
 	next.Mark, next.Touched = max(b.Mark, backup.Mark), max(b.Touched, backup.Touched)
 	next.raiseNote(origin, madeSerial, later)
 	next.raiseNote(origin, addedSerial, max(0, used)+max(0, estimates))
@@ -96,7 +100,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	if toppedUp > 0 {
 		next.Raise(SlotID{origin, correctionSerial | topUps}, int64(toppedUp), 0)
 	}
-	if wrong := int64(next.ToppedUp()-next.Filled-b.Used()-used) - next.sum; wrong != 0 {
+	if wrong := int64(next.ToppedUp()-next.Filled-before-used) - next.sum; wrong != 0 {
 		next.Raise(SlotID{origin, correctionSerial}, max(0, wrong), max(0, -wrong))
 	}
 	return next

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -38,6 +39,13 @@ const backupBatchSize = 256 << 10
 // writeBackup writes a backup of all data of this node to out. While packBackup runs, the node has to track every change to a reservation, so packBackup
 // must not wait for a slow client. Its batches are queued in memory instead.
 func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
+	// A restore orders backups by their time, which advances only once per tick.
+	for range 3 {
+		if now := n.Now().UnixMilli(); n.lastBackup.Swap(now) != now {
+			break
+		}
+		time.Sleep(n.life.step())
+	}
 	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
 	if err != nil {
 		return err
@@ -151,13 +159,20 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 
 func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	kinds, buckets := n.replicated().Kinds, n.Limiter.Buckets()
-	var recorded [][]byte
+	var recorded, quotas [][]byte
 	for _, b := range batches {
-		if storage.IsRecorded(b.Kind) {
+		switch {
+		case storage.IsRecorded(b.Kind):
 			recorded = append(recorded, b.Data)
+		case b.Kind == bucketsKind:
+			quotas = append(quotas, b.Data)
+		case b.Kind == recordsKind:
+			if err := n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings()); err != nil {
+				return err
+			}
 		}
 	}
-	records, err := reserve.ReadBackup(n.Reservations, recorded)
+	records, err := reserve.ReadBackupWithBuckets(n.Reservations, recorded, quotas)
 	if err != nil {
 		return err
 	}
@@ -166,9 +181,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == id })]
 		for _, b := range batches {
 			switch {
-			case b.Kind != id || storage.IsRecorded(id):
-			case id == recordsKind:
-				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
+			case b.Kind != id || storage.IsRecorded(id) || id == recordsKind:
 			case id == bucketsKind, id == slidingKind:
 				err = buckets.Restore(b.Data, h.Time, h.ReadingsAt(n.Now()))
 			default:

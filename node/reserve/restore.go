@@ -27,7 +27,8 @@ type Backup struct {
 	// There can be millions of records, so those with no pending charge or refund, in this cluster or in the backup, stay encoded in Backup.batches.
 	// The others are in Backup.decoded.
 	batches [][]byte
-	decoded map[Part]*reservation
+	decoded map[Part]*debt
+	debts   []*debt // the values of decoded, in the order of the backup
 
 	resets map[Part]bool       // the records of quota resets
 	joined map[bucketName]bool // for each bucket with such a record, whether Joined was called
@@ -39,56 +40,93 @@ type Backup struct {
 type debt struct {
 	rec                *reservation
 	ended, open, known int64
+	paid               int64 // what the backup's bucket has paid for the record
 	pending            int64 // what this node's copy of the record has yet to refund
 }
 
 // ReadBackup decodes batches that Save has made. A record may occur in several batches.
 func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
-	var all []*reservation
-	byID := map[Part]*reservation{}
-	resets := map[Part]bool{}
-	joined := map[bucketName]bool{}
-	for _, batch := range batches {
-		err := reservations.Each(batch, func(in *reservations.Reservation) {
-			rec := reservation{Reservation: *in}
-			if in.Request == reservations.QuotaReset {
-				resets[in.ID] = true
-				joined[bucketName{in.Limit, in.Key}] = false
-			}
-			known, pending := r.owedBefore(&rec)
-			mayOwe := !rec.Known() || !rec.isFinished() || known != 0 || pending != 0
-			if mayOwe && byID[in.ID] == nil {
-				byID[in.ID] = &reservation{Reservation: reservations.Reservation{ID: in.ID}}
-				all = append(all, byID[in.ID])
-			}
-		})
-		if err != nil {
-			return nil, err
-		}
+	return ReadBackupWithBuckets(r, batches, nil)
+}
+
+// ReadBackupWithBuckets is like ReadBackup, and also takes the backup's batches of buckets, by which it divides the settlements of spending chains.
+// The backup's plans and top-ups must have been restored.
+func ReadBackupWithBuckets(r *Reservations, batches, buckets [][]byte) (*Backup, error) {
+	b := &Backup{
+		r: r, batches: batches, owing: map[bucketName][]debt{}, decoded: map[Part]*debt{},
+		resets: map[Part]bool{}, joined: map[bucketName]bool{}, charges: map[bucketName]int64{},
 	}
-	b := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined, charges: map[bucketName]int64{}}
+	if err := b.decode(); err != nil {
+		return nil, err
+	}
 	now := r.Wall().Unix()
-	b.each(func(in *reservations.Reservation) {
-		if rec := byID[in.ID]; rec != nil {
-			rec.Join(in)
-		}
-	})
-	for _, rec := range all {
-		d := debt{rec: rec}
-		owed := rec.Net() - rec.Target(math.MaxInt64)
+	if err := b.resolveChains(buckets, now); err != nil {
+		return nil, err
+	}
+	for _, d := range b.debts {
+		rec := d.rec
+		owed := d.paid - rec.Target(math.MaxInt64)
 		if now > rec.KeptUntil() || now+restoreMargin > rec.KeptUntil() && owed != 0 {
-			d.ended = owed
+			*d = debt{rec: rec, paid: d.paid, ended: owed}
 		} else {
 			b.live = append(b.live, rec)
 			d.open = owed
-			d.known, d.pending = r.owedBefore(rec)
 		}
-		if d != (debt{rec: rec}) { // at least one amount is not 0
+		if owed != 0 || d.known != 0 || d.pending != 0 {
 			of := bucketName{rec.Limit, rec.bucketKey()}
-			b.owing[of] = append(b.owing[of], d)
+			b.owing[of] = append(b.owing[of], *d)
 		}
 	}
 	return b, nil
+}
+
+// decode decodes the records that may have a pending charge or refund, together with the rest of their spending chains.
+func (b *Backup) decode() error {
+	wanted := map[Part]bool{} // a link is represented by its head
+	missingLinks := map[Part]int{}
+	headID := func(rec *reservation) Part {
+		if rec.isLink() {
+			return linkID(rec.ID, rec.Limit)
+		}
+		return rec.ID
+	}
+	for _, batch := range b.batches {
+		err := reservations.Each(batch, func(in *reservations.Reservation) {
+			rec := reservation{Reservation: *in}
+			if in.Request == reservations.QuotaReset {
+				b.resets[in.ID] = true
+				b.joined[bucketName{in.Limit, in.Key}] = false
+			}
+			if b.r.mayOwe(&rec) {
+				wanted[headID(&rec)] = true
+			}
+			if rec.isLink() {
+				missingLinks[headID(&rec)]--
+			} else if links := len(rec.appendRelatives(nil)); links > 0 {
+				missingLinks[in.ID] += links
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	b.each(func(in *reservations.Reservation) {
+		if head := headID(&reservation{Reservation: *in}); wanted[head] || missingLinks[head] != 0 {
+			d := b.debtOf(in.ID)
+			d.rec.Join(in)
+			d.paid = d.rec.Net()
+		}
+	})
+	return nil
+}
+
+// debtOf returns the entry of a decoded record, which it adds if necessary.
+func (b *Backup) debtOf(id Part) *debt {
+	if b.decoded[id] == nil {
+		b.decoded[id] = &debt{rec: &reservation{Reservation: reservations.Reservation{ID: id}}}
+		b.debts = append(b.debts, b.decoded[id])
+	}
+	return b.decoded[id]
 }
 
 func (b *Backup) each(visit func(*reservations.Reservation)) {
@@ -97,15 +135,39 @@ func (b *Backup) each(visit func(*reservations.Reservation)) {
 	}
 }
 
-// owedBefore looks up this node's copy of a backup's record. The first result is what that copy would have to refund to its bucket without the
-// changes that this cluster has made to it, and the second is what it has to refund with them. Both are 0 if there is no copy.
-func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
+// mayOwe reports whether a backup's record may have a pending charge or refund, in the backup or once it is merged.
+func (r *Reservations) mayOwe(theirs *reservation) bool {
+	if !theirs.Known() || !theirs.isFinished() {
+		return true
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ours := r.peek(theirs.ID)
 	if ours == nil {
-		return 0, 0
+		return false
 	}
+	known, pending := owedBefore(ours, theirs)
+	return known != 0 || pending != 0 || versionOf(ours.Split) != versionOf(theirs.Split)
+}
+
+// compareWithOurs completes a debt from this node's copy of its record. A settled record is merged with that copy, because the usage that the
+// restore notes must be the one that the record will have here.
+func (b *Backup) compareWithOurs(d *debt) {
+	b.r.mu.Lock()
+	defer b.r.mu.Unlock()
+	ours := b.r.peek(d.rec.ID)
+	if ours == nil {
+		return
+	}
+	d.known, d.pending = owedBefore(ours, d.rec)
+	if _, settled := d.rec.Used(); settled && d.rec.Known() {
+		d.rec.Join(&ours.Reservation)
+	}
+}
+
+// owedBefore compares this node's copy of a record with that of a backup. The first result is what this node's copy would have to refund to its
+// bucket without the changes that this cluster has made to it, and the second is what it has to refund with them.
+func owedBefore(ours, theirs *reservation) (tokens, pending int64) {
 	for _, s := range ours.Account() {
 		if theirs.AppliedBy(s.Writer) {
 			tokens += s.N - s.P

@@ -45,6 +45,7 @@ type Files struct {
 	since atomic.Pointer[time.Time]
 
 	shares shares
+	local  []*localFile
 
 	clockUnsaved bool // the last write of the clock failed; owned by the goroutine of writeFiles
 }
@@ -119,7 +120,7 @@ func (f *Files) writeFiles(ctx context.Context) {
 	}
 }
 
-// saveFiles writes the clock, the votes and the limits, and reports whether all writes succeeded.
+// saveFiles writes the clock, the votes, the limits and the local states, and reports whether all writes succeeded.
 func (f *Files) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
 	if f.cfg.Settings.DataDir == "" {
 		return f.writeVotes() == nil // without a data directory, a vote takes effect once it is recorded in memory
@@ -129,7 +130,7 @@ func (f *Files) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
 		f.cfg.Logger.Error("the disk does not respond; ordinary limits are still served, but recent changes may not survive a restart", "dir", f.cfg.Settings.DataDir)
 	})
 	defer slow.Stop()
-	if err := errors.Join(f.writeClock(write), f.cfg.History.Save()); err != nil {
+	if err := errors.Join(f.writeClock(write), f.cfg.History.Save(), f.saveLocalStates(write)); err != nil {
 		return false
 	}
 	f.since.Store(nil)

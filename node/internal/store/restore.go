@@ -169,8 +169,8 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // the bucket is invalid, and Collection.load drops it
 	case l.Window != crdt.NoWindow:
 		c.restoreQuota(&live, in, made, owed)
-	case found && isLocks(l):
-		*backup = restoredLock(l, live, backup)
+	case isLocks(l):
+		*backup = crdt.RestoredLock(&live, backup, made, l.Reading())
 	case found:
 		*backup = restoredTokens(l, live, backup)
 		fallthrough
@@ -207,25 +207,13 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket
 		return next
 	}
 	added := min(backup.Used(), max(0, crdt.Milli(live.Value()-next.Value())))
-	next.Forgive(max(live.Used(), min(l.Capacity, live.Used()+added)))
+	kept := live.Used()
+	if !replaces && backup.ResetAt() > live.ResetAt() && sharesTakes(&live, backup) { // the reset has cleared what earlier backups have added
+		kept = min(kept, max(0, crdt.Milli(backup.Value()-next.Value())))
+	}
+	next.Forgive(max(kept, min(l.Capacity, kept+added)))
 	next.Touched = max(live.Touched, backup.Touched)
 	return next
-}
-
-// restoredLock is like crdt.Bucket.Restored, for a lockout. The backup's lockout applies only if the key is not locked out now, and has not been reset
-// since that lockout began. The live count of escalation steps stays, unless there is none, or the backup's lockout applies and has a higher count.
-func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
-	r := l.Reading()
-	left := backup.LockedFor(&l.Definition, r)
-	applies := left > 0 && live.LockedFor(&l.Definition, r) == 0 && backup.Touched > live.Touched
-	if applies {
-		live.Lock(&l.Definition, r, left)
-	}
-	ours, _ := live.Steps(r)
-	if steps, remembered := backup.Steps(r); steps > 0 && (applies || !live.HasSteps()) {
-		live.SetSteps(r, max(steps, ours), remembered)
-	}
-	return live
 }
 
 // catchUp refills a bucket from a backup up to a reading of the backup's clock, and reports whether it is still needed. That has to precede the

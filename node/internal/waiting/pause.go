@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"context"
+	"encoding/json"
 	"iter"
 	"net/http"
 	"slices"
@@ -98,6 +99,39 @@ func (s *Service) allPauses() map[uint64]time.Duration {
 		}
 	}
 	return all
+}
+
+// SaveState encodes the end of each pause, in Unix milliseconds.
+func (s *Service) SaveState() []byte {
+	ends, now := map[uint64]int64{}, time.Now()
+	s.mu.Lock()
+	for b, end := range s.pauses.until {
+		if end.After(now) {
+			ends[b] = end.UnixMilli()
+		}
+	}
+	s.unlock()
+	if len(ends) == 0 {
+		return nil
+	}
+	saved, _ := json.Marshal(ends) // cannot fail for this type
+	return saved
+}
+
+// LoadState continues the pauses that SaveState has encoded in an earlier run.
+func (s *Service) LoadState(saved []byte) error {
+	var ends map[uint64]int64
+	if err := json.Unmarshal(saved, &ends); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.unlock()
+	for b, end := range ends {
+		if left := time.Until(time.UnixMilli(end)); left > 0 {
+			s.pauses.extend(b, time.Now(), min(left, MaxWait))
+		}
+	}
+	return nil
 }
 
 // fetchPauses copies the pauses of the other members. This node starts to grant as soon as one of them has responded.

@@ -191,3 +191,22 @@ func TestTheRateIsLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUndeliveredDenialOutlastsARestart(t *testing.T) {
+	play(t, 1, "limits: [{name: quota, key: org, capacity: 100, window: month}]", nil, func(w *world) {
+		n := w.nodes[0]
+		n.Want("POST /v1/take/quota/stop?cost=101", "^4")
+		n.Want("POST /v1/take/quota/erased?cost=101", "^4")
+		n.OK("POST /-/erase/org=erased")
+		n.Restart()
+		w.expect("after a clean stop", "denied stop 0/100")
+
+		w.respond(func(string) int { return 500 })
+		n.Want("POST /v1/take/quota/crash?cost=101", "^4")
+		w.take(3 * time.Second)
+		harness.Kill(n.Machine)
+		w.respond(func(string) int { return 200 })
+		n.Start()
+		w.expect("after a crash", "denied crash 0/100")
+	})
+}

@@ -1,0 +1,75 @@
+package persistence
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+func TestStandbyFollowsLockouts(t *testing.T) {
+	seeds.SkipSlow(t)
+	for _, settings := range []string{
+		"refill_rate: 1/h, lockout: 6h",
+		"refill_rate: 1/h, lockout: [2h, 6h], strict: true",
+		"window: day, lockout: [2h, 6h]",
+		"window: 1h, sliding: true, lockout: 6h",
+	} {
+		t.Run(settings, func(t *testing.T) {
+			limits := fmt.Sprintf("limits: [{name: api, key: org, capacity: 1, %s}]", settings)
+			harness.Story(t, 1, limits, func(_ *memnet.Network, primary []*harness.Operator) {
+				standby, machines := harness.Operators(t, memnet.New(2), 2, limits)
+				defer harness.StopAll(machines...)
+				time.Sleep(5 * time.Second)
+				playLockouts(t, primary[0], standby[0], standby[1])
+			})
+		})
+	}
+}
+
+func playLockouts(t *testing.T, primary, standby, peer *harness.Operator) {
+	lock := func(o *harness.Operator) {
+		t.Helper()
+		o.OK("POST /v1/take/api/ann")
+		o.Want("POST /v1/take/api/ann", `"locked":true`)
+	}
+	unlock := func(o *harness.Operator) { o.OK("POST /v1/reset/api/ann") }
+	backup := func() string {
+		time.Sleep(time.Second)
+		return primary.Do("GET /-/backup", "")
+	}
+	expect := func(what, file string, step int) { // step 0 means unlocked
+		t.Helper()
+		restore(file, standby)
+		if b := bucketOf(peer, "ann"); (b.LockedForMS > time.Hour.Milliseconds()) != (step > 0) || b.LockoutStep > step {
+			t.Errorf("%s: locked for %d ms at step %d, want step %d", what, b.LockedForMS, b.LockoutStep, step)
+		}
+	}
+	lock(primary)
+	locked := backup()
+	unlock(primary)
+	unlocked := backup()
+	lock(primary)
+	expect("a lockout", locked, 1)
+	expect("its end", unlocked, 0)
+	expect("an older lockout", locked, 0)
+	expect("a second lockout", backup(), 1)
+	expect("an older unlock", unlocked, 1)
+
+	peer.Want("POST /v1/take/api/ann", `"locked":true`)
+	unlock(primary)
+	lock(primary)
+	unlock(primary)
+	expect("several changes between two copies", backup(), 0)
+
+	lock(primary)
+	expect("a third lockout", backup(), 1)
+	unlock(standby)
+	expect("an unlock on the standby", backup(), 0)
+	lock(standby)
+	unlock(primary)
+	expect("a lockout on the standby", backup(), 1)
+}
