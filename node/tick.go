@@ -7,7 +7,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // firstTicks returns when the node can serve takes, or ctx ends: after the first tick or, if the node has no seeds to join, once it has formed a cluster
@@ -155,6 +157,7 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 // catchUp has all effects of the transition lifecycle.CaughtUp. Each step relies on those before it.
 func (c *lifeCycle) catchUp() {
 	n := c.node
+	private.Of(n.Limiter).Store().RefillDowntime() // notes the readings without the downtime
 	n.refill.StartSteady(n.Now())
 	c.resumeClocks()
 	n.judge.CaughtUp()
@@ -168,6 +171,9 @@ func (c *lifeCycle) catchUp() {
 // resumeClocks adds the downtime to the clocks. It is repeated, because they wait for all members to return.
 func (c *lifeCycle) resumeClocks() {
 	n := c.node
+	if refill.LacksDowntime(n.refill) {
+		defer private.Of(n.Limiter).Store().RefillDowntime()
+	}
 	if n.HasStrict() {
 		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the
 		// start.

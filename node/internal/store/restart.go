@@ -12,6 +12,7 @@ import (
 
 // A restart with an edited file must give the same result as a reload followed by a restart. So a starting node compares the limits of its previous
 // run with the active ones, and sets aside what a reload would have set aside or adapted. FinishStart, which knows the customers' plans, does the rest.
+// Only the refill during the downtime differs; see RefillDowntime.
 
 // previousRun returns the edit from the limits of the previous run to h. If they are equal, it returns the last edit of that run.
 // It returns nil if that is unknown or the node has caught up.

@@ -50,6 +50,8 @@ type table struct {
 	cfg    Config
 	urgent chan struct{} // see NoteUse
 
+	resumedAt map[uint32]crdt.Instant // by series, the reading at the last RefillDowntime; owned by the node's tick
+
 	catalog  catalog
 	reach    reach
 	meter    meter

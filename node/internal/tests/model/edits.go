@@ -127,7 +127,7 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 // MayHaveKeptRates records that a reload may have taken effect at any time up to now, so the old rates may have applied until then. before is a copy
 // of the model from before the reload.
 func (m *Model) MayHaveKeptRates(before *Model) {
-	if !m.Tolerates(EditByRestart) {
+	if !m.Tolerates(Downtime) {
 		return
 	}
 	for _, d := range before.deferred { // a charge that waited for its limit to return may have come before or after that refill

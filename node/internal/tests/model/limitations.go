@@ -32,7 +32,6 @@ const (
 	MissedErasure      Limitation = "MissedErasure"      // erased usage of a short window may return from a node that was away
 	PartitionedAccount Limitation = "PartitionedAccount" // the sides of a partition refill and forgive usage by different sizes
 	MissedRate         Limitation = "MissedRate"         // a node that was away may apply a faster rate to the moments before the change
-	EditByRestart      Limitation = "EditByRestart"      // the old or the new rate may apply during a restart with an edited config
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and the count of earlier ones may or may not survive an edit
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
@@ -70,7 +69,6 @@ var Citations = map[Limitation]string{
 	ConcurrentCredits: "D16",
 	MissedErasure:     "D28",
 	MissedRate:        "D13",
-	EditByRestart:     "D10",
 	EditedBucket:      "D9",
 	SharedBucket:      "D23",
 	RekeyedPart:       "D24",
