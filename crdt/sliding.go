@@ -132,14 +132,17 @@ func (b *Bucket) addToCells(d *Definition, now time.Duration, n Milli) {
 type BeforeTake struct {
 	touched  Instant
 	lastTake time.Duration
+	hadCells bool
 }
 
 // BeforeTake returns the state for an UndoTake of the next take.
-func (b *Bucket) BeforeTake() BeforeTake { return BeforeTake{b.Touched, b.cells.Last()} }
+func (b *Bucket) BeforeTake() BeforeTake { return BeforeTake{b.Touched, b.cells.Last(), b.HasCells()} }
 
 // UndoTake is like Undo, but also removes the take from a sliding window's log.
 func (b *Bucket) UndoTake(d *Definition, n Milli, before BeforeTake) {
-	if d.Sliding > 0 && !b.cells.IsEmpty() {
+	if !before.hadCells { // HasCells decides where a bucket is stored, and an undone take does not have it saved again
+		b.cells = nil
+	} else if d.Sliding > 0 && !b.cells.IsEmpty() {
 		b.cells.Undo(b.cellWriter(SlotID{}), int64(n), before.lastTake)
 	}
 	b.Undo(n, before.touched)
