@@ -273,7 +273,8 @@ func (l *Limit) differs(was *Limit) bool {
 	}
 	entersShadow := l.Shadow && !was.Shadow
 	changesWindow := l.Quota() != was.Quota() || l.Sliding != was.Sliding // it sets the rate of each override
-	return l.Rate != was.Rate || l.Capacity < was.Capacity || changesWindow || entersShadow
+	changesRate := l.Rate != was.Rate || l.MostRate() != was.MostRate()   // overflow buckets refill at the highest rate that callers may supply
+	return changesRate || l.Capacity < was.Capacity || changesWindow || entersShadow
 }
 
 // Adopt adjusts a bucket whose limit changes from was to l. It first refills the bucket up to now at the old rate. If the key has used more than the
