@@ -59,10 +59,17 @@ import (
 //
 // Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
 func New(cfg config.Config) (*Node, error) {
+	var random [4]byte
+	rand.Read(random[:]) // never fails
+	return assemble(cfg, binary.BigEndian.Uint32(random[:]))
+}
+
+// assemble implements New. The parameter run tells this run of the node from all its others.
+func assemble(cfg config.Config, run uint32) (*Node, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
-	n := newNode(withDefaults(cfg))
+	n := newNode(withDefaults(cfg), run)
 	state, handlers := new(gossipState), map[gossip.Method]gossip.Handler{}
 	if err := n.newGossip(state, handlers); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
@@ -135,8 +142,8 @@ func withDefaults(cfg config.Config) config.Config {
 }
 
 // newNode returns a node with the parts that depend only on the configuration.
-func newNode(cfg config.Config) *Node {
-	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg)}
+func newNode(cfg config.Config, run uint32) *Node {
+	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg, run)}
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.life = newLifeCycle(n)
@@ -153,10 +160,8 @@ func newNode(cfg config.Config) *Node {
 }
 
 // newWriter returns the identity of this run of the node.
-func newWriter(cfg *config.Config) crdt.Writer {
-	var random [4]byte
-	rand.Read(random[:]) // never fails
-	w := crdt.NewWriter(cfg.Node, binary.BigEndian.Uint32(random[:]))
+func newWriter(cfg *config.Config, run uint32) crdt.Writer {
+	w := crdt.NewWriter(cfg.Node, run)
 	if cfg.NoVote {
 		return crdt.Writer(gossip.NonVoterWriter(cfg.Node, uint32(w)))
 	}

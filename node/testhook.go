@@ -8,14 +8,17 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
@@ -24,6 +27,15 @@ import (
 
 func init() {
 	testhook.Parts = func(n any) any { return testParts{n.(*Node)} }
+	testhook.NewSeeded = newSeeded
+}
+
+func newSeeded(cfg config.Config, seed uint64) (*Node, error) {
+	n, err := assemble(cfg, uint32(seed))
+	if err == nil {
+		store.FixHash(private.Of(n.Limiter).Store(), seed)
+	}
+	return n, err
 }
 
 // testParts is the result of testhook.Parts. The interface harness.Parts documents its methods.

@@ -38,7 +38,7 @@ func (m *Manager) purge(ctx context.Context, asked bool) {
 			continue
 		}
 		if m.targets[r].store.Lag() > 0 || m.targets[destination(r)].store.Lag() > 0 {
-			m.reconcileBy(time.Now().Add(about(purgeAfter)))
+			m.reconcileBy(time.Now().Add(m.about(purgeAfter)))
 			m.unpurged[r] = false
 			continue
 		}

@@ -28,7 +28,7 @@ func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 		}
 		if err != nil {
 			result = persist.ReconcileFailed
-			m.reconcileBy(time.Now().Add(about(maxBackoff))) // so that the store's recovery shows soon
+			m.reconcileBy(time.Now().Add(m.about(maxBackoff))) // so that the store's recovery shows soon
 		}
 	}
 	m.updateStats(func(s *persist.Stats) {
@@ -182,7 +182,7 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 		case ok && !begin.Before(ready):
 			obsolete = append(obsolete, e)
 		case ok:
-			m.reconcileBy(ready.Add(jitter(5 * time.Second)))
+			m.reconcileBy(ready.Add(m.jitter(5 * time.Second)))
 		}
 	}
 	obsolete = m.settleChains(r, listed, obsolete, begin)

@@ -85,7 +85,7 @@ func (m *Manager) rereadAfter(t *target) time.Duration {
 	if time.Since(m.started) < rereadFor+rereadMargin || !t.wasRead && t.store.Lag() == 0 {
 		return rereadEvery
 	}
-	return about(rereadLater)
+	return m.about(rereadLater)
 }
 
 // makeWay is called repeatedly while a store is being reread, which can take minutes with KV's call budget. It lets a waiting Snapshot run, and then
@@ -98,7 +98,7 @@ func (m *Manager) makeWay(ctx context.Context, r role) {
 	<-m.token // reacquire the lock; this wait need not watch ctx, because a Snapshot that holds the lock ends with its own context
 	if now := time.Now(); !now.Before(m.nextSave) {
 		ctx = m.dueAt(ctx, m.nextSave)
-		m.nextSave = now.Add(about(m.cfg.Every))
+		m.nextSave = now.Add(m.about(m.cfg.Every))
 		_ = m.save(ctx, false)
 	}
 }

@@ -17,8 +17,8 @@ func (m *Manager) Run(ctx context.Context) {
 		return
 	}
 	now := time.Now()
-	m.nextSave = now.Add(jitter(m.cfg.Every))
-	m.nextReconcile = now.Add(about(min(m.cfg.ReconcileEvery, rereadFor)))
+	m.nextSave = now.Add(m.jitter(m.cfg.Every))
+	m.nextReconcile = now.Add(m.about(min(m.cfg.ReconcileEvery, rereadFor)))
 	if m.started.IsZero() { // Restore was not called
 		m.started, m.nextReread = now, now.Add(rereadEvery)
 	}
@@ -48,12 +48,12 @@ func (m *Manager) work(ctx context.Context) {
 	switch {
 	case !m.nextSave.After(m.nextReread) && !m.nextSave.After(m.nextReconcile):
 		ctx = m.dueAt(ctx, m.nextSave) // the previous task may have delayed it
-		m.nextSave = time.Now().Add(about(m.cfg.Every))
+		m.nextSave = time.Now().Add(m.about(m.cfg.Every))
 		_ = m.save(ctx, false) // the next save retries after a failure
 	case !m.nextReread.After(m.nextReconcile):
 		m.reread(ctx)
 	default:
-		m.nextReconcile = time.Now().Add(about(m.cfg.ReconcileEvery))
+		m.nextReconcile = time.Now().Add(m.about(m.cfg.ReconcileEvery))
 		if m.reconcile(ctx) {
 			m.nextSave = time.Now()                                                     // to write what was taken over
 			m.reconcileBy(m.nextSave.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete the old keys

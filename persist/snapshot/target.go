@@ -176,7 +176,7 @@ func (m *Manager) noteResult(r role, err error) {
 		if t.lastErr != nil {
 			m.log.Info("persist: store recovered", "store", t.store.Name())
 			if r != disk { // the store may have lost data during its outage
-				m.reconcileBy(time.Now().Add(jitter(5 * time.Second)))
+				m.reconcileBy(time.Now().Add(m.jitter(5 * time.Second)))
 			}
 		}
 		t.lastErr, t.nextPut = nil, time.Time{}
@@ -206,8 +206,11 @@ func (m *Manager) reconcileBy(at time.Time) {
 	}
 }
 
-// jitter returns a random duration between 0 and d.
-func jitter(d time.Duration) time.Duration { return time.Duration(rand.Int64N(int64(d) + 1)) }
+// jitter returns a random duration between 0 and d. It depends only on the writer, which is random, and the time, so tests can repeat it.
+func (m *Manager) jitter(d time.Duration) time.Duration {
+	random := rand.New(rand.NewPCG(m.cfg.Writer, uint64(time.Now().UnixNano())))
+	return time.Duration(random.Int64N(int64(d) + 1))
+}
 
 // about returns d plus or minus up to 10%, so that nodes that started together do not keep calling a store at the same time.
-func about(d time.Duration) time.Duration { return d - d/10 + jitter(d/5) }
+func (m *Manager) about(d time.Duration) time.Duration { return d - d/10 + m.jitter(d/5) }

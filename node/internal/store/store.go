@@ -44,6 +44,7 @@ type Store struct {
 type table struct {
 	shards [Shards]shard // first, so that each begins a cache line
 	seed   maphash.Seed
+	fixed  uint64        // replaces seed unless it is 0; see FixHash
 	serial atomic.Uint32 // the serial of the slots that this node opens now; see retireSlot
 	force  atomic.Pointer[limit.InForce]
 	active atomic.Pointer[holders]

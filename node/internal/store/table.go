@@ -118,7 +118,16 @@ func (b row) touch(what dirty) {
 
 // hash is seeded, so that an attacker cannot choose keys of one shard. It does not depend on the limit, so a request needs only one lock for all
 // limits with the same key.
-func (s *Store) hash(key string) uint64 { return maphash.String(s.seed, key) }
+func (s *Store) hash(key string) uint64 {
+	if s.fixed != 0 {
+		return crdt.Mix(s.fixed, crdt.HashKey("", key))
+	}
+	return maphash.String(s.seed, key)
+}
+
+// FixHash makes the shard of each key depend only on a seed, so that a test can be replayed. Package maphash cannot do that, because it has a
+// secret for each process. The store must not have been used yet.
+func FixHash(s *Store, seed uint64) { s.fixed = seed | 1 }
 
 // tag returns the value that identifies a bucket in its shard's index. It uses the lower half of the hash, because the upper bits choose the shard.
 func tag(hash uint64, series uint32) uint32 { return uint32(hash) ^ series*0x9e3779b9 }

@@ -6,3 +6,7 @@ package testhook
 // Callers assert the result to an interface with the methods that they need. A typed result would make nodetest import the packages of those
 // parts, whose own tests import nodetest.
 var Parts func(node any) any
+
+// NewSeeded is node.New with a seed for the node's writer ID and for the hash of its keys. Those decide when it saves, gossips and sweeps, and
+// what it evicts. Each start of a node needs another seed. Package node sets it to a func(config.Config, uint64) (*node.Node, error).
+var NewSeeded any

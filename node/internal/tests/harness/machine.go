@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -54,6 +56,7 @@ type Machine struct {
 	Log    *program.Output
 
 	WrapTransport func(memberlist.NodeAwareTransport) memberlist.NodeAwareTransport // optional
+	Seeds         rand.Source                                                       // optional; see testhook.NewSeeded
 
 	*node.Node
 	End  func() error // stops the node, and returns the result of Run
@@ -133,7 +136,7 @@ func (m *Machine) TryLaunch() error {
 		transport = m.WrapTransport(transport)
 	}
 	m.Config.Transport = transport
-	n, err := node.New(m.Config)
+	n, err := m.newNode()
 	if err != nil {
 		return err
 	}
@@ -147,6 +150,13 @@ func (m *Machine) TryLaunch() error {
 		}
 	}
 	return nil
+}
+
+func (m *Machine) newNode() (*node.Node, error) {
+	if m.Seeds == nil {
+		return node.New(m.Config)
+	}
+	return testhook.NewSeeded.(func(config.Config, uint64) (*node.Node, error))(m.Config, m.Seeds.Uint64())
 }
 
 // Start starts a node, and waits until it is ready.

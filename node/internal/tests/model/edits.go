@@ -65,6 +65,8 @@ type aside struct {
 	expires time.Time // zero if only the key setting has changed; the usage then lasts as long as Limit.shows is true for it
 
 	editedAt time.Time // when the nodes applied the edit; later than the field since if they were stopped at the time
+
+	keepsPrevious bool // Limit.KeepsPrevious of the longest window
 }
 
 type asideLockID struct {
@@ -170,10 +172,11 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		m.keepForRevert(b)
 		m.lapse(b, editedAt)
 		keep := func(used int64, at time.Time) {
-			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt}
+			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt, keepsPrevious: was.KeepsPrevious()}
 			a.Used, a.Previous = used, 0
 			if longer := m.aside[asideID{id, was.locationAt(at)}]; longer.ends.After(a.ends) {
 				a.ends, a.expires = longer.ends, longer.expires
+				a.keepsPrevious = longer.keepsPrevious
 			}
 			m.aside[asideID{id, was.locationAt(at)}] = a
 		}
@@ -183,7 +186,7 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 		}
 		delete(m.buckets, id)
 	}
-	m.replaced = append(slices.Clip(m.replaced), replacedWindow{was.Name, was.locationAt(editedAt), was.windowEnd(editedAt), editedAt})
+	m.replaced = append(slices.Clip(m.replaced), replacedWindow{was.Name, was.locationAt(editedAt), was.windowEnd(editedAt), editedAt, was.KeepsPrevious()})
 	for id, a := range m.aside {
 		if id.Limit == was.Name && was.shows(id.location, m.Now) && (!next.shows(id.location, m.Now) || next.endsBefore(id.location, a, m.Now)) {
 			a.expires = editedAt.Add(keptAsideFor)
@@ -227,7 +230,7 @@ func (m *Model) bringBack(l Limit, editedAt time.Time) {
 		if a.expires.IsZero() {
 			delete(m.aside, id)
 		}
-		if m.hasLapsed(id, a, editedAt) && id.location == l.locationAt(m.Now) {
+		if m.endsWithItsWindow(id, a, editedAt) && id.location == l.locationAt(m.Now) {
 			m.clearParts(id.BucketID)
 			a.Used = 0
 		}
@@ -269,11 +272,11 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	return b
 }
 
-// hasLapsed reports whether set-aside usage without a top-up belongs to a window below a day that ends by the given time.
-func (m *Model) hasLapsed(id asideID, a aside, by time.Time) bool {
-	const shortestDay = 23 * time.Hour
-	isBelowADay := !a.ends.IsZero() && a.ends.Sub(time.Unix(id.location.window, 0)) < shortestDay
-	return isBelowADay && !by.Before(a.ends) && m.granted(id.BucketID, id.location) == 0
+// endsWithItsWindow reports whether set-aside usage is gone by the given time. Its window ends as usual (reference/config-changes.md), and only a
+// top-up, or a quota that reports its previous window, keeps usage after that.
+func (m *Model) endsWithItsWindow(id asideID, a aside, by time.Time) bool {
+	hasEnded := !a.ends.IsZero() && !by.Before(a.ends)
+	return hasEnded && !a.keepsPrevious && m.granted(id.BucketID, id.location) == 0
 }
 
 // mayHaveLapsed reports whether nodes may have discarded set-aside usage that has no top-up. That is so if it has been aside for more than 30 days
@@ -353,7 +356,7 @@ func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	if l.shows(id.location, now) || m.granted(b.BucketID, id.location) == 0 {
 		return
 	}
-	a := aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: l.windowEnd(at), expires: m.Now}
+	a := aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: l.windowEnd(at), expires: m.Now, keepsPrevious: l.KeepsPrevious()}
 	a.Used, a.Previous = used, 0
 	m.aside[id] = a
 }
@@ -463,6 +466,11 @@ func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 		return
 	}
 	id := asideID{p.Bucket, l.locationAt(at)}
+	if _, exists := m.aside[id]; !exists && tokens > 0 && !l.InFlight { // the key's first usage in this window
+		b := Bucket{BucketID: p.Bucket, Keys: p.keys, requested: true}
+		m.noteWrite(&b, tokens)
+		m.aside[id] = aside{Bucket: b, limit: *l, size: l.Size, since: m.Now, ends: l.windowEnd(at), keepsPrevious: l.KeepsPrevious()}
+	}
 	before := m.aside[id].Used
 	m.adjustAside(id, p, tokens)
 	if a, ok := m.aside[id]; ok && l.IsBan() && at.Equal(m.Now) { // a ban has no debt

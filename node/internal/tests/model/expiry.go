@@ -53,6 +53,25 @@ func (m *Model) hasTwoExpiringOverrides(v Verdict) bool {
 	})
 }
 
+// withNextOverridesPermanent returns a copy of the model without the expiry of the overrides that outlast the one that applies to a verdict now.
+func (m *Model) withNextOverridesPermanent(v Verdict) *Model {
+	c := m.Clone()
+	for _, l := range m.Config.Chain(v.Limit) {
+		var first time.Time
+		for _, customer := range slices.Backward(m.customersOf(&v.Bucket)) {
+			a := c.Account(customer)
+			if end := a.OverrideEnds[l.Name]; first.IsZero() {
+				first = end
+			} else if end.After(first) {
+				a.OverrideEnds = maps.Clone(a.OverrideEnds)
+				delete(a.OverrideEnds, l.Name)
+				c.accounts[customer.String()] = a
+			}
+		}
+	}
+	return c
+}
+
 // endOverrides removes the overrides that are due, as an operator would.
 func (m *Model) endOverrides() {
 	m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(2*lockTolerance))

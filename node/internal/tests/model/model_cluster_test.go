@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -21,7 +22,8 @@ import (
 type cluster struct {
 	members  []*member
 	config   config.Config
-	isolated *member // cut off from the others, or nil
+	isolated *member     // cut off from the others, or nil
+	seeds    rand.Source // of each start of a node
 }
 
 // member is a machine, and the clients of its node. Its Node is nil while none runs.
@@ -34,11 +36,12 @@ type member struct {
 
 var noLog = slog.New(slog.DiscardHandler)
 
-func newCluster(t *testing.T, net *memnet.Network, nodes int) *cluster {
-	c := &cluster{}
+func newCluster(t *testing.T, net *memnet.Network, nodes int, seeds rand.Source) *cluster {
+	c := &cluster{seeds: seeds}
 	for i := range nodes {
 		m := harness.NewMachine(t, net, i, nodetest.Disk(t))
 		m.Config.Node, m.Config.Tick, m.Config.Insecure, m.Config.Logger = fmt.Sprint("n", i+1), config.Default().Tick, true, noLog
+		m.Seeds = seeds
 		m.Config.Redis = "127.0.0.1:6379" // not bound: a loopback address means that clients need no token
 		c.members = append(c.members, &member{Operator: harness.NewOperator(m)})
 	}

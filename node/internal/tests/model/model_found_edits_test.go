@@ -98,8 +98,8 @@ func TestEditByRestartKeepsAShortWindowThatHasEndedCleared(t *testing.T) {
 }
 
 func TestSlowerRateByRestartKeepsARefilledBucketFull(t *testing.T) {
-	playFound(t, 1, []model.Limit{tokenBucket(5, perMinute(60))}, func(s scenario) {
-		s.take(5)
+	playFound(t, 1, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
+		s.take(20) // more than refills before the next snapshot
 		s.pause(30 * time.Second)
 		s.editWhileStopped(0, func(l *model.Limit) { l.Rate = fivePer15m })
 		s.wantUsed(0)
@@ -238,8 +238,8 @@ func TestRestoreKeepsUsageAsideFromALaterWindowOfTheSameMinute(t *testing.T) {
 
 // A node adapts a bucket when it first sees it after the expiry. Here, the majority's refill clock is back at full speed by then, but has not caught up.
 func TestPartitionAfterAnOverrideHasEndedAddsNoRefill(t *testing.T) {
-	for range 4 { // a sweep may adapt the bucket earlier
-		playFound(t, 3, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
+	for seed := range uint64(4) { // a sweep may adapt the bucket earlier
+		history{nodes: 3, seed: seed}.playFound(t, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
 			s.override(model.Size{Capacity: 100}, 5*time.Second)
 			s.take(100)
 			s.sleep(5 * time.Second)
@@ -284,6 +284,64 @@ func TestManyShortPausesRefillAsMuchAsALongOne(t *testing.T) {
 		s.take(20)
 		for range 1000 {
 			s.sleep(20 * time.Millisecond)
+		}
+	})
+}
+
+func TestEditOfTheLargestRateKeepsTheRefillOfAnOverflowBucket(t *testing.T) {
+	l := tokenBucket(20, perMinute(60))
+	l.Sized, l.MaxBuckets = true, 1
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		s.take(20)
+		s.org = "globex"
+		s.take(10)
+		s.pause(4 * time.Second)
+		s.reload(func(l *model.Limit) { l.Rate = perMinute(120) })
+		overflow := &model.Bucket{BucketID: model.BucketID{Limit: s.name, Key: s.org, Rate: l.Rate, Overflow: true}}
+		if used := s.node().Limiter.LookAt(s.locate(s.node(), overflow)).Used.Tokens(); used < 5.5 || used > 6.5 {
+			s.failf("%v tokens are used after 4 of 10 have come back", used)
+		}
+	})
+}
+
+func TestUsageAboveAnEstimateCountsInANewWindowWhileTheKeyIsEdited(t *testing.T) {
+	playFound(t, 1, []model.Limit{quota("a", 5, "minute", "")}, func(s scenario) {
+		id := s.hold(1)
+		s.reload(func(l *model.Limit) { l.Key = []string{"org", model.AddressKey} })
+		s.pause(time.Minute)
+		s.settle(id, 3)
+		s.reload(func(l *model.Limit) { l.Key = []string{"org"} })
+		s.wantUsed(2)
+	})
+}
+
+func TestUsageFromATokenBucketIsSavedAfterAnUndoneTakeFromItsSlidingWindow(t *testing.T) {
+	playFound(t, 1, []model.Limit{tokenBucket(5, threePer7m), quota("b", 1, "day", "")}, func(s scenario) {
+		s.edit(func(cfg *model.Config, _ *model.Limit) { cfg.Groups = map[string][]string{"api": {"a", "b"}} })
+		s.of("api").take(1)
+		s.reload(func(l *model.Limit) { l.Rate, l.Sliding = 0, time.Hour })
+		s.of("api").wantDenied(1)
+		restartNode(s.world, s.g)
+		if used := s.view().Used; used < 0.9 {
+			s.failf("%v tokens are used, a few seconds after a take of 1", used)
+		}
+	})
+}
+
+func TestWaitWithTwoTemporaryOverridesIsBounded(t *testing.T) {
+	l := tokenBucket(1, perMinute(6))
+	l.Key = []string{model.AddressKey, "org"}
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		slow := model.Size{Capacity: 1, Rate: perMinute(1)}
+		c := s.call(1)
+		c.Keys = s.callers[0]
+		address := model.Customer{Name: model.AddressKey, Value: c.Keys[model.AddressKey]}
+		s.change(address, model.Change{Overrides: map[string]model.Size{s.name: slow}, OverridesFor: 30 * time.Second})
+		s.override(slow, 15*time.Second)
+		s.decide(s.httpTake(c), c.Request)
+		wait := s.model.PredictedWait(s.decide(s.httpTake(c), c.Request))
+		if wait.Least < 33*time.Second || wait.Most > 62*time.Second {
+			s.failf("the model accepts %+v, but the token is back after 35 s, or after 60 s at the slow rate", wait)
 		}
 	})
 }

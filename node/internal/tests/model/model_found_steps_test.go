@@ -12,14 +12,19 @@ import (
 // playFound plays a history of one customer, which begins with the first limit. It starts at noon, together with all windows below a day.
 func playFound(t *testing.T, nodes int, limits []model.Limit, play func(s scenario)) {
 	t.Helper()
+	history{nodes: nodes}.playFound(t, limits, play)
+}
+
+func (h history) playFound(t *testing.T, limits []model.Limit, play func(s scenario)) {
+	t.Helper()
 	for i := range limits {
 		if limits[i].Key == nil {
 			limits[i].Key = []string{"org"}
 		}
 	}
-	config := model.Config{Limits: limits}
-	g := generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: nodes, config: config, callers: []model.Keys{{"org": "acme", "ip": "203.0.113.7"}}}
-	h := history{nodes: nodes, generator: g, config: config, start: time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC)}
+	h.config = model.Config{Limits: limits}
+	h.generator = generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: h.nodes, config: h.config, callers: []model.Keys{{"org": "acme", "ip": "203.0.113.7"}}}
+	h.start = time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC)
 	h.steps = []step{{run: func(w *world, g *generator) {
 		play(scenario{w, g, limits[0].Name, "acme"})
 		w.betweenOperations()

@@ -223,3 +223,14 @@ func TestRefundOfAnInvoicedTakeCancelsNoLateSettlementOfThePreviousWindow(t *tes
 		auditAll(s.world, s.g)
 	})
 }
+
+func TestThrottleReadNeedsTheWholeKeyInShadowMode(t *testing.T) {
+	l := model.Limit{Name: throttleLimit, Key: []string{"org", model.LowerKey}, Size: model.Size{Capacity: 5, Rate: perMinute(2)}, Sized: true, Shadow: true}
+	playFound(t, 1, []model.Limit{l}, func(s scenario) {
+		s.throttle(s.call(1), l.Size, 1)
+		s.throttle(s.call(0), l.Size, 0)
+		if _, isRejected := s.redis("CL.THROTTLE", s.org, "4", "2", "60", "0").(redisError); !isRejected {
+			s.failf("a read of half a key was answered")
+		}
+	})
+}

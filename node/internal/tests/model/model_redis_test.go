@@ -159,6 +159,8 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 	switch l := w.model.Config.Limit("throttle"); {
 	case size.Capacity > l.Capacity || size.Rate > l.Rate:
 		want.Outcome = model.Invalid // a read validates the size first, whereas a take first checks blocks and shadow mode
+	case len(c.Keys) < len(l.Key):
+		want.Outcome = model.Invalid // only a decision skips a limit in shadow mode that lacks its key
 	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
 	}

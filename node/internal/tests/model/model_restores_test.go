@@ -99,7 +99,7 @@ func restoreOtherCluster(w *world, g *generator) {
 // backUpOtherCluster runs a cluster with the same name and config for a while, and returns an earlier and a later backup of it.
 func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 	w.logf("start another cluster")
-	other := &world{cluster: newCluster(w.node().T, memnet.New(1), 1), model: model.New(w.model.Config, time.Now())}
+	other := &world{cluster: newCluster(w.node().T, memnet.New(1), 1, w.cluster.seeds), model: model.New(w.model.Config, time.Now())}
 	other.cluster.config = w.cluster.config
 	defer func() {
 		other.cluster.close()

@@ -85,6 +85,7 @@ func checkModel(t *testing.T, generate func(seed uint64, nodes int) history, nod
 			t.Skip("another seed has failed")
 		}
 		h := generate(seed, nodes)
+		h.seed = seed
 		w, report := h.play(t)
 		if report == "" {
 			all.add(w)
@@ -100,6 +101,7 @@ func checkModel(t *testing.T, generate func(seed uint64, nodes int) history, nod
 // history is one test case. Each step has a random seed of its own, so that removing a step does not change the others.
 type history struct {
 	nodes     int
+	seed      uint64 // for the random choices of the nodes
 	start     time.Time
 	generator generator
 	config    model.Config // generator.config, possibly reduced by shrinking
@@ -142,7 +144,7 @@ func (h *history) endWith(op operation, g *generator) {
 func (h history) play(t *testing.T) (w *world, report string) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		time.Sleep(time.Until(h.start))
-		w = &world{cluster: newCluster(t, net, h.nodes), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
+		w = &world{cluster: newCluster(t, net, h.nodes, rand.NewPCG(h.seed, 0)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
 			balances: map[balanceID]balance{}}
 		if h.nodes == 1 {
 			w.model.Holds = w.holds

@@ -34,7 +34,8 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 		}
 		least, most := m.waitForTokens(v)
 		if m.hasTwoExpiringOverrides(v) && m.Tolerates(NextOverride) {
-			least, most = 0, Never
+			sooner, later := m.withNextOverridesPermanent(v).waitForTokens(v)
+			least, most = min(least, sooner), max(most, later)
 		}
 		lock := lockOf(v)
 		if v.obeysLock() {

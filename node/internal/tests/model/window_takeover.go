@@ -20,6 +20,7 @@ type replacedWindow struct {
 	limit          string
 	location       location
 	ends, editedAt time.Time
+	keepsPrevious  bool
 }
 
 // keepForRevert sets a copy of a bucket aside if its window continues a longer one. A revert brings back the usage of all keys, including those that were
@@ -30,7 +31,8 @@ func (m *Model) keepForRevert(b *Bucket) {
 	for _, w := range m.replaced {
 		continues := w.limit == l.Name && l.locationAt(w.editedAt) == id.location && w.location.byMinute() == id.location.byMinute()
 		if continues && w.ends.After(latest(l.windowEnd(m.Now), m.aside[id].ends)) {
-			m.aside[id] = aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: w.ends, editedAt: w.editedAt, expires: w.editedAt.Add(keptAsideFor)}
+			m.aside[id] = aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: w.ends, editedAt: w.editedAt, expires: w.editedAt.Add(keptAsideFor),
+				keepsPrevious: w.keepsPrevious}
 		}
 	}
 }
