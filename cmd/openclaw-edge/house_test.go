@@ -51,7 +51,8 @@ func TestTheCoreIsPure(t *testing.T) {
 	impure := []string{"os", "io", "io/fs", "net", "net/http", "sync", "sync/atomic", "context", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "runtime"}
 	for name, file := range sources(t) {
 		protocol := strings.HasPrefix(name, "gossip/protocol/")
-		if !strings.HasPrefix(name, "crdt/") && !strings.HasPrefix(name, "node/internal/strict/founding/") && !protocol || strings.HasSuffix(name, "_test.go") {
+		decides := strings.HasPrefix(name, "node/internal/strict/founding/") || strings.HasPrefix(name, "node/internal/estimate/")
+		if !strings.HasPrefix(name, "crdt/") && !decides && !protocol || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		for _, spec := range file.Imports {
