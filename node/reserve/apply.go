@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
@@ -205,70 +206,23 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.adjustAside(rec, more)
 		return
 	}
-	rec.refunds.TakenAt = rec.TakenAt() // a frozen record does not keep it
-	if l.Sliding > 0 && more < 0 && net > 0 && rec.hasExpired(r.Wall().Unix()) {
-		rec.refunds.TakenAt = 0 // this undoes the duplicate of a late settlement, which is among the newest takes
+	stored := l.Stored(key)
+	change := r.changeOf(l, rec, net, more)
+	isInBucket := l.Quota().Window == crdt.NoWindow && rec.Counter() == counterOf(l) && stored == key
+	isUsual := more < 0 && isInBucket && !change.IsCredit && net-more <= rec.Cost
+	where := estimate.Current // Refund looks for a reset itself, so the usual settlement opens its bucket only once
+	if !isUsual {
+		where = agree("adjust", r.placeByHand(l, rec), forPlan(r.locate(l, rec)))
 	}
-	isCredit := rec.Request >= reservations.Credit
-	isInBucket := l.Quota().Window == crdt.NoWindow && rec.Counter() == counterOf(l) && l.Stored(key) == key
-	if more < 0 && isInBucket && !isCredit && net-more <= rec.Cost {
-		r.Takes.Refund(l, key, -more, &rec.refunds) // it looks for a reset itself, so the usual settlement opens its bucket only once
-		return
-	}
-	ended := !r.isInWindow(l.For(key), rec.made(), rec.source())
-	if ended || !r.isCounted(l, key, rec.source()) {
-		excess := beyond(rec, net) - beyond(rec, net-more)
-		if ended {
-			r.adjustEnded(l, rec, more-excess)
-		} else {
-			r.adjustAside(rec, more-excess)
-		}
-		r.Takes.AdjustAt(l, l.Stored(key), excess)
-		return
-	}
-	chargesBan := more > 0 && l.CountWhen != nil // only AdjustAt keeps a ban free of debt
-	if !chargesBan && r.adjustExactly(l, rec, more) {
+	steps, tryExact := estimate.Plan(where, change)
+	if tryExact && !isUsual && r.adjustExactly(l, rec, more) {
 		if name := (bucketName{rec.Limit, rec.Key}); rec.Void && more < 0 && r.checkSurplus(name) { // a reset may have cleared the take already
 			r.watchSurplus(name)
 		}
 		return
 	}
-	if isCredit { // it has no take of its own, and applies to the newest ones
-		rec.refunds.TakenAt = 0
-	}
-	if l.Sliding > 0 && more < 0 { // usage above the estimate was counted at the settlement, so it is among the newest takes
-		excess := beyond(rec, net) - beyond(rec, net-more)
-		r.Takes.AdjustAt(l, l.Stored(key), excess)
-		more -= excess
-	}
-	if more < 0 {
-		r.Takes.Refund(l, l.Stored(key), -more, &rec.refunds)
-		return
-	}
-	twice := min(more, rec.uncorrected(net-more))
-	if isCredit { // its amount was given back at once, so this undoes a duplicate
-		twice = more
-	}
-	if twice > 0 {
-		r.Takes.TakeBack(l, l.Stored(key), twice, rec.refunds)
-	}
-	r.Takes.AdjustAt(l, l.Stored(key), more-twice)
-}
-
-// adjustEnded is adjust for an estimate from an earlier window than that of l.
-func (r *Reservations) adjustEnded(l *limiter.Limit, rec *reservation, more int64) {
-	key := rec.bucketKey()
-	switch previous := l.Previous(); {
-	case previous != nil && r.isCounted(previous, key, rec.source()):
-		if rec.made() < previous.Start().Unix() || !r.adjustExactly(previous, rec, more) {
-			r.Takes.AdjustPrevious(rec.Limit, l.Stored(key), more, time.Unix(rec.made(), 0))
-		} else if rec.Void && more < 0 { // a reset may have cleared the take already
-			r.checkPastSurplus(previous, bucketName{rec.Limit, rec.Key})
-		}
-	case l.Steps() && more < 0 && r.isCounted(l, key, rec.source()):
-		r.refundOvershoot(l, key, -more)
-	default:
-		r.adjustAside(rec, more)
+	for _, step := range steps {
+		r.execute(l, rec, stored, step)
 	}
 }
 

@@ -28,3 +28,12 @@ func TestARefundWaitsForTheBucketThatHoldsItsEstimate(t *testing.T) {
 		}
 	})
 }
+
+// BenchmarkSettlement reserves and settles a group of two quotas and a concurrency limit.
+func BenchmarkSettlement(b *testing.B) {
+	g := newGateway(b, 5000)
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		g.call(i, false)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -69,7 +70,7 @@ func (r *Reservations) endedWindow(head *reservation, p *portion) *limiter.Limit
 		return nil
 	}
 	rec := r.shareRecord(head, p.Limit)
-	if p.past > 0 && (rec.inOverflow() || !r.isCounted(before, rec.Key, rec.source())) {
+	if p.past > 0 && (rec.inOverflow() || agree("endedWindow", !r.isCounted(before, rec.Key, rec.source()), r.locate(p.limit, rec) != estimate.Previous)) {
 		return nil
 	}
 	return before

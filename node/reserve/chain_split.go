@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -161,7 +162,7 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 		switch {
 		case rec == nil:
 			complete = complete && p.Reserved == 0
-		case p.limit != nil && r.isInWindow(p.limit.For(rec.bucketKey()), rec.made(), rec.source()) && r.isCounted(p.limit, rec.bucketKey(), rec.source()):
+		case p.limit != nil && agree("portionsOf", r.isInWindow(p.limit.For(rec.bucketKey()), rec.made(), rec.source()) && r.isCounted(p.limit, rec.bucketKey(), rec.source()), r.locate(p.limit, rec) == estimate.Current):
 			p.held = max(0, rec.Net())
 		default:
 			p.past = rec.Cost

@@ -21,9 +21,9 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 	if l.Sliding > 0 {
 		used = b.InWindow()
 	}
-	own := l.For(key)
+	in := scopeOf(l, key, b.ResetAt())
 	for rec := range r.unsettled(l.Name, key) {
-		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {
+		if rec.isFinal() || agree("confirmedUsage", !r.isInWindow(l.For(key), rec.made(), rec.source()) || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()), !r.isCurrent(&in, rec)) {
 			continue
 		}
 		if !rec.inOverflow() {

@@ -93,7 +93,7 @@ func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
 	if l.Stored(key) != key { // the key setting was edited, so this key's bucket is no longer in use
 		return false
 	}
-	return r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s)
+	return agree("isCounted", r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s), r.isCountedNew(l, key, s))
 }
 
 // isSetAside reports whether an estimate from the time of l's window is in a bucket that l no longer uses because of a config edit. Such a bucket is

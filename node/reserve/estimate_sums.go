@@ -17,24 +17,16 @@ const (
 	summedWindows
 )
 
-// estimateSum is the sum of a key's estimates in one window.
+// estimateSum is the sum of a key's estimates in one window. If its Scope or editedAt changes, they are added up again.
 type estimateSum struct {
-	scope
-	own    *limiter.Limit // with the key's top-ups; nil if nothing has asked for the sum
-	tokens int64
-}
-
-// scope is what decides which estimates a bucket holds. If it changes, they are added up again.
-type scope struct {
-	counter           uint32
-	resetAt, editedAt int64
-	isToppedUp        bool
+	scope    // its limit is nil if nothing has asked for the sum
+	editedAt int64
+	tokens   int64
 }
 
 // estimated returns the tokens in a key's bucket that are not confirmed usage of that quota, leaving out one record, which may be nil.
 func (r *Reservations) estimated(l *limiter.Limit, key string, except *reservation) crdt.Milli {
-	own := l.For(key)
-	sum := estimateSum{own: own, scope: scope{counterOf(l), r.Takes.ResetAt(l, key), r.editedAt(), own.ToppedUp() > 0}}
+	sum := estimateSum{scope: scopeOf(l, key, r.Takes.ResetAt(l, key)), editedAt: r.editedAt()}
 	tokens := r.committed().sumOf(key, sum) - r.addend(&sum, except)
 	if r.draft != nil { // its records replace those of the node's own table
 		for _, p := range r.places {
@@ -48,16 +40,16 @@ func (r *Reservations) estimated(l *limiter.Limit, key string, except *reservati
 
 // sumOf returns a key's estimates in the scope of an empty sum.
 func (r *Reservations) sumOf(key string, empty estimateSum) int64 {
-	first := r.shares.firstUnsettled(empty.own.Name, key)
+	first := r.shares.firstUnsettled(empty.limit.Name, key)
 	if first == nil {
 		return 0
 	}
 	window := previousWindow
-	if empty.own.IsPresent() {
+	if empty.limit.IsPresent() {
 		window = currentWindow
 	}
 	sum := &first.share.sums[window]
-	if sum.own == nil || sum.scope != empty.scope {
+	if sum.limit == nil || sum.Scope != empty.Scope || sum.editedAt != empty.editedAt {
 		*sum = empty
 		for rec := first; rec != nil; rec = rec.nextUnsettled {
 			rec.summed[window] = r.addend(sum, rec)
@@ -69,11 +61,11 @@ func (r *Reservations) sumOf(key string, empty estimateSum) int64 {
 
 // addend returns what a record adds to a sum. The usage of a settlement is confirmed only once it has been divided. rec may be nil.
 func (r *Reservations) addend(sum *estimateSum, rec *reservation) int64 {
-	if sum.own == nil || rec == nil || !rec.isListed() || rec.inOverflow() {
+	if sum.limit == nil || rec == nil || !rec.isListed() || rec.inOverflow() {
 		return 0
 	}
 	switch {
-	case !r.isInWindow(sum.own, rec.made(), rec.source()) || rec.TakenAt() <= sum.resetAt || r.isSetAside(sum.own, rec.source()):
+	case agree("addend", !r.isInWindow(sum.limit.For(rec.Key), rec.made(), rec.source()) || rec.TakenAt() <= sum.Current.ResetAt || r.isSetAside(sum.limit, rec.source()), !r.isCurrent(&sum.scope, rec)):
 		return 0
 	case rec.AwaitsSplit():
 		return max(0, rec.Net())

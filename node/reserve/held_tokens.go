@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -289,9 +290,7 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 	if r.shares.held(l.Name, key) == 0 && (r.draft == nil || r.draft.base.shares.held(l.Name, key) == 0) {
 		return
 	}
-	own := l.For(key)
-	resetAt := r.Takes.ResetAt(l, key)
-	editedAt := r.editedAt()
+	in := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
 	var open []hold
@@ -301,18 +300,21 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		open = k.open
 	}
 	for _, h := range open {
-		// Skip an estimate that a reset has removed, or whose bucket a config edit has set aside.
-		mayBeSetAside := h.counter != 0 || h.takenAt <= editedAt
-		if !h.apart && (h.takenAt <= resetAt || mayBeSetAside && r.isSetAside(l, h.source)) {
-			continue
-		}
-		// An edit also sets aside holds that are not in the bucket, such as concurrency slots. Their takenAt is rounded down to the second,
-		// so one is certainly older than the edit only if takenAt plus 1000 ms is.
-		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) {
-			continue
-		}
-		if r.isInWindow(own, h.made, h.source) && h.apart == l.InFlight && !visit(h) {
+		if agree("walkOpen", r.holdsByHand(l, key, in.Current.ResetAt, &h), r.isHeld(&in, &h)) && !visit(h) {
 			return
 		}
 	}
+}
+
+// isHeld reports whether a hold counts in a scope.
+func (r *Reservations) isHeld(in *scope, h *hold) bool {
+	switch {
+	case h.apart != in.limit.InFlight:
+		return false
+	case h.apart:
+		// An edit also sets aside holds that are not in the bucket, such as concurrency slots. Their takenAt is rounded down to the second,
+		// so one is certainly older than the edit only if takenAt plus 1000 ms is.
+		return h.takenAt > r.editedAt()-1000 || !r.wasEditedSince(in.limit, h.takenAt+1000)
+	}
+	return in.Locate(r.withHistory(in.limit, h.made, h.source)) == estimate.Current
 }

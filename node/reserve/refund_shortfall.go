@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -43,12 +44,22 @@ func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int6
 	}
 }
 
+// windowOfTake returns l or its previous window, whichever has counted a take, even if the key was reset since. Otherwise it returns nil.
+func (r *Reservations) windowOfTake(l *limiter.Limit, take *reservation) *limiter.Limit {
+	switch r.locateWith(l, take, neverReset) {
+	case estimate.Current:
+		return l
+	case estimate.Previous:
+		return l.Previous()
+	default:
+		return nil
+	}
+}
+
 // recordShortfall records how many of a take's tokens its limit no longer holds.
 func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservation, tokens, now int64) {
-	if !r.isInWindow(l.For(take.bucketKey()), take.made(), take.source()) {
-		l = l.Previous()
-	}
-	if l == nil || r.isSetAside(l, take.source()) {
+	l = agree("recordShortfall", r.windowByHand(l, take), r.windowOfTake(l, take))
+	if l == nil {
 		return
 	}
 	a := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}

@@ -2,10 +2,10 @@ package reserve
 
 import (
 	"slices"
-	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -83,17 +83,7 @@ func (r *Reservations) staysAside(rec *reservation) bool {
 		return false
 	}
 	l := r.Takes.Find(rec.Limit)
-	from, key := rec.source(), rec.bucketKey()
-	switch {
-	case l == nil || l.Stored(key) != key:
-		return true
-	case l.Window == crdt.NoWindow:
-		return r.isSetAside(l, from)
-	case r.isInWindow(l.For(key), rec.made(), from):
-		return r.isSetAside(l, from)
-	}
-	start, _ := l.Interval().Around(time.UnixMilli(from.takenAt), l.Start().Location())
-	return from.counter != 0 && from.counter != crdt.Generation(start)
+	return l == nil || agree("staysAside", r.staysAsideByHand(l, rec), r.locate(l, rec) == estimate.SetAside)
 }
 
 // reserveRemainder creates the records that continue a part under a new ID, and charges their buckets.
@@ -162,7 +152,7 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 		return false
 	}
 	key := old.bucketKey()
-	if !r.isInWindow(l.For(key), old.made(), old.source()) {
+	if agree("keepInOverflow", !r.isInWindow(l.For(key), old.made(), old.source()), r.locate(l, old) != estimate.Current) {
 		return false
 	}
 	carried := r.carryOver(*rest)
@@ -185,7 +175,7 @@ func (r *Reservations) isHeldWithoutDebt(l *limiter.Limit, rec *reservation) boo
 		return false
 	}
 	hasNoDebt := l.CountWhen != nil || l.Shadow && l.Window == crdt.NoWindow
-	return hasNoDebt && r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) && r.isCounted(l, rec.Key, rec.source())
+	return hasNoDebt && agree("isHeldWithoutDebt", r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) && r.isCounted(l, rec.Key, rec.source()), r.locate(l, rec) == estimate.Current)
 }
 
 // carryOver subtracts a remainder from what its old record has paid, without crediting the bucket, so that the new record can take those tokens over.

@@ -93,14 +93,10 @@ func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter
 // unpaidUsage returns the usage in a limit's records that the leader has yet to charge: the tokens for the limit's own bucket, and those that have
 // yet to be divided along its spending chain. Caller holds mu.
 func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided int64) {
-	numbers := l.For(key)
-	resetAt := r.Takes.ResetAt(l, key)
+	in := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	for rec := range r.unsettled(l.Name, key) {
 		used, settled := rec.Used()
-		if !settled || rec.Void || rec.TakenAt() <= resetAt {
-			continue
-		}
-		if !r.isInWindow(numbers, rec.made(), rec.source()) || r.isSetAside(l, rec.source()) {
+		if !settled || rec.Void || agree("unpaidUsage", rec.TakenAt() <= in.Current.ResetAt || !r.isInWindow(l.For(key), rec.made(), rec.source()) || r.isSetAside(l, rec.source()), !r.isCurrent(&in, rec)) {
 			continue
 		}
 		if r.awaitsSplit(rec) && !rec.isLink() {

@@ -54,7 +54,7 @@ var mutations = []mutation{
 	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
 	{"forgive on a downgrade", "limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
 	{"admit accounts at max_buckets", "internal/store/evict.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
-	{"settle in the previous window", "reserve/apply.go", "more, time.Unix", "0, time.Unix"},
+	{"settle in the previous window", "reserve/estimate_steps.go", "s.Tokens, time.Unix", "0, time.Unix"},
 	{"erase usage", "internal/store/erase.go", "return e.At > 0 && (b.Touched", "return false && (b.Touched"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
 
