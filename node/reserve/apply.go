@@ -212,7 +212,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	isUsual := more < 0 && isInBucket && !change.IsCredit && net-more <= rec.Cost
 	where := estimate.Current // Refund looks for a reset itself, so the usual settlement opens its bucket only once
 	if !isUsual {
-		where = agree("adjust", r.placeByHand(l, rec), forPlan(r.locate(l, rec)))
+		where = r.locate(l, rec)
 	}
 	steps, tryExact := estimate.Plan(where, change)
 	if tryExact && !isUsual && r.adjustExactly(l, rec, more) {
