@@ -70,7 +70,7 @@ func (r *Reservations) endedWindow(head *reservation, p *portion) *limiter.Limit
 		return nil
 	}
 	rec := r.shareRecord(head, p.Limit)
-	if p.past > 0 && (rec.inOverflow() || agree("endedWindow", !r.isCounted(before, rec.Key, rec.source()), r.locate(p.limit, rec) != estimate.Previous)) {
+	if p.past > 0 && (rec.inOverflow() || r.locate(p.limit, rec) != estimate.Previous) {
 		return nil
 	}
 	return before
