@@ -162,7 +162,7 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 		switch {
 		case rec == nil:
 			complete = complete && p.Reserved == 0
-		case p.limit != nil && agree("portionsOf", r.isInWindow(p.limit.For(rec.bucketKey()), rec.made(), rec.source()) && r.isCounted(p.limit, rec.bucketKey(), rec.source()), r.locate(p.limit, rec) == estimate.Current):
+		case p.limit != nil && r.locate(p.limit, rec) == estimate.Current:
 			p.held = max(0, rec.Net())
 		default:
 			p.past = rec.Cost
