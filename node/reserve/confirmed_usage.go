@@ -23,7 +23,7 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 	}
 	in := scopeOf(l, key, b.ResetAt())
 	for rec := range r.unsettled(l.Name, key) {
-		if rec.isFinal() || agree("confirmedUsage", !r.isInWindow(l.For(key), rec.made(), rec.source()) || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()), !r.isCurrent(&in, rec)) {
+		if rec.isFinal() || !r.isCurrent(&in, rec) {
 			continue
 		}
 		if !rec.inOverflow() {
