@@ -65,7 +65,7 @@ func (r *Reservations) addend(sum *estimateSum, rec *reservation) int64 {
 		return 0
 	}
 	switch {
-	case agree("addend", !r.isInWindow(sum.limit.For(rec.Key), rec.made(), rec.source()) || rec.TakenAt() <= sum.Current.ResetAt || r.isSetAside(sum.limit, rec.source()), !r.isCurrent(&sum.scope, rec)):
+	case !r.isCurrent(&sum.scope, rec):
 		return 0
 	case rec.AwaitsSplit():
 		return max(0, rec.Net())
