@@ -300,7 +300,7 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		open = k.open
 	}
 	for _, h := range open {
-		if agree("walkOpen", r.holdsByHand(l, key, in.Current.ResetAt, &h), r.isHeld(&in, &h)) && !visit(h) {
+		if r.isHeld(&in, &h) && !visit(h) {
 			return
 		}
 	}
