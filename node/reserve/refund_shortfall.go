@@ -58,7 +58,7 @@ func (r *Reservations) windowOfTake(l *limiter.Limit, take *reservation) *limite
 
 // recordShortfall records how many of a take's tokens its limit no longer holds.
 func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservation, tokens, now int64) {
-	l = agree("recordShortfall", r.windowByHand(l, take), r.windowOfTake(l, take))
+	l = r.windowOfTake(l, take)
 	if l == nil {
 		return
 	}
