@@ -83,7 +83,7 @@ func (r *Reservations) staysAside(rec *reservation) bool {
 		return false
 	}
 	l := r.Takes.Find(rec.Limit)
-	return l == nil || agree("staysAside", r.staysAsideByHand(l, rec), r.locate(l, rec) == estimate.SetAside)
+	return l == nil || r.locate(l, rec) == estimate.SetAside
 }
 
 // reserveRemainder creates the records that continue a part under a new ID, and charges their buckets.
