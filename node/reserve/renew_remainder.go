@@ -152,7 +152,7 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 		return false
 	}
 	key := old.bucketKey()
-	if agree("keepInOverflow", !r.isInWindow(l.For(key), old.made(), old.source()), r.locate(l, old) != estimate.Current) {
+	if r.locate(l, old) != estimate.Current {
 		return false
 	}
 	carried := r.carryOver(*rest)
