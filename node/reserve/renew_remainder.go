@@ -175,7 +175,7 @@ func (r *Reservations) isHeldWithoutDebt(l *limiter.Limit, rec *reservation) boo
 		return false
 	}
 	hasNoDebt := l.CountWhen != nil || l.Shadow && l.Window == crdt.NoWindow
-	return hasNoDebt && agree("isHeldWithoutDebt", r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) && r.isCounted(l, rec.Key, rec.source()), r.locate(l, rec) == estimate.Current)
+	return hasNoDebt && r.locate(l, rec) == estimate.Current
 }
 
 // carryOver subtracts a remainder from what its old record has paid, without crediting the bucket, so that the new record can take those tokens over.
