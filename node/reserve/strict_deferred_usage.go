@@ -96,7 +96,7 @@ func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided
 	in := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	for rec := range r.unsettled(l.Name, key) {
 		used, settled := rec.Used()
-		if !settled || rec.Void || agree("unpaidUsage", rec.TakenAt() <= in.Current.ResetAt || !r.isInWindow(l.For(key), rec.made(), rec.source()) || r.isSetAside(l, rec.source()), !r.isCurrent(&in, rec)) {
+		if !settled || rec.Void || !r.isCurrent(&in, rec) {
 			continue
 		}
 		if r.awaitsSplit(rec) && !rec.isLink() {
