@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica/replicatest"
 )
 
@@ -35,5 +36,24 @@ func BenchmarkSettlement(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		g.call(i, false)
+	}
+}
+
+func TestEstimateThatAnEditHasSetAsideMakesNoSurplus(t *testing.T) {
+	g := newGateway(t, 1)
+	quota := crdt.Definition{Name: "bench", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 10}
+	daily := quota
+	daily.Window = crdt.Day
+	if err := g.Replace([]crdt.Definition{daily}, 10); err != nil {
+		t.Fatal(err)
+	}
+	mustReserve(t, g.node, "ann", 40, time.Minute)
+	if err := g.Replace([]crdt.Definition{quota}, 11); err != nil {
+		t.Fatal(err)
+	}
+	l := g.Find("bench")
+	limiter.Exact{Limit: l, Key: "ann", Tokens: 5, TakenAt: g.now.UnixMilli(), Until: g.now.Add(time.Hour).UnixMilli()}.Apply(g.Limiter)
+	if isKept, unexplained := g.readSurplus(l, bucketName{"bench", "ann"}); !isKept || unexplained {
+		t.Errorf("with 5 tokens used, the bucket keeps a surplus: %v, and has an unexplained one: %v", isKept, unexplained)
 	}
 }

@@ -103,7 +103,7 @@ func (r *Reservations) readSurplus(l *limiter.Limit, name bucketName) (isKept, u
 	in := scopeOf(l, name.key, b.ResetAt())
 	for rec := range r.unsettled(name.limit, name.key) {
 		isPending := !rec.isFinal() && !rec.inOverflow()
-		if isPending && agree("readSurplus", rec.TakenAt() > b.ResetAt() && r.isInWindow(l.For(name.key), rec.made(), rec.source()), r.isCurrent(&in, rec)) {
+		if isPending && r.isCurrent(&in, rec) {
 			used += crdt.Milli(rec.Target(math.MaxInt64)-rec.Net()) * crdt.Token
 		}
 	}
