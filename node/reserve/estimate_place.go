@@ -77,7 +77,7 @@ func (r *Reservations) locateWith(l *limiter.Limit, rec *reservation, resetAt fu
 }
 
 // isCounted reports whether a key's bucket in l is the one that an estimate was taken from, and has not been reset since.
-func (r *Reservations) isCountedNew(l *limiter.Limit, key string, from source) bool {
+func (r *Reservations) isCounted(l *limiter.Limit, key string, from source) bool {
 	s := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	e := r.withHistory(l, s.Start, from)
 	e.IsSibling = false // the caller has chosen the window

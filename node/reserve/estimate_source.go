@@ -76,35 +76,6 @@ func (r *Reservations) editedAt() int64 {
 	return r.EditedAt()
 }
 
-// isInWindow reports whether an estimate belongs to the window of l, or to a window whose usage l's window has taken over after a config edit. The
-// parameter made is the estimate's creation time in Unix seconds. l must include the key's top-ups, because a window with top-ups takes over any
-// window that started in the same minute.
-func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
-	if l.Window != crdt.NoWindow && r.TookOver != nil && s.takenAt <= r.editedAt() {
-		if merged, sibling := r.TookOver(l.Name, s.takenAt, l.Start()); sibling {
-			return merged || l.ToppedUp() > 0
-		}
-	}
-	return made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
-}
-
-// isCounted reports whether a key's bucket in the window of l still holds an estimate that was taken in that window.
-func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
-	if l.Stored(key) != key { // the key setting was edited, so this key's bucket is no longer in use
-		return false
-	}
-	return agree("isCounted", r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s), r.isCountedNew(l, key, s))
-}
-
-// isSetAside reports whether an estimate from the time of l's window is in a bucket that l no longer uses because of a config edit. Such a bucket is
-// kept in case the edit is reverted.
-func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
-	if s.counter != 0 {
-		return s.counter != counterOf(l)
-	}
-	return r.IsSetAside != nil && r.IsSetAside(l.Name, s.takenAt, l.Start())
-}
-
 // windowOf identifies the quota window that holds an estimate, by the first bucket generation of that window. It returns 0 if the estimate was not
 // taken from a quota.
 func (r *Reservations) windowOf(rec *reservation) uint32 {
