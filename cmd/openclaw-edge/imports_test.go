@@ -28,7 +28,7 @@ var layers = map[string][]string{
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
 	"node/limiter":   {"node/internal/diagnostics/rejections", "node/internal/diagnostics/denials", "node/internal/support/private", "node/internal/support/startup", "node/internal/store", "node/internal/request/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday", "node/internal/settings/compat"},
-	"node/reserve":   {"node/internal/support/memory", "node/internal/estimate", "node/internal/delta", "node/internal/store/counter", "node/internal/support/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/limit", "node/limiter", "node/refill", "node/internal/peerapi"},
+	"node/reserve":   {"node/internal/support/memory", "node/internal/compact", "node/internal/estimate", "node/internal/delta", "node/internal/store/counter", "node/internal/support/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/limit", "node/limiter", "node/refill", "node/internal/peerapi"},
 	"node/rating":    {"node/internal/support/memory", "node/internal/ranking", "node/internal/ratingcsv", "node/internal/delta", "node/internal/request/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/diagnostics/dropped", "node/internal/support/private", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica", "node/internal/peerapi"},
 	"node/page":      {},
@@ -45,6 +45,7 @@ var layers = map[string][]string{
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
 	"node/internal/diagnostics/findings": {"node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
+	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},
 	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},

@@ -10,7 +10,7 @@ import (
 )
 
 // Most records are finished, and are only kept until their retention ends. To save memory, those are frozen: they keep their index in
-// Reservations.places, but their fields move into one compact string for the whole call (compact.go).
+// Reservations.places, but their fields move into one compact string for the whole call (freeze_encoding.go).
 //
 // The methods find, attempts and partsOf thaw (decode) the records that they return, and the next tick freezes those again. So a *reservation is
 // valid only until mu is released. Code that only reads uses Reservations.at or Reservations.peek, which do not thaw.

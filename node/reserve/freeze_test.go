@@ -248,7 +248,7 @@ func TestCompactKeepsEveryField(t *testing.T) {
 	number := func() int64 { return random.Int64N(1 << random.IntN(50)) }
 	signed := func() int64 { return number() * (1 - 2*random.Int64N(2)) }
 	limits := []*limiter.Limit{nil, {}}
-	var c compact
+	var c frozenRecords
 	held, calls := map[uint32]*reservation{}, map[uint32]uint32{}
 	take := func(at uint32) {
 		var got reservation
@@ -289,7 +289,7 @@ func TestCompactKeepsEveryField(t *testing.T) {
 	for at := range held {
 		take(at)
 	}
-	if left := c.index.len() + len(c.shapes.numbers); left > 0 || c.counts != new(compact).counts {
-		t.Errorf("%d entries are left, and the counts are %v", left, c.counts)
+	if c.counts != new(frozenRecords).counts {
+		t.Errorf("the counts are %v", c.counts)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/compact"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -49,7 +50,7 @@ func xorLimit(id reservations.ID, limit string) reservations.ID {
 		m = &mask{strings.Clone(limit), hash(sum[:])}
 		slot.Store(m)
 	}
-	*(*hash)(id[:]) = xor(hash(id[:]), m.hash)
+	*(*hash)(id[:]) = compact.Xor(hash(id[:]), m.hash)
 	return id
 }
 

@@ -40,7 +40,7 @@ type Reservations struct {
 	byHash   map[uint64]*reservation // those that are not frozen, by prefixOf, linked by attempt
 	keyed    [budgets]int            // records of idempotency keys
 	families map[family]*reservation // those whose limit is known, linked by sibling
-	frozen   compact                 // see freeze.go
+	frozen   frozenRecords           // see freeze.go
 	spare    []*reservation          // see retire
 	checked  checkedID
 	scratch  scratch
@@ -297,7 +297,7 @@ func (r *Reservations) remove(at uint32) {
 	r.places[at], r.free = place{}, append(r.free, at)
 	r.held.Add(-1)
 	if r.held.Load() == 0 && r.draft == nil { // a flood is over: do not keep its memory
-		r.places, r.free, r.frozen, r.scratch = make([]place, 1), nil, compact{}, scratch{}
+		r.places, r.free, r.frozen, r.scratch = make([]place, 1), nil, frozenRecords{}, scratch{}
 		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
 		r.byHash, r.unapplied = map[uint64]*reservation{}, make(map[*reservation]struct{})
 	}

@@ -1,4 +1,4 @@
-package reserve
+package compact
 
 import (
 	"math/rand/v2"
@@ -20,9 +20,9 @@ func (x *index) len() (n int) {
 // The tables stay small, so many searches wrap around. Hashes repeat, also with the same number.
 func TestIndexFindsEntriesUntilTheyAreRemoved(t *testing.T) {
 	var x index
-	random, want, total := rand.New(rand.NewPCG(1, 2)), map[hash][]uint32{}, 0
+	random, want, total := rand.New(rand.NewPCG(1, 2)), map[Hash][]uint32{}, 0
 	for range 100_000 {
-		h := hash{byte(random.Uint32()), byte(random.IntN(4))}
+		h := Hash{byte(random.Uint32()), byte(random.IntN(4))}
 		found := slices.Collect(x.candidates(h))
 		for _, number := range want[h] {
 			if !slices.Contains(found, number) {

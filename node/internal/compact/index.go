@@ -1,11 +1,11 @@
-package reserve
+package compact
 
 import (
 	"hash/maphash"
 	"iter"
 )
 
-// This file has the containers that type compact uses. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage
+// This file has the containers that Calls uses. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage
 // collector does not follow. Their zero values are empty.
 
 // numbered stores values under numbers above 0, and reuses the numbers of removed values.
@@ -74,7 +74,7 @@ func (d *dictionary[T]) remove(number uint32) {
 	}
 }
 
-// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each hash, so callers must check what it returns. It is split
+// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each Hash, so callers must check what it returns. It is split
 // into many tables, so that growing one of them causes only a short pause.
 type index [128]table
 
@@ -90,7 +90,7 @@ type cell struct{ tag, number uint32 }
 // tagSeed keeps callers from choosing idempotency keys with the same tag.
 var tagSeed = maphash.MakeSeed()
 
-func (x *index) locate(h hash) (t *table, tag uint32) {
+func (x *index) locate(h Hash) (t *table, tag uint32) {
 	sum := maphash.Bytes(tagSeed, h[:])
 	return &x[sum%uint64(len(x))], uint32(sum >> 32)
 }
@@ -113,7 +113,7 @@ func (t *table) put(c cell) {
 	t.cells[i] = c
 }
 
-func (x *index) add(h hash, number uint32) {
+func (x *index) add(h Hash, number uint32) {
 	t, tag := x.locate(h)
 	t.used++
 	if t.used*5 > len(t.cells)*4 {
@@ -129,7 +129,7 @@ func (x *index) add(h hash, number uint32) {
 }
 
 // remove undoes one add.
-func (x *index) remove(h hash, number uint32) {
+func (x *index) remove(h Hash, number uint32) {
 	t, tag := x.locate(h)
 	gap := t.home(tag)
 	for ; t.cells[gap] != (cell{tag, number}); gap = t.next(gap) {
@@ -147,7 +147,7 @@ func (x *index) remove(h hash, number uint32) {
 	t.used--
 }
 
-func (x *index) candidates(h hash) iter.Seq[uint32] {
+func (x *index) candidates(h Hash) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
 		t, tag := x.locate(h)
 		for i := t.home(tag); t.used > 0 && t.cells[i].number != 0; i = t.next(i) {
