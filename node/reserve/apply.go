@@ -11,8 +11,6 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/estimate"
-	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -223,18 +221,6 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	}
 	for _, step := range steps {
 		r.execute(l, rec, stored, step)
-	}
-}
-
-// refundOvershoot credits the usage that earlier windows have carried over to a short window. Once the key has been used in this window, the bucket
-// cannot tell that usage from its takes, and keeps both. Touched stays as it is, so that further refunds find the bucket unused too.
-func (r *Reservations) refundOvershoot(l *limiter.Limit, key string, tokens int64) {
-	b := private.Of(r.Takes).Store().Open(l.For(key), key, store.Find)
-	defer b.Close()
-	if now := b.Limit.Reading(); b.Bucket != nil && b.Touched < now {
-		touched := b.Touched
-		b.Credit(&b.Limit.Definition, now, crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token, b.OwnSlot())
-		b.Touched = touched
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/estimate"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -36,7 +38,7 @@ func (r *Reservations) execute(l *limiter.Limit, rec *reservation, key string, s
 	case estimate.TakeBack:
 		r.Takes.TakeBack(l, key, s.Tokens, rec.refunds)
 	case estimate.RefundCarried:
-		r.refundOvershoot(l, key, -s.Tokens)
+		store.RefundCarried(private.Of(r.Takes).Store(), l, key, toMilli(-s.Tokens))
 	case estimate.AdjustPrevious:
 		previous := l.Previous()
 		if rec.made() < previous.Start().Unix() || !r.adjustExactly(previous, rec, s.Tokens) {

@@ -62,6 +62,7 @@ func (s *Store) Open(l *Limit, key string, m Mode) Handle {
 
 func (s *Store) handle(b row, l *Limit) Handle {
 	l = s.resolve(b, l)
+	b.noteCarried(l, l.Reading())
 	return Handle{Bucket: &b.Bucket, Limit: l, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 

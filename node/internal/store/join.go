@@ -183,6 +183,7 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		if s.endOverrides(l, key, &here.Bucket) {
 			s.resave(here)
 		}
+		here.noteCarried(l, at)
 		here.Advance(&l.Definition, refillTo(l, &here.Bucket, in.Taken.Touched, at))
 		if !s.check(in, in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket)) {
 			return 0, false, nil

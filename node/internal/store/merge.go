@@ -106,6 +106,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 		return row{}, false
 	}
 	if here.entry != nil {
+		here.noteCarried(l, m.at)
 		m.mine = &here.Bucket
 		m.isReplanned = here.customer.Asked != l.PlanChanges()
 	}

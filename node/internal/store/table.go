@@ -52,6 +52,8 @@ type shard struct {
 	newer  map[uint32]bool // see Store.noteNewer
 	added  memory.Added
 
+	carried map[uint32]carried
+
 	refused refusal.Last
 	_       [24]byte
 }
@@ -226,6 +228,7 @@ func (s *shard) remove(hash uint64, pos uint32) {
 	s.index[i] = 0
 	*e = entry{dirty: e.dirty}
 	delete(s.backup, pos)
+	delete(s.carried, pos)
 	delete(s.notes, pos)
 	if len(s.notes) == 0 {
 		s.notes = nil

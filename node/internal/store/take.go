@@ -80,6 +80,7 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() { // drop credits in excess of the usage, which would otherwise pay for this take
 		b.touch(dirtyBucket)
 	}
+	b.noteCarried(l, r)
 	slots := len(b.Slots())
 	wasIdle := r-b.Touched > l.Idle/2
 	left, ok := b.Take(&l.Definition, r, want, s.slotIn(&b.Bucket))

@@ -80,9 +80,12 @@ type asideLock struct {
 }
 
 // Reload replaces the config.
-func (m *Model) Reload(cfg Config) { m.ReloadAfter(cfg, 0) }
+func (m *Model) Reload(cfg Config) {
+	m.ReloadAfter(cfg, 0)
+	m.applyDue()
+}
 
-// ReloadAfter is Reload for stopped nodes, which start after a downtime.
+// ReloadAfter is Reload for stopped nodes, which start after a downtime. Started must follow.
 func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	m.tallyEdit(cfg)
 	holds := m.Holds
@@ -245,6 +248,7 @@ func (m *Model) bringBack(l Limit, editedAt time.Time) {
 		b.Used = a.Used
 		b.Margin = a.Margin
 		b.mayReturn = a.mayReturn
+		b.windowEditedAt = editedAt
 		if l.UsesRefillClock() {
 			b.log = a.log
 			b.left = a.left
@@ -428,14 +432,39 @@ func (m *Model) applyDeferred(l Limit) {
 		switch {
 		case d.Bucket.Limit != l.Name:
 			m.deferred = append(m.deferred, d)
-		case m.WindowEnded(d.Part) && d.tokens < 0:
-			m.adjustPrevious(d.Part, d.tokens)
-		case m.WindowEnded(d.Part) && d.late:
-			m.adjustPrevious(d.Part, min(d.tokens, d.Estimate))
-			m.adjustPart(d.Part, max(0, d.tokens-d.Estimate))
+		case l.UsesRefillClock(): // see MayHaveKeptRates
+			m.pay(d)
 		default:
-			m.adjustPart(d.Part, d.tokens)
+			m.due = append(slices.Clip(m.due), d)
 		}
+	}
+}
+
+// Started records that nodes have started, and are ready now. A charge that has waited for its quota counts in the window of that moment.
+func (m *Model) Started(now time.Time) {
+	m.startedAt = now
+	if len(m.due) > 0 {
+		m.Advance(now)
+		m.applyDue()
+	}
+}
+
+func (m *Model) applyDue() {
+	for _, d := range m.due {
+		m.pay(d)
+	}
+	m.due = nil
+}
+
+func (m *Model) pay(d deferred) {
+	switch {
+	case m.WindowEnded(d.Part) && d.tokens < 0:
+		m.adjustPrevious(d.Part, d.tokens)
+	case m.WindowEnded(d.Part) && d.late:
+		m.adjustPrevious(d.Part, min(d.tokens, d.Estimate))
+		m.adjustPart(d.Part, max(0, d.tokens-d.Estimate))
+	default:
+		m.adjustPart(d.Part, d.tokens)
 	}
 }
 

@@ -16,6 +16,7 @@ const (
 	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
 	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
+	InheritedRefund    Limitation = "InheritedRefund"    // a node may not know how much of a short window's usage is inherited
 	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
 	NextOverride       Limitation = "NextOverride"       // Retry-After may ignore the end of an override that applies after another one
 	OldGrant           Limitation = "OldGrant"           // nodes may forget the id of an old top-up, so the tests do not send it again
@@ -72,6 +73,7 @@ var Citations = map[Limitation]string{
 	EditedBucket:      "D9",
 	SharedBucket:      "D23",
 	RekeyedPart:       "D24",
+	InheritedRefund:   "D68",
 	NextOverride:      "D67",
 }
 

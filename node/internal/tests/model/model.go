@@ -39,6 +39,8 @@ type Model struct {
 	asideLocks map[asideLockID]asideLock
 	replaced   []replacedWindow
 	deferred   []deferred
+	due        []deferred // their quota is back in the config, but no node has started yet
+	startedAt  time.Time  // see Started
 }
 
 // BucketID identifies a bucket.
@@ -73,6 +75,11 @@ type Bucket struct {
 	left   []loggedTake // the takes that have left the window; never modified, like log
 	mayOwe bool         // the key may be in debt, so Used may exceed the sum of the takes in log: see sliding.go
 
+	sinceWindow    int64     // of a short window: the usage that it has not inherited
+	writtenAt      time.Time // the last take, charge or credit
+	reducedAt      time.Time // see reduceInherited
+	windowEditedAt time.Time // when the bucket last got another window, or returned from an edit
+
 	owners    owners
 	fullAt    time.Time // when the bucket had certainly refilled, if it is full
 	chargedAt time.Time
@@ -91,6 +98,7 @@ func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		erased: m.erased, behind: m.behind, stalled: m.stalled, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
+		due: m.due, startedAt: m.startedAt,
 		replaced: m.replaced, takes: slices.Clone(m.takes), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)

@@ -22,8 +22,9 @@ import (
 type cluster struct {
 	members  []*member
 	config   config.Config
-	isolated *member     // cut off from the others, or nil
-	seeds    rand.Source // of each start of a node
+	isolated *member         // cut off from the others, or nil
+	seeds    rand.Source     // of each start of a node
+	started  func(time.Time) // is told when nodes that have started are ready
 }
 
 // member is a machine, and the clients of its node. Its Node is nil while none runs.
@@ -37,7 +38,7 @@ type member struct {
 var noLog = slog.New(slog.DiscardHandler)
 
 func newCluster(t *testing.T, net *memnet.Network, nodes int, seeds rand.Source) *cluster {
-	c := &cluster{seeds: seeds}
+	c := &cluster{seeds: seeds, started: func(time.Time) {}}
 	for i := range nodes {
 		m := harness.NewMachine(t, net, i, nodetest.Disk(t))
 		m.Config.Node, m.Config.Tick, m.Config.Insecure, m.Config.Logger = fmt.Sprint("n", i+1), config.Default().Tick, true, noLog
@@ -89,14 +90,19 @@ func (c *cluster) start(members ...*member) error {
 			return err
 		}
 	}
-	return c.awaitReady()
+	err := c.awaitReady()
+	c.started(time.Now().Add(-c.catchUpTime()))
+	return err
 }
+
+// catchUpTime is how long the refill clocks take to catch up when all members are back.
+func (c *cluster) catchUpTime() time.Duration { return time.Duration(len(c.members)-1) * time.Second }
 
 func (c *cluster) awaitReady() error {
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		if !slices.ContainsFunc(c.members, c.isStarting) {
-			time.Sleep(time.Duration(len(c.members)-1) * time.Second) // the refill clocks catch up when all members are back
+			time.Sleep(c.catchUpTime())
 			return nil
 		}
 	}

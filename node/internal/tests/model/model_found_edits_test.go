@@ -345,3 +345,16 @@ func TestWaitWithTwoTemporaryOverridesIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestChargeThatWaitedForItsQuotaCountsInTheWindowOfTheStart(t *testing.T) {
+	for _, down := range []time.Duration{0, time.Minute, 5 * 24 * time.Hour} {
+		playFound(t, 1, []model.Limit{quota("a", 20, "minute", "")}, func(s scenario) {
+			id := s.hold(1)
+			s.reload(func(l *model.Limit) { l.Name = "b" })
+			s.settle(id, 3)
+			s.pause(time.Minute)
+			s.of("b").editWhileStopped(down, func(l *model.Limit) { l.Name = "a" })
+			s.wantUsed(2)
+		})
+	}
+}

@@ -119,22 +119,3 @@ func atEachPhase(t *testing.T, limit model.Limit, play func(s scenario)) {
 		})
 	}
 }
-
-func TestUnusedEstimateIsRefundedFromTheOvershootOfAShortWindow(t *testing.T) {
-	for _, taken := range []int64{0, 5} {
-		playFound(t, 1, []model.Limit{quota("a", 100, "5s", "")}, func(s scenario) {
-			s.pause(untilNext(5*time.Second) + time.Second)
-			id := s.hold(20)
-			s.charge(130)
-			s.pause(5 * time.Second)
-			s.wantUsed(50)
-			want := 30.0
-			if taken > 0 { // the bucket no longer tells its overshoot from its takes
-				s.take(taken)
-				want = 55
-			}
-			s.settle(id, 0)
-			s.wantUsed(want)
-		})
-	}
-}

@@ -16,6 +16,7 @@ package model_test
 //	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_chains_test.go       histories with a spending chain
 //	model_sliding_test.go      histories with sliding windows
+//	model_overshoot_test.go    histories with refunds after a short window
 //	model_bans_test.go         histories with count_when
 //	model_idempotency_test.go  takes, refunds and resets with idempotency keys
 //	model_compare_test.go      comparison of decisions and metrics
@@ -146,6 +147,7 @@ func (h history) play(t *testing.T) (w *world, report string) {
 		time.Sleep(time.Until(h.start))
 		w = &world{cluster: newCluster(t, net, h.nodes, rand.NewPCG(h.seed, 0)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
 			balances: map[balanceID]balance{}}
+		w.cluster.started = func(at time.Time) { w.model.Started(at) }
 		if h.nodes == 1 {
 			w.model.Holds = w.holds
 		}

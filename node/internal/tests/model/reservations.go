@@ -42,7 +42,8 @@ type Part struct {
 	expires time.Time // the ExpiredBy of its reservation
 	counted location  // the kind of counter and the window from which the estimate was taken
 
-	followers int // how many of the following parts are later quotas of the same chain
+	expiredFrom time.Time // set while the part is refunded because it has expired: the earliest time of that
+	followers   int       // how many of the following parts are later quotas of the same chain
 }
 
 // usage returns the part's entry in the amounts of a settlement.
@@ -260,7 +261,7 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		return
 	}
 	if tokens < 0 && l != nil && l.Carries() {
-		m.refundOvershoot(p, -tokens)
+		m.reduceInherited(p, -tokens)
 	}
 	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
 		m.adjustAside(id, p, tokens)
@@ -276,15 +277,29 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 	}
 }
 
-// refundOvershoot lets an estimate of a short window that has ended reduce the usage that was carried over, unless tokens were taken since.
-func (m *Model) refundOvershoot(p Part, tokens int64) {
+// reduceInherited refunds the estimate of a short window that has ended. That reduces only the overshoot that the current window has inherited
+// (reference/http-reservations.md).
+func (m *Model) reduceInherited(p Part, tokens int64) {
 	l, b := m.Config.Limit(p.Bucket.Limit), m.bucketOf(p)
 	if b == nil || p.counted != l.locationAt(m.Now) || b.Used+b.Margin == 0 {
 		return
 	}
-	if l.ResetsBetween(b.chargedAt, m.Now) && m.Tolerates(RefundDelay) {
-		b.setBounds(max(0, b.Used-b.Margin-tokens*Token), b.Used+b.Margin)
+	reduced := func(used int64) int64 { return max(min(used, b.sinceWindow), used-tokens*Token) }
+	least, most := max(0, b.Used-b.Margin), b.Used+b.Margin
+	wasEdited := !b.windowEditedAt.IsZero() && !l.ResetsBetween(b.windowEditedAt, m.Now)
+	isSimultaneous := m.Holds == nil && b.reducedAt.Equal(m.Now)
+	mayBeDropped := !l.ResetsBetween(b.writtenAt, m.Now) && (isSimultaneous || !l.ResetsBetween(m.startedAt, m.Now))
+	// An expiry in an earlier window could not reduce that window's own takes, which have been inherited since.
+	mayBeEarlier := l.ResetsBetween(p.Made, b.chargedAt) && !p.expiredFrom.IsZero() && l.ResetsBetween(p.expiredFrom, m.Now)
+	switch {
+	case wasEdited && m.Tolerates(InheritedRefund):
+		b.setBounds(max(0, least-tokens*Token), most)
+	case mayBeDropped && m.Tolerates(InheritedRefund), mayBeEarlier && m.Tolerates(RefundDelay):
+		b.setBounds(reduced(least), most)
+	default:
+		b.setBounds(reduced(least), reduced(most))
 	}
+	b.reducedAt = m.Now
 }
 
 // eraseParts discards a bucket's share of all reservations.
@@ -319,7 +334,8 @@ func (m *Model) expire() {
 		}
 		m.Reservations[i].Expired = true
 		for _, p := range res.Parts {
-			m.expirePart(p, res.ExpiresFrom)
+			p.expiredFrom = res.ExpiresFrom
+			m.expirePart(p)
 		}
 	}
 	m.Reservations = slices.DeleteFunc(m.Reservations, func(res Reservation) bool {
@@ -327,17 +343,12 @@ func (m *Model) expire() {
 	})
 }
 
-// expirePart refunds the estimate of a part whose reservation has expired at the given time or shortly after.
-func (m *Model) expirePart(p Part, expiresFrom time.Time) {
+// expirePart refunds the estimate of a part whose reservation has expired.
+func (m *Model) expirePart(p Part) {
 	switch {
 	case p.cleared:
 	case m.WindowEnded(p):
 		m.adjustPrevious(p, -p.Estimate)
-		// If the refund came before the end of a short window, less usage was carried over to the next one.
-		mayBeInTime := p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, expiresFrom)
-		if b := m.buckets[p.Bucket]; b != nil && mayBeInTime && m.Tolerates(RefundDelay) {
-			b.Margin += min(p.Estimate*Token, b.Used)
-		}
 	default:
 		m.adjustPart(p, -p.Estimate)
 	}

@@ -80,8 +80,10 @@ func (m *Model) moveParts(from asideID, to location) {
 			move(&m.Reservations[i].Parts[j])
 		}
 	}
-	m.deferred = slices.Clone(m.deferred)
-	for i := range m.deferred {
-		move(&m.deferred[i].Part)
+	m.deferred, m.due = slices.Clone(m.deferred), slices.Clone(m.due)
+	for _, all := range [][]deferred{m.deferred, m.due} {
+		for i := range all {
+			move(&all[i].Part)
+		}
 	}
 }

@@ -82,6 +82,9 @@ func (l Limit) WindowsBetween(from, to time.Time) int64 {
 func (m *Model) endWindows(b *Bucket, now time.Time) {
 	switch l := m.Config.Limit(b.Limit); {
 	case l.Carries():
+		if l.ResetsBetween(m.Now, now) {
+			b.sinceWindow = 0
+		}
 		length := int64(l.Length().Seconds())
 		for start := l.windowAt(m.Now); start < l.windowAt(now) && b.Used+b.Margin+b.mayReturn > 0; start += length {
 			cleared, most := m.perWindow(b), b.Used+b.Margin
@@ -134,7 +137,8 @@ func (m *Model) MayMissErasure() {
 
 // noteWrite records that tokens were taken from a bucket, or given back if negative.
 func (m *Model) noteWrite(b *Bucket, tokens int64) {
-	b.written = true
+	b.written, b.writtenAt = true, m.Now
+	b.sinceWindow = max(0, b.sinceWindow+tokens*Token)
 	if tokens > 0 {
 		b.chargedAt, b.charged = m.Now, b.charged+tokens*Token
 	}
