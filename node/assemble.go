@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/internal/membership"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
@@ -133,6 +134,7 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 func withDefaults(cfg config.Config) config.Config {
 	defaults := config.Default()
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	cfg.TrustedProxies = netset.Merge(cfg.TrustedProxies)
 	cfg.RoundRegion = cmp.Or(cfg.RoundRegion, defaults.RoundRegion)
 	cfg.RoundWAN = cmp.Or(cfg.RoundWAN, defaults.RoundWAN)
 	cfg.Lease = cmp.Or(cfg.Lease, defaults.Lease)

@@ -133,7 +133,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 		return out, err
 	}
 	m.node.proxies.Note(m.Logger, m.addressChain(&req, r), !res.Allowed)
-	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders})
+	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders, UnixReset: m.node.cfg.UnixReset, Limiter: m.node.Limiter})
 	if !res.Allowed {
 		return guarded.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
 	}

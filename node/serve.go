@@ -63,10 +63,10 @@ func newServer(n *Node) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Reservations: n.Reservations, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, Logger: n.log, Audit: n.audit, Tokens: n.tokens}, m.registry), gate: gate}
+	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Reservations: n.Reservations, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, UnixReset: n.cfg.UnixReset, Logger: n.log, Audit: n.audit, Tokens: n.tokens}, m.registry), gate: gate}
 	s.API = httpapi.New(httpapi.Config{
 		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts, Gate: gate,
-		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
+		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, UnixReset: n.cfg.UnixReset, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
 		Backup: n.writeBackup, Uploads: private.Uploads{Room: n.memory.Room, ReadBackup: n.readBackup}, Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens,

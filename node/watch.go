@@ -29,7 +29,7 @@ import (
 )
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
-// content changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
+// content or that of an address list changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
 // Limits, gossip keys, voters and the join list, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
@@ -44,6 +44,9 @@ type reloader struct {
 	version uint64     // of the limits in text; 0 once retryIfActive has used it
 	applier *reload.Applier
 	noGRPC  bool // Envoy's rules need a restart
+
+	lists        []string    // the paths of the address lists that text names
+	listsChanged func() bool // since text was read
 }
 
 // settle is how long the directory must be quiet before the file is read: editors write
@@ -56,6 +59,7 @@ var errNoFile = &api.Refusal{Status: 409, Detail: "this node was started without
 
 func newReloader(n *Node) (*reloader, error) {
 	r := &reloader{node: n, file: n.cfg.File, applier: n.newApplier()}
+	r.lists, r.listsChanged = n.cfg.NetworkFiles()
 	if n.cfg.File == "" {
 		return r, nil
 	}
@@ -100,6 +104,7 @@ func (r *reloader) read() (c config.Config, warnings []string, err error) {
 	r.text = text
 	c, warnings, err = config.Parse(r.file, text)
 	r.version = c.LimitsVersion
+	r.lists, r.listsChanged = c.NetworkFiles()
 	return c, warnings, err
 }
 
@@ -131,11 +136,11 @@ func (r *reloader) changed() {
 	if r.file == "" {
 		return
 	}
-	if isBeingWritten(r.file) { // a part of it may be valid, too
+	if isBeingWritten(r.file) || slices.ContainsFunc(r.lists, isBeingWritten) { // a part of it may be valid, too
 		r.poller.isChanging = true // so that the next poll comes back
 		return
 	}
-	if text, err := config.ReadFile(r.file); err != nil || !bytes.Equal(text, r.text) {
+	if text, err := config.ReadFile(r.file); err != nil || !bytes.Equal(text, r.text) || r.listsChanged() {
 		_, _ = r.reload(fileChanged, false) // it logs
 	}
 }
@@ -240,6 +245,19 @@ func (r *reloader) warnOfOpenCharges(domains map[string][]config.EnvoyRule) {
 	}
 }
 
+// files returns the paths of all files whose changes cause a reload.
+func (r *reloader) files() (paths []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.certs != nil {
+		paths = r.certs.files.Paths()
+	}
+	if r.file != "" {
+		paths = slices.Concat(paths, []string{r.file}, r.lists)
+	}
+	return paths
+}
+
 // watcher listens to SIGHUP and to the file's directory from now on; the function returned
 // acts on both until its context is done.
 func (r *reloader) watcher() func(context.Context) error {
@@ -250,13 +268,7 @@ func (r *reloader) watcher() func(context.Context) error {
 	var events chan fsnotify.Event
 	var failures chan error
 	closeDir := func() error { return nil }
-	var files []string
-	if r.certs != nil {
-		files = r.certs.files.Paths()
-	}
-	if r.file != "" {
-		files = append(files, r.file)
-	}
+	files := r.files()
 	if len(files) > 0 {
 		if w, err := watchDirs(files); err == nil {
 			events, failures, closeDir = w.Events, w.Errors, w.Close
@@ -303,6 +315,7 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 			}
 			quiet.Reset(settle)
 		case <-polls:
+			r.poller.paths = r.files() // a reload may have named other lists
 			if r.poller.poll() {
 				r.changed()
 			}

@@ -195,7 +195,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's
-		"--wait": true, "--cascade": true, // helm's, kubectl's
+		"--wait": true, "--set-file": true, "--cascade": true, // helm's, kubectl's
 		"--entrypoints": true, "--providers": true, "--no-proxy-headers": true, // traefik's, uvicorn's
 		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
@@ -268,7 +268,7 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 			dir := t.TempDir()
 			cert, key := certs.New(t, "edge").Issue(1, time.Hour) // what tls names
 			files := map[string]string{
-				"edge.pem": cert, "edge.key": key, "gossip.key": process.GossipKey, "edge.yaml": text,
+				"edge.pem": cert, "edge.key": key, "gossip.key": process.GossipKey, "edge.yaml": text, "crawlers.txt": "198.51.100.0/24",
 				"redis-ca.pem": cert, "redis-client.pem": cert, "redis-client.key": key, "redis.password": "password",
 			}
 			for file, text := range files {

@@ -33,6 +33,7 @@ func copyDecisionSettings(c, file *config.Config) {
 	c.RoundRegion, c.RoundWAN = file.RoundRegion, file.RoundWAN
 	c.ForgetAfter = file.ForgetAfter
 	c.LegacyHeaders, c.NoFastPath = file.LegacyHeaders, file.NoFastPath
+	c.UnixReset = file.UnixReset
 	c.RatingsLimit = file.RatingsLimit
 	c.TrustedProxies = slices.Concat(file.TrustedProxies, config.Default().TrustedProxies) // the user's proxy runs on this machine
 

@@ -3,6 +3,7 @@ package caller
 import (
 	"cmp"
 	"errors"
+	"net/netip"
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
@@ -31,10 +32,10 @@ func (r *Request) distinctCookies(room []string, name string) []string {
 }
 
 // severalKeys returns a *key.SeveralError with each combination of the parts' values, or else the reason to reject the request.
-func (r *Request) severalKeys(parts []key.Part, trusted Proxies) error {
+func (r *Request) severalKeys(parts []key.Part, trusts func(netip.Addr) bool) error {
 	several := &key.SeveralError{Values: [][]string{nil}}
 	for i := range parts {
-		value, err := r.value(&parts[i], trusted, nil)
+		value, err := r.value(&parts[i], trusts, nil)
 		values := []string{value}
 		if errors.Is(err, errSeveralValues) {
 			values = r.distinctCookies(nil, parts[i].Field)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Spec is a limit's key setting: where a request carries each part of the key.
@@ -90,7 +92,7 @@ func (k *Spec) parsed() key.Spec { return *cmp.Or(k.spec, noSetting) }
 // keyOf returns r's key, which may be empty.
 func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, error) {
 	spec := k.parsed()
-	values, err := Extract(spec, r, trusted, make([]string, 0, key.MaxParts), buf)
+	values, err := r.extract(spec, trusted.Trust, make([]string, 0, key.MaxParts), buf)
 	if err != nil {
 		return key.Key{}, err
 	}
@@ -102,8 +104,12 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 }
 
 // Extract appends r's value for each part of a key, without normalizing it, to the slice room. It is for use within this module; other programs use Spec.
-// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError.
+// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError. trusted is as in Subject.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
+	return r.extract(spec, netset.Set(trusted).Contains, room, buf)
+}
+
+func (r *Request) extract(spec key.Spec, trusts func(netip.Addr) bool, room []string, buf *key.Buffer) ([]string, error) {
 	parts := key.Parts(spec)
 	for i := range parts {
 		if parts[i].Unsupported {
@@ -111,9 +117,9 @@ func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key
 		}
 	}
 	for i := range parts {
-		value, err := r.value(&parts[i], trusted, buf)
+		value, err := r.value(&parts[i], trusts, buf)
 		if errors.Is(err, errSeveralValues) {
-			return nil, r.severalKeys(parts, trusted)
+			return nil, r.severalKeys(parts, trusts)
 		} else if err != nil {
 			return nil, err
 		}
@@ -123,12 +129,12 @@ func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key
 }
 
 // value returns the request's value for one part of a key.
-func (r *Request) value(p *key.Part, trusted Proxies, buf *key.Buffer) (string, error) {
+func (r *Request) value(p *key.Part, trusts func(netip.Addr) bool, buf *key.Buffer) (string, error) {
 	switch p.Source {
 	case key.None:
 		return "", api.Refuse("this limit has no key source; set key: {header: X-User-ID} or key: {ip: true} in its config, or pass the key in POST /v1/take/LIMIT/KEY")
 	case key.IP:
-		client, ok := r.address(trusted)
+		client, ok := r.address(trusts)
 		if !ok {
 			return "", api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
 		}

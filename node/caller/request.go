@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/jwt"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
@@ -21,7 +22,7 @@ type Request struct {
 	client    netip.Addr // the client's address according to the application; if zero, it is derived from the peer
 
 	// State for evaluating conditions and claims. Subject initializes it.
-	trusted    Proxies
+	trusted    netset.Set
 	tokens     *jwt.Verifier
 	verified   jwt.Token
 	isVerified bool
@@ -182,14 +183,14 @@ func (r *Request) required(value, a, b string) (string, error) {
 	return "", api.Refuse("the limit is keyed by the method or URI of the request, which is missing or repeated")
 }
 
-// address returns the client's address. The parameter trusted lists the proxies that the node trusts.
-func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
+// address returns the client's address. The parameter trusts selects the proxies that the node trusts.
+func (r *Request) address(trusts func(netip.Addr) bool) (peer netip.Addr, ok bool) {
 	if r.client.IsValid() {
 		return r.client, true
 	}
 	peer, ok = r.peer()
 	hops, _ := r.Header("X-Forwarded-For")
-	return Address(peer, hops, trusted), ok
+	return forwarded.Walk(peer, hops, trusts), ok
 }
 
 // peer returns the address of the request's connection.

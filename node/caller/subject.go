@@ -7,12 +7,13 @@ import (
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/request/match"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *jwt.Verifier, or nil. Subject is
-// for use within this module.
+// for use within this module, and trusted must come from netset.Merge.
 func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
-	r.trusted, r.isVerified = trusted, false
+	r.trusted, r.isVerified = netset.Set(trusted), false
 	r.tokens, _ = tokens.(*jwt.Verifier)
 	return subject{r}
 }
@@ -38,7 +39,7 @@ func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 		return netip.Addr{}, false
 	}
 	hops, _ := s.Header("X-Forwarded-For")
-	return forwarded.Trace(peer, hops, s.trusted)
+	return forwarded.Trace(peer, hops, s.trusted.Contains)
 }
 
 // Chain returns the addresses through which the request has come.
@@ -109,7 +110,7 @@ func (r *Request) token() jwt.Token {
 }
 
 func (r *Request) clientAddress() netip.Addr {
-	address, _ := r.address(r.trusted)
+	address, _ := r.address(r.trusted.Contains)
 	return address
 }
 

@@ -17,8 +17,6 @@ import (
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
 
-const maxProxies = 512
-
 const (
 	MaxKeyParts = key.MaxParts
 	MinPrefix   = key.MinPrefix // bits of an IPv6 address: what a registry gives to a provider has more
@@ -241,25 +239,15 @@ func (r *reader) proxies(list []at[string], otherwise []netip.Prefix) []netip.Pr
 	if list == nil {
 		return otherwise
 	}
-	if len(list) > maxProxies {
-		r.fail(list[maxProxies].pos, "trusted_proxies: has %d entries; the maximum is %d", len(list), maxProxies)
-		return nil
-	}
 	nets := make([]netip.Prefix, 0, len(list))
 	for i, a := range list {
-		if !a.good {
-			continue
-		}
-		r.checkHostBits(a, fmt.Sprintf("trusted_proxies[%d]", i))
-		net, ok := parseNet(a.value)
-		if !ok {
-			r.fail(a.pos, "trusted_proxies[%d]: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", i, a.value)
-		} else if net.Bits() == 0 {
+		networks := r.address(a, fmt.Sprintf("trusted_proxies[%d]", i))
+		if slices.ContainsFunc(networks, func(net netip.Prefix) bool { return net.Bits() == 0 }) {
 			r.warn(a.pos, "trusted_proxies[%d]: %s trusts every client, so clients can forge their address; list only your proxies", i, a.value)
 		}
-		nets = append(nets, net)
+		nets = append(nets, networks...)
 	}
-	return nets
+	return r.mergeNamed(nets, list, "trusted_proxies")
 }
 
 // parseNet reads a network, or the network of one address. IPv4 within IPv6 becomes IPv4, as

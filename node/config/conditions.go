@@ -24,7 +24,7 @@ type conditionSchema struct {
 	Query  lenient[headerSchema] `yaml:"query" doc:"Up to 16 query parameters, all of which must match. It has the forms of 'header'."`
 	Cookie lenient[headerSchema] `yaml:"cookie" doc:"Up to 16 cookies, all of which must match. It has the forms of 'header'."`
 	Claim  lenient[headerSchema] `yaml:"claim" doc:"Up to 16 claims of the request's token, all of which must match. It has the forms of 'header', and a name that starts with '/' is a JSON Pointer. A list matches if any element does. Requires 'jwt'."`
-	IP     lenient[valueList]    `yaml:"ip" items:"1..4000" doc:"IP addresses and CIDR ranges, one of which must contain the client's address. A limit can have 4000."`
+	IP     lenient[valueList]    `yaml:"ip" items:"1..4000" doc:"IP addresses, CIDR ranges and [lists](#networks), one of which must contain the client's address. A limit can have 4000."`
 }
 
 type valueList = oneOrMore[at[string]]

@@ -65,6 +65,8 @@ type Config struct {
 	CompatibilityLevel int
 	levelWarnings      []string
 
+	networkFiles []networkFile // see NetworkFiles
+
 	// Mistakes has an item for each value of the file that Limits lacks because it is invalid or empty. Copy it together with Limits: a node
 	// keeps its last working limits if a mistake would replace one of their values.
 	Mistakes []mistake.Mistake
@@ -88,6 +90,7 @@ type Config struct {
 
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too; costs three header lines an answer
+	UnixReset      bool           // legacy_reset: unix. X-RateLimit-Reset is a Unix time instead of a number of seconds
 	LogDenials     bool           // write who is denied to the log, with at most 100 lines a second
 	NoFastPath     bool           // fast_path: false. net/http serves all requests, at a higher CPU cost
 

@@ -140,21 +140,22 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		return
 	}
 	for _, a := range l.Exempt {
-		r.checkHostBits(a, path+".exempt")
-		net, ok := parseNet(a.value)
-		switch {
-		case !a.good:
-		case !ok:
-			r.fail(a.pos, "%s.exempt: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", path, a.value)
-		case net.Addr().Is4() && net.Bits() > bits4:
-			r.fail(a.pos, "%s.exempt: %s is only a part of a network of ipv4_prefix %d, which shares one bucket; use unless: {ip: ...} instead", path, a.value, bits4)
-		default:
+		for _, net := range r.address(a, path+".exempt") {
+			if net.Addr().Is4() && net.Bits() > bits4 {
+				what := a.value
+				if r.lists[a.value] != nil {
+					what = fmt.Sprintf("%s in %s", net, a.value)
+				}
+				r.fail(a.pos, "%s.exempt: %s is only a part of a network of ipv4_prefix %d, which shares one bucket; use unless: {ip: ...} instead", path, what, bits4)
+				break
+			}
 			if net.Addr().Is6() && net.Bits() > bits { // widen to the key's prefix length, as the whole network shares one bucket
 				net = netip.PrefixFrom(net.Addr(), bits).Masked()
 			}
 			d.Exempt = append(d.Exempt, net)
 		}
 	}
+	d.Exempt = r.mergeNamed(d.Exempt, l.Exempt, path+".exempt")
 }
 
 // maxShares is the maximum number of thresholds in warn_at.

@@ -47,6 +47,7 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	var f fileSchema
 	r := &reader{file: path}
 	r.read(text, &f)
+	r.networks(f.Networks)
 	r.names(f.Keys)
 	limits := r.limits(f.Limits)
 	r.groups(f.Groups, limits)
@@ -75,8 +76,10 @@ func ReadPolicy(path string) (c Config, warnings []string, err error) {
 	return c, r.warnings, r.err()
 }
 
-// policy reads the trusted proxies, the limits and their groups.
+// policy reads the address lists, the trusted proxies, the limits and their groups.
 func (r *reader) policy(f *fileSchema, c *Config) {
+	r.networks(f.Networks)
+	c.networkFiles = r.networkFiles
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
@@ -88,15 +91,17 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 }
 
 // ReadFile is a file's text as its author sees it, however an editor has saved it.
-func ReadFile(path string) (text []byte, err error) {
+func ReadFile(path string) (text []byte, err error) { return readText(path, maxFile) }
+
+func readText(path string, maxBytes int) (text []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, explainDenial(err)
 	}
 	defer f.Close()
-	text, err = io.ReadAll(io.LimitReader(f, maxFile+1))
-	if len(text) > maxFile {
-		err = fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20)
+	text, err = io.ReadAll(io.LimitReader(f, int64(maxBytes)+1))
+	if len(text) > maxBytes {
+		err = fmt.Errorf("%s is larger than %d MiB", path, maxBytes>>20)
 	}
 	return []byte(unseen.Replace(string(fromUTF16(text)))), err
 }
@@ -166,6 +171,10 @@ func (r *reader) parse(text []byte) (Config, []string, error) {
 	c.Region = r.overridableLabel(f.Region, c.Region, "region")
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
+	c.UnixReset = f.LegacyReset.or("") == "unix"
+	if c.UnixReset && !c.LegacyHeaders {
+		r.fail(f.LegacyReset.pos, "legacy_reset: requires legacy_headers: true")
+	}
 	c.LogDenials = f.LogDenials.or(false)
 	c.NoFastPath = !f.FastPath.or(true)
 	r.policy(&f, &c)
@@ -217,7 +226,7 @@ func SameButLimits(a, b Config) bool {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
 		c.Join, c.CompatibilityLevel, c.levelWarnings = nil, 0, nil
 		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
-		c.RatingsLimit = ""
+		c.RatingsLimit, c.networkFiles = "", nil
 	}
 	return reflect.DeepEqual(a, b)
 }

@@ -114,7 +114,7 @@ func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 
 func TestSchemaRejectsMisspelledSettings(t *testing.T) {
 	schema := compiledSchema(t)
-	file := strings.Replace(wholeFile, "cluster: false}", "cluster: false, tls: {ca: a}}", 1)
+	file := "networks: {bots: {file: a}}" + strings.Replace(wholeFile, "cluster: false}", "cluster: false, tls: {ca: a}}", 1)
 	doc := decodeYAML(t, strings.Replace(file, "limits:\n", "limits:\n  - {name: ban, capacity: 1, window: day, count_when: {status: [404, 5xx]}}\n", 1)+"keys: {org: {ip: true}}\nplans: {pro: {per-user: {capacity: 5}}}\nwebhook: {url: u, secret_env: S}\njwt: {secret_env: S}\n")
 	if err := schema.Validate(doc); err != nil {
 		t.Fatal(err)

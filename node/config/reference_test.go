@@ -128,7 +128,7 @@ func typeName(s setting, t reflect.Type) string {
 func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 	const capacity = uint64(crdt.MaxCapacity / crdt.Token)
 	want := map[string][2]uint64{
-		"version": {1, crdt.MaxVersion}, "trusted_proxies": {0, maxProxies}, "limits": {1, crdt.MaxLimits}, "groups": {1, crdt.MaxGroupSize},
+		"version": {1, crdt.MaxVersion}, "trusted_proxies": {0, maxNetworks}, "limits": {1, crdt.MaxLimits}, "groups": {1, crdt.MaxGroupSize},
 		"limits[].capacity": {0, capacity}, "limits[].backup.capacity": {1, capacity}, "plans.NAME.NAME.capacity": {0, capacity},
 		"limits[].key": {1, MaxKeyParts}, "limits[].warn_at": {1, maxShares}, "limits[].exempt": {0, crdt.MaxExempt},
 		"keys.NAME.ipv6_prefix": {MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},

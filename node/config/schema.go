@@ -19,8 +19,9 @@ type fileSchema struct {
 
 	Level at[uint64] `yaml:"compatibility_level" default:"1" range:"1..2" apply:"reload" doc:"With '2', the node rejects [operations and settings that are usually mistakes](../operations/compatibility-level.md). It is not replicated, so set it on all nodes."`
 
-	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..512" apply:"restart" doc:"IP addresses and CIDR ranges of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
+	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..4000" apply:"restart" doc:"IP addresses, CIDR ranges and [lists](#networks) of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
+	LegacyReset    at[string]   `yaml:"legacy_reset" default:"seconds" enum:"seconds,unix" apply:"restart" doc:"Whether 'X-RateLimit-Reset' has the seconds until the reset, or its Unix time. 'unix' requires 'legacy_headers'."`
 	LogDenials     at[bool]     `yaml:"log_denials" default:"false" apply:"reload" doc:"Write [who is denied](formats.md#write-denials-to-the-log) to the log: one line for each limit, key and reason, at most every 10 s."`
 	FastPath       at[bool]     `yaml:"fast_path" default:"true" apply:"restart" doc:"Serve simple HTTP/1.1 requests, such as takes, checks, reservations and settlements, with the built-in HTTP parser, which needs less CPU. With 'false', Go's standard HTTP server handles every request. The responses are the same. Turn it off to rule out the parser when you debug a client or proxy."`
 
@@ -28,6 +29,8 @@ type fileSchema struct {
 	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'claim', 'ip', 'path', 'method', 'host' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. A plan can be [removed](../guides/customers.md#remove-or-rename-a-plan) once it has no customers."`
+
+	Networks mapping[networkSchema] `yaml:"networks" apply:"cluster" doc:"Named [address lists](../guides/limits.md#name-address-lists). A name has 1 to 64 letters, digits, '_' or '-', and starts with a letter. In a setting that names a list, neighboring ranges are merged before they count toward its maximum."`
 
 	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`
 	Persist *persistSchema `yaml:"persist" apply:"restart" doc:"Where and how often snapshots are saved."`
@@ -38,6 +41,11 @@ type fileSchema struct {
 	Ratings *ratingsSchema `yaml:"ratings" apply:"reload" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 	Webhook *webhookSchema `yaml:"webhook" apply:"reload" doc:"The receiver of [usage events](../guides/webhooks.md). Use the same settings on all nodes."`
+}
+
+type networkSchema struct {
+	Addresses valueList  `yaml:"addresses" shorthand:"true" doc:"IP addresses, CIDR ranges and names of other lists. They can stand in place of the mapping."`
+	File      at[string] `yaml:"file" doc:"Instead of 'addresses', a text file of up to 8 MiB, relative to the config file. Each line has one address or range, and '#' or ';' starts a comment. An empty list, '/0' and bits beyond a prefix are errors. Private ranges get a warning."`
 }
 
 type limitSchema struct {
@@ -61,7 +69,7 @@ type limitSchema struct {
 	Lockout     oneOrMore[at[time.Duration]]        `yaml:"lockout" items:"1..10" unset:"none" range:"1s..365d" doc:"After a request is denied because this limit is exhausted, deny its bucket key for this long. With a list such as '[1m, 10m, 1h]', each further lockout of a key takes the next duration, and the last one repeats, until a reset or a day without a lockout. Later denials do not extend a lockout, and a reset ends it. Not allowed with 'in_flight'."`
 	Strict      at[bool]                            `yaml:"strict" default:"false" doc:"Allow no take or reservation beyond the limit, even in a simultaneous burst on several nodes. One node makes the decisions, so each request waits for a network round trip, and is denied if no majority is reachable. Not allowed with 'on_partition' or 'backup'."`
 	Shadow      at[bool]                            `yaml:"shadow" default:"false" doc:"Track usage without enforcing the limit. Blocked customers are still denied."`
-	Exempt      oneOrMore[at[string]]               `yaml:"exempt" items:"0..4000" doc:"IP addresses and CIDR ranges that pass without being counted, unless they are blocked. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
+	Exempt      oneOrMore[at[string]]               `yaml:"exempt" items:"0..4000" doc:"IP addresses, CIDR ranges and [lists](#networks) that pass without being counted, unless they are blocked. An IPv6 address exempts its whole 'ipv6_prefix', by default a /64; 'unless' is exact. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
 	SizedBy     at[string]                          `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
 	OnPartition at[crdt.Policy]                     `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
 	MaxBuckets  at[uint64]                          `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, nearly unused buckets are evicted, and then new bucket keys share overflow buckets."`

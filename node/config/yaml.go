@@ -46,6 +46,10 @@ type reader struct {
 	empty    map[string]position // by path: lists and mappings without a value
 	called   map[string]string   // by name: what the section keys says of it, as crdt.Definition.Key has it
 
+	lists        map[string]*addressList // the section networks, by name
+	networkFiles []networkFile
+	expanded     int // the number of networks that names have stood for so far
+
 	level         int      // the file's compatibility_level
 	levelWarnings []string // see Config.LevelWarnings
 

@@ -66,6 +66,7 @@ type Config struct {
 	Gate          *access.Gate
 	Address       string // that gRPC listens on
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
+	UnixReset     bool   // X-RateLimit-Reset is a Unix time
 	Logger        *slog.Logger
 	Audit         *audit.Log // for negative hits over gRPC; nil: there is no audit log
 	Tokens        any        // for use within this module; nil: limits that use claims are unsupported

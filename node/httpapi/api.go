@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
@@ -32,6 +33,7 @@ import (
 // has the decision service decide it, and take.go encodes the result.
 type API struct {
 	Config
+	trusted   netset.Set // TrustedProxies
 	decisions decision.Service
 	start     *startup.Gate
 	accounts  *account.Service
@@ -70,6 +72,7 @@ type Config struct {
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too
+	UnixReset      bool           // X-RateLimit-Reset is a Unix time
 	Metrics        prometheus.Registerer
 	Panics         prometheus.Counter // of handlers; nil: they are not counted
 	Logger         *slog.Logger
@@ -100,7 +103,7 @@ var latencyBounds = []float64{10e-6, 25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3,
 
 // New registers its metrics.
 func New(cfg Config) *API {
-	s := &API{Config: cfg, origin: http.NewCrossOriginProtection(), rendered: limit.NewDerived(render),
+	s := &API{Config: cfg, trusted: netset.Merge(cfg.TrustedProxies), origin: http.NewCrossOriginProtection(), rendered: limit.NewDerived(render),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_http_requests_total",
 			Help: "HTTP requests, by status code, route and method.",

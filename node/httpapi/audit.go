@@ -24,7 +24,7 @@ func (s *API) callerOf(r *http.Request) *audit.Caller {
 		c.Actor = decoded
 	}
 	if peer, ok := forwarded.Peer(r); ok {
-		if client := forwarded.Walk(peer, r.Header["X-Forwarded-For"], s.TrustedProxies); client != peer {
+		if client := forwarded.Walk(peer, r.Header["X-Forwarded-For"], s.trusted.Contains); client != peer {
 			c.Client = client.String()
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/decision/headers"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/limiter"
@@ -49,7 +48,10 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if !c.res.Allowed {
 		s.noteUntrusted(r, c.res.Asks())
 	}
-	return writeHead(w, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true, OnlyDenied: onlyDenied(r.URL.RawQuery)}, noStoreField), nil
+	opts := s.headerOptions()
+	opts.BlockNote = true
+	opts.OnlyDenied = onlyDenied(r.URL.RawQuery)
+	return writeHead(w, &c.res, opts, noStoreField), nil
 }
 
 // proxyAuthorization may hold the API token of a check instead of Authorization. It is for Traefik, which cannot copy its client's header.
@@ -137,7 +139,7 @@ func (s *API) noteUntrusted(r *http.Request, asks []limiter.Ask) {
 		return
 	}
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil || caller.Proxies(s.TrustedProxies).Trust(caller.Plain(peer.Addr())) {
+	if err != nil || s.trusted.Contains(caller.Plain(peer.Addr())) {
 		return
 	}
 	s.untrusted.Inc()

@@ -15,7 +15,7 @@ var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
 func (s *API) trust() inbound.Trust {
 	tokens, _ := s.Tokens.(*jwt.Verifier)
-	return inbound.Trust{Proxies: s.TrustedProxies, Tokens: tokens}
+	return inbound.Trust{Proxies: s.trusted, Tokens: tokens}
 }
 
 // describe reads the header api.HeaderRequest, in which a middleware describes the HTTP request that a take is for. c.req must have its name and its key,

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/rating"
 )
@@ -50,7 +50,9 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 		return 0, err
 	}
 	if b.Rater == "" {
-		s.proxies.Note(s.Logger, forwarded.ChainOf(r, forwarded.Client(r, s.TrustedProxies)), !out.Take.Allowed)
+		peer, _ := forwarded.Peer(r)
+		client := forwarded.Walk(peer, r.Header["X-Forwarded-For"], s.trusted.Contains)
+		s.proxies.Note(s.Logger, forwarded.ChainOf(r, client), !out.Take.Allowed)
 	}
 	res := s.decisions.ResultOf(limiter.Ask{Key: key.Rewrite(out.Take.Limit.KeySpec, b.Payer), Decision: out.Take})
 	if !res.Allowed {
@@ -84,18 +86,18 @@ func (s *API) readBallot(w http.ResponseWriter, r *http.Request, rest string) (b
 	}
 	b.Vote, b.Rater, b.Payer = *in.Vote, in.Rater, in.Rater
 	if b.Rater == "" {
-		b.Once, b.Payer = strings.TrimSpace(r.Header.Get("Idempotency-Key")), raterAddress(r, s.TrustedProxies)
+		b.Once, b.Payer = strings.TrimSpace(r.Header.Get("Idempotency-Key")), raterAddress(r, s.trusted)
 	}
 	return b, nil
 }
 
 // raterAddress is whom an anonymous vote is charged to: the client's address as /v1/check finds it.
-func raterAddress(r *http.Request, trusted caller.Proxies) string {
+func raterAddress(r *http.Request, trusted netset.Set) string {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
 		return "unknown"
 	}
-	return string(api.AppendNet(nil, caller.Address(peer.Addr(), r.Header["X-Forwarded-For"], trusted), api.Subscriber))
+	return string(api.AppendNet(nil, forwarded.Walk(peer.Addr(), r.Header["X-Forwarded-For"], trusted.Contains), api.Subscriber))
 }
 
 // subjectPath reads {subject}; a slash in it is written %2F, as in the key of a bucket.

@@ -47,7 +47,11 @@ func render(l *limiter.Limit) rendered {
 
 // setRateLimit sets the header fields of a result.
 func (s *API) setRateLimit(h http.Header, res *decision.Result) {
-	headers.Set(h, res, headers.Options{Legacy: s.LegacyHeaders})
+	headers.Set(h, res, s.headerOptions())
+}
+
+func (s *API) headerOptions() headers.Options {
+	return headers.Options{Legacy: s.LegacyHeaders, UnixReset: s.UnixReset, Limiter: s.Limiter}
 }
 
 // fixedField is a constant response header, in both forms that a response may need: values for http.Header, and text for headers.Adder. Both are shared,

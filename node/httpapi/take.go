@@ -10,7 +10,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/decision/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -53,7 +52,7 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }
 
 // writeTake answers with the body of a take. first is fields that stand before it.
 func (s *API) writeTake(w http.ResponseWriter, first []byte, res *decision.Result) int {
-	status := writeHead(w, res, headers.Options{Legacy: s.LegacyHeaders}, jsonField)
+	status := writeHead(w, res, s.headerOptions(), jsonField)
 	b := buffers.Get().(*[]byte)
 	*b = append(append((*b)[:0], '{'), first...)
 	*b = append(s.appendTake(*b, res), "}\n"...)

@@ -1,8 +1,6 @@
 package limiter
 
 import (
-	"slices"
-
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
@@ -76,7 +74,7 @@ func (n internals) Count(l *Limit, key string, cause denials.Cause) bool {
 // isProxy reports whether banning a bucket's address or network would ban a trusted proxy.
 func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 	var room [key.MaxParts]string
-	return slices.ContainsFunc(n.proxies, key.NetworkIn(l.KeySpec, key.Split(len(l.Keys), bucket, room[:0])).Overlaps)
+	return n.proxies.Overlaps(key.NetworkIn(l.KeySpec, key.Split(len(l.Keys), bucket, room[:0])))
 }
 
 func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials.Request) {

@@ -108,7 +108,9 @@ func otherSettings(l *api.Limit) (all []string) {
 	add(l.When != nil, "applies when %s", strings.Join(l.When, ", or "))
 	add(l.Unless != nil, "skipped when %s", strings.Join(l.Unless, ", or "))
 	add(l.CountWhen != "", "counts only %s", l.CountWhen)
-	add(l.Exempt != nil, "exempts %s", strings.Trim(fmt.Sprint(l.Exempt), "[]"))
+	const mostExempt = 20
+	add(l.Exempt != nil, "exempts %s", strings.Trim(fmt.Sprint(l.Exempt[:min(mostExempt, len(l.Exempt))]), "[]"))
+	add(len(l.Exempt) > mostExempt, "exempts %d more, which -o json lists", len(l.Exempt)-mostExempt)
 	add(l.LockoutSeconds > 0, "lockout %s", cmp.Or(lockouts(l.LockoutStepsSeconds), span(l.LockoutSeconds*1000)))
 	add(l.SizedBy != "", "sized by the %s", l.SizedBy)
 	add(l.TimeZone != "", "time zone %s", l.TimeZone)

@@ -293,7 +293,7 @@ func (w *proxiedAPI) passesLegacyHeadersOn() {
 		for i, status := range []int{200, 200, 200, 429} {
 			r, want := w.call(from("127.0.0.10"), "GET", "/", ""), `\[] \[] \[]`
 			if node == legacy {
-				want = fmt.Sprintf(`\[3] \[%d] \[\d+]`, max(0, 2-i))
+				want = fmt.Sprintf(`\[3] \[%d] \[\d{10}]`, max(0, 2-i))
 			}
 			got := fmt.Sprint(r.header["X-Ratelimit-Limit"], r.header["X-Ratelimit-Remaining"], r.header["X-Ratelimit-Reset"])
 			if r.status != status || !regexp.MustCompile("^"+want+"$").MatchString(got) {

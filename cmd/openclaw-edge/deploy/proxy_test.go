@@ -158,7 +158,7 @@ func (w *proxiedAPI) startNode(legacy bool) (address string, stop func()) {
 		w.Fatal(err)
 	}
 	c = nodetest.Local(c, w.TempDir())
-	c.LegacyHeaders = legacy
+	c.LegacyHeaders, c.UnixReset = legacy, legacy
 	_, at, stop := nodetest.Start(w.T, c, node.New)
 	token, err := os.ReadFile(c.DataFile("operator.token"))
 	if err != nil {

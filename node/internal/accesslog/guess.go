@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // firstClientPort is where the ephemeral ports of Linux begin. Servers rarely listen there.
@@ -27,7 +27,7 @@ func startsWithServer(address, next, further string) bool {
 
 // isForwardedFor guesses whether the addresses in the field after USER-AGENT are X-Forwarded-For, or those of servers, such as $upstream_addr. A list
 // in ADDRESS does not settle that, because a Host that ends with a comma also looks like the start of a list.
-func (t *textRecord) isForwardedFor(field string, trusted []netip.Prefix) bool {
+func (t *textRecord) isForwardedFor(field string, trusted netset.Set) bool {
 	hops := strings.ReplaceAll(field, " ", "")
 	comma := strings.LastIndexByte(t.address, ',')
 	if comma < 0 {
@@ -41,7 +41,7 @@ func (t *textRecord) isForwardedFor(field string, trusted []netip.Prefix) bool {
 	t.isGuess = true
 	return slices.ContainsFunc(strings.Split(hops, ","), func(hop string) bool {
 		addr, ok := key.ParseAddr(hop)
-		return ok && !isInternal(hop) && !hasServerPort(hop) && !forwarded.Trusts(trusted, addr)
+		return ok && !isInternal(hop) && !hasServerPort(hop) && !trusted.Contains(addr)
 	})
 }
 

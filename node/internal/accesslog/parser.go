@@ -30,6 +30,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Formats names the supported formats, for messages.
@@ -93,7 +94,7 @@ type Config struct {
 	Fields map[string]string
 
 	// Trusted are the proxies whose X-Forwarded-For names the client, if the log has that header.
-	Trusted []netip.Prefix
+	Trusted netset.Set
 }
 
 // record is a log line that has been recognized as one of the supported formats.
@@ -237,14 +238,14 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	if !ok {
 		return
 	}
-	isProxy := forwarded.Trusts(p.cfg.Trusted, peer)
+	isProxy := p.cfg.Trusted.Contains(peer)
 	var hops []string
 	if isProxy || p.cfg.ForwardedFor {
 		hops = p.forwardedFor(address, rec)
 	}
 	e.Client = peer
 	if isProxy {
-		e.Client = forwarded.Walk(peer, hops, p.cfg.Trusted)
+		e.Client = forwarded.Walk(peer, hops, p.cfg.Trusted.Contains)
 	}
 	if p.cfg.Peer {
 		e.Peer = peer

@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/accesslog"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/match"
@@ -129,7 +128,7 @@ func (p *player) play(e *accesslog.Entry) {
 	}
 	p.node.advance(now)
 	p.hasFraction = p.hasFraction || now.Nanosecond() != 0
-	if forwarded.Trusts(p.wanted.Trusted, e.Client) {
+	if p.wanted.Trusted.Contains(e.Client) {
 		p.fromProxies++
 	}
 	p.bind(e)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Options says what to replay.
@@ -47,7 +48,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.wanted.Fields, p.wanted.Trusted = o.Fields, cfg.TrustedProxies
+	p.wanted.Fields, p.wanted.Trusted = o.Fields, netset.Merge(cfg.TrustedProxies)
 	p.wanted.Format = o.Format
 	p.wanted.Method = true // to warn of preflights
 	var logs []*accesslog.Log

@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -21,6 +23,9 @@ type Options struct {
 	Legacy     bool // X-RateLimit-Limit, -Remaining and -Reset
 	BlockNote  bool // X-RateLimit-Blocked; for proxies, which respond to every denial with 429
 	OnlyDenied bool // no fields for an allowed request
+
+	UnixReset bool // X-RateLimit-Reset is a Unix time, by the clock of Limiter
+	Limiter   *limiter.Limiter
 }
 
 // Field is a header field.
@@ -101,9 +106,7 @@ func encode(res *decision.Result, opts Options) *list {
 			l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 		}
 		if opts.Legacy {
-			for _, f := range api.LegacyFields(res.Terms(t).Capacity.Whole(), t.Level.Whole(), t.FullAfter()) {
-				l.add(f[0], f[1])
-			}
+			l.addLegacy(res, t, opts)
 		}
 	} else if t != nil && t.Chain.Unlimited && !res.Allowed && !t.Never() { // the chain ends in an unlimited quota, but an earlier one cannot be spent for now
 		l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
@@ -123,6 +126,27 @@ func encode(res *decision.Result, opts Options) *list {
 		l.add(api.HeaderBlocked, res.BlockNote)
 	}
 	return l
+}
+
+// addLegacy adds X-RateLimit-Limit, -Remaining and -Reset.
+func (l *list) addLegacy(res *decision.Result, tightest *limiter.Ask, opts Options) {
+	for _, f := range api.LegacyFields(res.Terms(tightest).Capacity.Whole(), tightest.Level.Whole(), tightest.FullAfter()) {
+		if opts.UnixReset && f[0] == api.HeaderLegacyReset {
+			l.end(f[0], strconv.AppendInt(l.text, resetTime(tightest, private.Of(opts.Limiter).TimeOfDay()), 10))
+		} else {
+			l.add(f[0], f[1])
+		}
+	}
+}
+
+// resetTime returns the first second, in Unix time, at which a bucket is full again.
+func resetTime(a *limiter.Ask, now time.Time) int64 {
+	full := now.Add(a.FullAfter())
+	if a.Limit.Quota().Window != crdt.NoWindow && a.ResetAfter > a.LockedFor {
+		// A window ends on a whole second. Rounding up would miss it, because the wait was computed a moment before now.
+		return full.Round(time.Second).Unix()
+	}
+	return full.Add(time.Second - 1).Unix()
 }
 
 // isShown reports whether a limit appears in response headers. Shadow and unlimited limits never deny, and are hidden. So is a ban, until it denies.

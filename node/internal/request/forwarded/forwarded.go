@@ -25,21 +25,22 @@ const (
 	MaxHop  = 64 // maximum bytes of one entry; enough for an IPv6 address with brackets, zone and port
 )
 
-// Trusts reports whether an address is in one of the networks.
+// Trusts reports whether an address is in one of the networks. It is for an application's list, which is unsorted and may differ between calls.
+// A node searches its own as a netset.Set.
 func Trusts(trusted []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(trusted, func(net netip.Prefix) bool { return net.Contains(a) })
 }
 
 // Walk returns the client's address, given the peer and the values of X-Forwarded-For. If it reaches an entry that is not an address, such as
 // "unknown", it returns the trusted proxy that wrote the entry.
-func Walk(peer netip.Addr, forwarded []string, trusted []netip.Prefix) netip.Addr {
-	client, _ := Trace(peer, forwarded, trusted)
+func Walk(peer netip.Addr, forwarded []string, trusts func(netip.Addr) bool) netip.Addr {
+	client, _ := Trace(peer, forwarded, trusts)
 	return client
 }
 
 // Trace is like Walk, and also reports whether there are unread entries to the left of the client. If so, the client sent X-Forwarded-For itself, and
 // may be an untrusted proxy.
-func Trace(peer netip.Addr, forwarded []string, trusted []netip.Prefix) (client netip.Addr, remain bool) {
+func Trace(peer netip.Addr, forwarded []string, trusts func(netip.Addr) bool) (client netip.Addr, remain bool) {
 	at := peer.Unmap().WithZone("")
 	for i, hops := len(forwarded)-1, 0; i >= 0; i-- {
 		for rest, more := forwarded[i], true; more; {
@@ -52,7 +53,7 @@ func Trace(peer netip.Addr, forwarded []string, trusted []netip.Prefix) (client 
 			if entry = strings.Trim(entry, " \t"); entry == "" {
 				continue // lists may have empty entries, RFC 9110
 			}
-			if hops == maxHops || !Trusts(trusted, at) {
+			if hops == maxHops || !trusts(at) {
 				return at, true
 			}
 			next, ok := key.ParseAddr(entry)
@@ -83,7 +84,7 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 	if trusted != nil {
 		if peer, ok := Peer(r); ok {
-			return Walk(peer, r.Header["X-Forwarded-For"], trusted)
+			return Walk(peer, r.Header["X-Forwarded-For"], func(a netip.Addr) bool { return Trusts(trusted, a) })
 		}
 	}
 	if earlier, found := r.Context().Value(clientKey{}).(netip.Addr); found {

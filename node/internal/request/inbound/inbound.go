@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -30,15 +31,15 @@ type Source struct {
 
 // Trust holds the node's settings for identifying the sender of a request: its trusted proxies and its JWT verifier.
 type Trust struct {
-	Proxies caller.Proxies
+	Proxies netset.Set
 	Tokens  *jwt.Verifier // may be nil
 }
 
 // Bind makes req evaluate its conditions on r. If ownKeys is set, req also reads its keys from r, and req.Key is used only for limits without a key
 // setting. req.Name must already be set.
 func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownKeys bool) {
-	*s = Source{request: r, trusted: trust.Proxies, name: req.Name, keys: s.keys[:0]}
-	req.Attributes, req.Client = caller.Subject(&s.request, trust.Proxies, trust.Tokens), s
+	*s = Source{request: r, trusted: caller.Proxies(trust.Proxies), name: req.Name, keys: s.keys[:0]}
+	req.Attributes, req.Client = caller.Subject(&s.request, s.trusted, trust.Tokens), s
 	if ownKeys {
 		req.Source = s
 		s.defaultKey = req.Key

@@ -24,7 +24,7 @@ func startupSettings(c *config.Config) map[string]any {
 	p := &c.Persist
 	return map[string]any{
 		"cluster": c.Cluster, "node": c.Node, "region": c.Region,
-		"trusted_proxies": c.TrustedProxies, "legacy_headers": c.LegacyHeaders, "fast_path": c.NoFastPath,
+		"trusted_proxies": c.TrustedProxies, "legacy_headers": c.LegacyHeaders, "legacy_reset": c.UnixReset, "fast_path": c.NoFastPath,
 
 		"gossip.keys": c.GossipKeys, "gossip.encryption": c.GossipEncryption, "gossip.vote": c.NoVote,
 		"gossip.lease": c.Lease, "gossip.max_extrapolation": c.MaxExtrapolation, "gossip.forget_after": c.ForgetAfter,

@@ -54,6 +54,8 @@ type Limiter interface {
 	Compatibility() *compat.Level
 	// SetProxies sets the trusted proxies, which Count leaves out. It must be called before the limiter is used.
 	SetProxies(proxies []netip.Prefix)
+	// TimeOfDay returns the cluster's agreed time, by which windows end.
+	TimeOfDay() time.Time
 	// ResumeShares lets a node that was away only briefly spend what its previous run could. The map is from limit.ShareOf, and must not change.
 	ResumeShares(shares map[string]float64)
 
