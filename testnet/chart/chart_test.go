@@ -237,6 +237,26 @@ func TestNewLimitsRestartNoPod(t *testing.T) {
 	}
 }
 
+func TestOnlyTheListsOfTrustedProxiesRestartThePods(t *testing.T) {
+	with := func(bots, cdn string) objects {
+		return install(t, read(t, `{networkFiles: {bots.txt: "`+bots+`\r\n", cdn.txt: "`+cdn+`"}, config: {trusted_proxies: [10.0.0.0/8, front],
+  networks: {bots: {file: bots.txt}, cdn: {file: cdn.txt}, front: [cdn]}}}`), nil)
+	}
+	before := with("192.0.2.1", "192.0.2.2")
+	if got := before.config().Data["bots.txt"]; got != "192.0.2.1\r\n" {
+		t.Errorf("bots.txt is %q", got)
+	}
+	if !reflect.DeepEqual(before.config().Data, before["ConfigMap/openclaw-edge-check"].(*core.ConfigMap).Data) {
+		t.Error("the check has other files than the pods")
+	}
+	if !reflect.DeepEqual(before.set().Spec.Template, with("192.0.2.9", "192.0.2.2").set().Spec.Template) {
+		t.Error("a list that a reload applies restarts the pods")
+	}
+	if reflect.DeepEqual(before.set().Spec.Template, with("192.0.2.1", "192.0.2.9").set().Spec.Template) {
+		t.Error("new trusted proxies do not restart the pods")
+	}
+}
+
 // A restart during a scale-down would take the majority away.
 func TestChangingTheVotersRestartsNoPod(t *testing.T) {
 	unset := install(t, nil, nil)

@@ -27,6 +27,9 @@ secret: ""
 # Name of a Secret with a TLS certificate. Its files are mounted next to the config, which can refer to them: `tls: {cert: tls.crt, key: tls.key}`.
 files: ""
 
+# The text of address lists by file name, for `networks: {crawlers: {file: crawlers.txt}}` in the config. They share its ConfigMap, which holds 1 MiB.
+networkFiles: {}
+
 # Whether pods without a majority receive requests. Enable it for limits with `backup`, `on_partition: share` or `on_partition: open`.
 publishNotReadyAddresses: false
 

@@ -72,6 +72,17 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- end -}}
 {{- end }}
 
+{{- /* lists is the content of the address lists among .names, and of those that they include. */}}
+{{- define "openclaw-edge.internal.lists" -}}
+{{- range $name := toStrings .names -}}
+{{- with get $.lists $name -}}
+{{- $list := ternary . (dict "addresses" .) (kindIs "map" .) -}}
+{{- toJson $list }}{{ get $.files (toString $list.file | base) -}}
+{{- include "openclaw-edge.internal.lists" (dict "names" $list.addresses "lists" (omit $.lists $name) "files" $.files) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- /* redisPort is the port for Redis clients, or empty. `helm upgrade --reuse-values` from an older chart has no value redis. */}}
 {{- define "openclaw-edge.internal.redisPort" -}}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}

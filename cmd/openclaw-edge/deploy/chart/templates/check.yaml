@@ -13,6 +13,7 @@ metadata:
   {{- include "openclaw-edge.internal.checkMetadata" . | nindent 2 }}
     helm.sh/hook-weight: "-1"
 data:
+  {{- with .Values.networkFiles }}{{ toYaml . | nindent 2 }}{{ end }}
   edge.yaml: |
     {{- $config | nindent 4 }}
 ---
@@ -20,7 +21,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   {{- /* kubectl apply neither changes a Job nor runs it again, so each check needs its own name. */}}
-  name: {{ trunc 54 $name | trimSuffix "-" }}-{{ print $config $pod | sha256sum | trunc 8 }}
+  name: {{ trunc 54 $name | trimSuffix "-" }}-{{ print $config $pod (.Values.networkFiles | default "") | sha256sum | trunc 8 }}
   {{- include "openclaw-edge.internal.checkMetadata" . | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:

@@ -4,6 +4,7 @@ metadata:
   name: {{ include "openclaw-edge.internal.name" . }}
   labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
 data:
+  {{- with .Values.networkFiles }}{{ toYaml . | nindent 2 }}{{ end }}
   edge.yaml: |
     {{- include "openclaw-edge.internal.config" . | nindent 4 }}
 {{- if not .Values.secret }}

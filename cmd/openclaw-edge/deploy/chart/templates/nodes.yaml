@@ -31,7 +31,10 @@ spec:
 {{- /* template is the StatefulSet's pod template. Any change to it restarts the pods. */}}
 {{- define "openclaw-edge.internal.template" -}}
 {{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. So are the names of the pods. */}}
-{{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "compatibility_level" "version" "limits" "keys" "groups" "plans" "envoy" }}
+{{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "compatibility_level" "version" "limits" "keys" "groups" "plans" "envoy" "networks" }}
+{{- with include "openclaw-edge.internal.lists" (dict "names" $lasting.trusted_proxies "lists" (.Values.config.networks | default dict) "files" (.Values.networkFiles | default dict)) }}
+{{- $_ := set $lasting "networks" . }}
+{{- end }}
 {{- $_ := unset $lasting.gossip "voters" -}}
 metadata:
   labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
