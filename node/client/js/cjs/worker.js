@@ -19,6 +19,8 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
         if (asMuch && age < Math.min(last.wait, longest)) {
             const fields = { ...last.fields };
             for (const name of ["retry-after", "ratelimit", "x-ratelimit-reset"]) {
+                if (name === "x-ratelimit-reset" && +fields[name] >= 1.7e9)
+                    continue;
                 fields[name] &&= fields[name].replace(/(?<=^|;[wt]=)\d+/g, (left) => `${Math.max(0, Math.ceil(+left - age / 1000))}`);
             }
             return new Decision("memory", false, fields);

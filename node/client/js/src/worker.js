@@ -55,6 +55,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
     if (asMuch && age < Math.min(last.wait, longest)) { // a smaller cost may still fit
       const fields = { ...last.fields };
       for (const name of ["retry-after", "ratelimit", "x-ratelimit-reset"]) { // these count down
+        if (name === "x-ratelimit-reset" && +fields[name] >= 1.7e9) continue; // a Unix time
         fields[name] &&= fields[name].replace(/(?<=^|;[wt]=)\d+/g, (left) => `${Math.max(0, Math.ceil(+left - age / 1000))}`);
       }
       return new Decision("memory", false, fields);

@@ -18,6 +18,20 @@ test("a hashed key", async (t) => {
   assert.equal(taken.fields.ratelimit, `/v1/take/l/${createHash("sha256").update("k").digest("hex").slice(0, 32)}?cost=1`);
 });
 
+test("a cached denial counts X-RateLimit-Reset down, unless it is a Unix time", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"] });
+  const { mock } = t.mock.method(globalThis, "fetch");
+  for (const [sent, later] of [["60", "57"], ["1576800000", "1576799997"], ["1800000060", "1800000060"]]) {
+    const headers = { "retry-after": "60", "x-ratelimit-reset": sent };
+    mock.mockImplementation(async () => Response.json({ allowed: false, retry_after_ms: 60_000 }, { status: 429, headers }));
+    const edge = limiter({ nodes: ["http://node.invalid"], limit: "l", onFailure: "open" });
+    await edge.take({ key: "k" });
+    t.mock.timers.tick(3000);
+    const { fields } = await edge.take({ key: "k" });
+    assert.deepEqual([fields["retry-after"], fields["x-ratelimit-reset"]], ["57", later]);
+  }
+});
+
 /** Settles a reservation while the node is down until `backAt`, in virtual milliseconds. Returns what the node got, and when the Worker could stop. */
 async function settleDuringOutage(t, backAt, settle) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
