@@ -38,17 +38,33 @@ function numberOf(address) {
     return groups && BigInt(`0x${groups.map((group) => group.padStart(4, "0")).join("")}`);
 }
 function networkTest(networks) {
-    const parsed = (Array.isArray(networks) ? networks : [""]).map((network) => {
+    const ranges = (Array.isArray(networks) ? networks : [""]).map((network) => {
         const [, address = "", bits] = /^([^/]+)(?:\/(\d+))?$/.exec(network) ?? [];
         const size = address.includes(":") ? 128 : 32;
         const [first, shift] = [numberOf(address), BigInt(size - Number(bits ?? size))];
         if (first === undefined || shift < 0n)
             throw new TypeError('openclaw-edge: trustedProxies must be an array of addresses or networks, such as ["10.0.0.0/8"]');
-        return { prefix: first >> shift, shift };
+        const hostBits = (1n << shift) - 1n;
+        return { start: first & ~hostBits, end: first | hostBits };
     });
+    ranges.sort((a, b) => Number(a.start - b.start));
+    for (let i = 1; i < ranges.length; i++) {
+        if (ranges[i].end < ranges[i - 1].end)
+            ranges[i].end = ranges[i - 1].end;
+    }
     return (address) => {
         const n = numberOf(address);
-        return n !== undefined && parsed.some(({ prefix, shift }) => n >> shift === prefix);
+        if (n === undefined)
+            return false;
+        let low = 0;
+        for (let high = ranges.length; low < high;) {
+            const middle = (low + high) >> 1;
+            if (ranges[middle].start <= n)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+        return low > 0 && n <= ranges[low - 1].end;
     };
 }
 const hopsOf = (forwarded) => forwarded.join(",").split(",").map((hop) => (0, exports.withoutPort)(hop.trim())).filter(Boolean).slice(-maxHops);

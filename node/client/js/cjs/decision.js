@@ -60,12 +60,15 @@ function incomingOf(request) {
     const incoming = (0, incoming_js_1.fromFetch)(request, ((0, incoming_js_1.onWorkers)() && request.headers.get("cf-connecting-ip")) || "");
     return { ...incoming, header: (name) => (name === ":authority" && request.headers.has("host") ? [] : incoming.header(name)) };
 }
-let latest;
+const parsed = [];
+const maxParsed = 16;
 function proxyTest(networks) {
-    const list = JSON.stringify(networks);
-    if (latest?.list !== list)
-        latest = { list, trusts: (0, address_js_1.networkTest)(networks) };
-    const { trusts } = latest;
+    const same = parsed.find(({ list }) => list.length === networks.length && list.every((network, i) => network === networks[i]));
+    if (same)
+        return same.trusts;
+    const trusts = (0, address_js_1.networkTest)(networks);
+    if (parsed.unshift({ list: [...networks], trusts }) > maxParsed)
+        parsed.pop();
     (0, trust_js_1.checkTrust)("trustedProxies", trusts, (from, forwardedFor) => (0, address_js_1.clientBehind)(from, [forwardedFor], trusts));
     return trusts;
 }

@@ -93,14 +93,16 @@ function incomingOf(request) {
   return { ...incoming, header: (name) => (name === ":authority" && request.headers.has("host") ? [] : incoming.header(name)) };
 }
 
-/** @type {{list: string, trusts: (address: string) => boolean} | undefined} Applications pass the same list with every request. */
-let latest;
+/** @type {{list: string[], trusts: (address: string) => boolean}[]} Applications pass the same few lists with every request. */
+const parsed = [];
+const maxParsed = 16;
 
-/** @param {string[]} networks */
+/** Lists are compared by value, because an application may edit one, or write it anew in each call. @param {string[]} networks */
 function proxyTest(networks) {
-  const list = JSON.stringify(networks);
-  if (latest?.list !== list) latest = { list, trusts: networkTest(networks) };
-  const { trusts } = latest;
+  const same = parsed.find(({ list }) => list.length === networks.length && list.every((network, i) => network === networks[i]));
+  if (same) return same.trusts;
+  const trusts = networkTest(networks);
+  if (parsed.unshift({ list: [...networks], trusts }) > maxParsed) parsed.pop();
   checkTrust("trustedProxies", trusts, (from, forwardedFor) => clientBehind(from, [forwardedFor], trusts));
   return trusts;
 }
