@@ -104,8 +104,8 @@ func needPackage(t *testing.T, name string) {
 }
 
 func needPython(t *testing.T) {
-	if exec.Command("/usr/bin/python3", "-c", "import importlib.util as u; assert all(map(u.find_spec, 'aiohttp django fastapi gunicorn uvicorn'.split()))").Run() != nil {
-		tier.Missing(t, "needs Debian's Python with aiohttp, Django, FastAPI, Gunicorn and Uvicorn")
+	if exec.Command("/usr/bin/python3", "-c", "import importlib.util as u; assert all(map(u.find_spec, 'aiohttp django fastapi flask gunicorn uvicorn'.split()))").Run() != nil {
+		tier.Missing(t, "needs Debian's Python with aiohttp, Django, FastAPI, Flask, Gunicorn and Uvicorn")
 	}
 }
 

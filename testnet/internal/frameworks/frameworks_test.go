@@ -63,7 +63,7 @@ groups:
 `
 )
 
-var flavors = []string{"express", "fastify", "hono", "asgi", "fastapi", "wsgi", "django", "net/http", "embedded"}
+var flavors = []string{"express", "fastify", "hono", "asgi", "fastapi", "wsgi", "django", "flask", "net/http", "embedded"}
 
 func TestMain(m *testing.M) {
 	if err := os.Setenv("TEST_JWT_SECRET", jwtSecret); err != nil { // for embedded nodes too

@@ -1,4 +1,4 @@
-"""The applications of testnet/internal/frameworks, whose package comment describes them: apps.py asgi|fastapi|wsgi|django NODE ROUTES"""
+"""The applications of testnet/internal/frameworks, whose package comment describes them: apps.py FLAVOR NODE ROUTES"""
 
 import asyncio
 import json
@@ -67,6 +67,19 @@ def serve_asgi():
     asyncio.run(server.serve([socket.socket(fileno=fd) for fd in LISTENERS]))
 
 
+def flask_app(client, rules):
+    from flask import Flask, g, request
+
+    from openclaw_edge.flask import rate_limit
+
+    app = Flask(__name__)
+    app.logger.setLevel(logging.CRITICAL)
+    for rule in rules:
+        app.before_request(rate_limit(client, **options_of(rule, lambda _: (g.rate_limit.reason, 418, {"Content-Type": "text/plain"}))))
+    app.register_error_handler(404, lambda _: ("hello", int(request.args.get("status", "200"))))  # for every path and method
+    return app
+
+
 def serve_wsgi():
     from django.conf import settings
     from django.core.wsgi import get_wsgi_application
@@ -94,6 +107,8 @@ def serve_wsgi():
         for rule in reversed(rules):
             view = rate_limit(client, **options_of(rule, denied_view))(view)
             mounts[name] = edge.WSGIMiddleware(mounts[name], client, **options_of(rule, denied_app))
+        if FLAVOR == "flask":
+            mounts[name] = flask_app(client, rules)
         urlpatterns.append(re_path(f"^{name}/", include([re_path("", view)])) if FLAVOR == "django" else re_path("", hello))
 
     class Server(BaseApplication):

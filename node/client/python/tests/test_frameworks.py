@@ -5,16 +5,18 @@ import time
 import uuid
 
 import pytest
+from conftest import PREFLIGHT
 from django.conf import settings
 from django.http import Http404, HttpResponse
-from django.test import AsyncRequestFactory
+from django.test import AsyncRequestFactory, RequestFactory
 from django.utils.decorators import method_decorator
 from django.views import View
 from fastapi import Depends, FastAPI, HTTPException, WebSocket
 from fastapi.testclient import TestClient
+from flask import Flask
 from starlette.websockets import WebSocketDisconnect
 
-from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, django
+from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, django, flask
 from openclaw_edge._failover import Response
 from openclaw_edge.fastapi import rate_limit
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
@@ -104,6 +106,44 @@ def test_decorator_limits_async_views():
     limiter.deny("blocked")
     assert asyncio.run(view(AsyncRequestFactory().get("/"), True)).status_code == 403
     assert [(call.operation, call.key[-3:]) for call in limiter.calls] == [(name, "007") for name in ("take", "take", "refund", "take")]
+
+
+async def teapot(_request):
+    await asyncio.sleep(0)
+    return HttpResponse(status=418)
+
+
+def test_decorator_awaits_on_denied():
+    if not settings.configured:
+        settings.configure(ALLOWED_HOSTS=["*"])
+    limiter = FakeClient()
+    limiter.deny(retry_after=30)
+    limit, request = django.rate_limit(limiter, "api", on_denied=teapot), RequestFactory().get("/")
+    for response in (limit(lambda _: HttpResponse())(request), asyncio.run(limit(teapot)(request))):
+        assert (response.status_code, response["Retry-After"]) == (418, "30")
+
+
+def test_address_key_follows_the_proxy_settings():
+    if not settings.configured:
+        settings.configure(ALLOWED_HOSTS=["*"])
+    limiter = FakeClient()
+    for peer, proxies in (("10.0.0.1", ["10.0.0.0/8"]), ("10.0.0.1", None), ("", [])):
+        request = RequestFactory().get("/", REMOTE_ADDR=peer, HTTP_X_FORWARDED_FOR="203.0.113.7")
+        limiter.decide_request("api", request, key=django.address_key, trusted_proxies=proxies)
+    assert [call.key for call in limiter.calls] == ["203.0.113.7", "10.0.0.1", "127.0.0.1"]
+
+
+def test_flask_keeps_cookies_and_runs_no_view_after_a_denial():
+    async def on_denied(_request):
+        return "slow down", 418
+
+    limiter, app = FakeClient(), Flask(__name__)
+    app.before_request(flask.rate_limit(limiter, "api", on_denied=on_denied, skip_preflight=True))
+    app.route("/", methods=["GET", "OPTIONS"])(lambda: ("hello", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")]))
+    assert app.test_client().get("/").headers.getlist("Set-Cookie") == ["a=1", "b=2"]
+    limiter.deny()
+    responses = [app.test_client().open("/", method=method, headers=PREFLIGHT) for method in ("GET", "OPTIONS")]
+    assert [(response.status_code, response.text) for response in responses] == [(418, "slow down"), (204, "")]
 
 
 def test_async_skip_is_an_error_and_skips_nothing():

@@ -26,16 +26,16 @@ from types import SimpleNamespace
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.urls import path
-settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], SECRET_KEY="test", MIDDLEWARE=["wsgi.authenticate"])
+settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], SECRET_KEY="test", MIDDLEWARE=["wsgi.per_ip", "wsgi.authenticate"])
 def authenticate(view):
     def middleware(request):
         request.user = SimpleNamespace(pk=int(request.GET.get("id", 0)), is_authenticated=True, is_staff="staff" in request.GET)
         return view(request)
     return middleware
-application = get_wsgi_application()
 """
 
 URLS = """
+application = get_wsgi_application()
 urlpatterns = [path("", lambda request: HttpResponse("hello")), *(path(view.__name__, view) for view in (orders, search))]
 """
 
@@ -106,7 +106,7 @@ def statuses(responses):
 
 @pytest.mark.parametrize(
     ("file", "code"),
-    [("main.py", examples("main.py")[0]), ("wsgi.py", DJANGO + examples("wsgi.py")[0] + "".join(examples("views.py")) + URLS)],
+    [("main.py", examples("main.py")[0]), ("wsgi.py", DJANGO + examples("limits.py")[0] + "".join(examples("views.py")) + URLS)],
     ids=["fastapi", "django"],
 )
 def test_first_example_works_against_a_default_node(serve, file, code):
@@ -120,8 +120,8 @@ def test_fastapi_recipes(serve):
 
 
 def test_django_recipes(serve):
-    first, proxy = examples("wsgi.py")
-    send = serve("wsgi.py", DJANGO + first[: first.index("application =")] + proxy + "".join(examples("views.py")) + URLS, RECIPES)
+    first, proxy = examples("limits.py")
+    send = serve("wsgi.py", DJANGO + first[: first.index("per_ip =")] + proxy + "".join(examples("views.py")) + URLS, RECIPES)
     assert statuses(send("/orders?id=7")) == [200, 200, 429]
     assert statuses(send("/orders?id=7&staff")) == [200, 200, 200]
     assert [body for _, _, body in send("/search")[1:]] == [b'{"results": []}', b'{"error": "rate_limited"}']

@@ -5,8 +5,11 @@ import http.client
 import json
 import os
 import re
+import shutil
 import socket
+import subprocess
 import sys
+import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -45,7 +48,8 @@ from django.urls import path
 settings.configure(
     ROOT_URLCONF="main", ALLOWED_HOSTS=["*"], SECRET_KEY="test", AUTHENTICATION_BACKENDS=["main.Backend"],
     INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"],
-    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"], SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
+    MIDDLEWARE=["corsheaders.middleware.CorsMiddleware", "django.contrib.sessions.middleware.SessionMiddleware"],
+    CORS_ALLOW_ALL_ORIGINS=True, CORS_EXPOSE_HEADERS=["Retry-After"], SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
     TEMPLATES=[{"BACKEND": "django.template.backends.django.DjangoTemplates",
                 "OPTIONS": {"loaders": [("django.template.loaders.locmem.Loader", {"registration/login.html": "form"})]}}],
     REST_FRAMEWORK={"DEFAULT_THROTTLE_CLASSES": ["main.EdgeThrottle"], "DEFAULT_AUTHENTICATION_CLASSES": ["main.ByHeader"]})
@@ -88,15 +92,20 @@ def serve(binary, tmp_path):
     """Returns a function that starts an application, and returns its address, a client of its node, and a function that stops the node."""
     with contextlib.ExitStack() as stack:
 
-        def start(code, config, python=sys.executable, **environment):
+        def start(code, config, python=sys.executable, unix=None, **environment):
             process, node, _ = stack.enter_context(running_node(binary, tmp_path / "edge", config))
             listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
             code = (COMMON + code).replace("127.0.0.1:8080", node).replace("on_failure=", f"timeout={PATIENCE}, on_failure=")
             (tmp_path / "main.py").write_text(code)
-            server = "uvicorn --fd {}" if "FastAPI" in code else "gunicorn --bind fd://{} --preload --threads 20"
+            is_asgi = "FastAPI" in code or "get_asgi_application" in code
+            server = "uvicorn --fd {}" if is_asgi else "gunicorn --bind fd://{} --preload --threads 20"
             command = [python, "-m", *server.format(listener.fileno()).split(), "main:app"]
+            fds = [listener.fileno()]
+            if unix:
+                fds.append(stack.enter_context(socket.create_server(unix, family=socket.AF_UNIX)).fileno())
+                command.append(f"--bind=fd://{fds[-1]}")
             environment |= {"PYTHONPATH": str(PACKAGE / "src"), "HOME": str(tmp_path)}
-            start.server = stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
+            start.server = stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=fds))
             client = Client(f"http://{node}", on_failure="closed", timeout=PATIENCE)
             with listener:  # so that requests fail at once if the server does
                 return f"127.0.0.1:{listener.getsockname()[1]}", client, lambda: (process.kill(), process.wait())
@@ -134,6 +143,105 @@ def test_framework(serve, code, anonymous, in_outage):
     assert [fetch(app, method, "/orders", PREFLIGHT)[0] for method in ("OPTIONS", "GET")] == [200, anonymous]
     stop_node()
     assert fetch(app, "GET", "/orders", {"X-User": "7"})[0] == in_outage
+
+
+TWO_PER_ADDRESS = "limits: [{name: api, key: ip, capacity: 2, refill_rate: 1/h}]"
+
+
+def test_drf_tells_anonymous_visitors_apart_on_a_unix_socket(serve):
+    def over_socket(forwarded_for):
+        with contextlib.closing(http.client.HTTPConnection("app.test")) as connection:
+            connection.sock = socket.socket(socket.AF_UNIX)
+            connection.sock.connect(f"{directory}/socket")
+            connection.request("GET", "/orders", headers={"X-Forwarded-For": forwarded_for})
+            return connection.getresponse().status
+
+    with tempfile.TemporaryDirectory() as directory:  # tmp_path can be too long for a socket
+        code = DJANGO + recipe(PYTHON, "Django REST framework") + DRF_ROUTE
+        app, _, _ = serve(code, TWO_PER_ADDRESS, unix=f"{directory}/socket")
+        assert [fetch(app, "GET", "/orders", {"X-Forwarded-For": f"192.0.2.{i}"})[0] for i in range(3)] == [200, 200, 429]
+        for visitor in ("203.0.113.1", "192.0.2.{}, 203.0.113.2", "2001:db8::{}"):
+            assert [over_socket(visitor.format(i)) for i in range(3)] == [200, 200, 429]
+
+
+class Shop(BaseHTTPRequestHandler):
+    """Serves a page that calls the address in its path three times, with preflights, and shows what it can read of the last response."""
+
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Type", "text/html")
+        self.end_headers()
+        self.wfile.write(b"""<body><script>
+            for (let i = 0; i < 3; i++) {
+              const call = new XMLHttpRequest();
+              call.open("GET", `http:/${location.pathname}/orders?${i}`, false);
+              call.setRequestHeader("Authorization", "Bearer token");
+              document.body.textContent = "hidden";
+              call.send();
+              document.body.textContent = `${call.status} after ${call.getResponseHeader("Retry-After")}`;
+            }</script>""")
+
+
+@pytest.fixture
+def browse(tmp_path):
+    """Returns a function that opens the shop's page for an application in Chromium, and returns the document."""
+    if not (shutil.which("chromium") or os.environ.get("TESTNET_NO_SKIPS")):
+        pytest.skip("needs chromium")
+    command = ["chromium", "--headless", "--no-sandbox", "--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+    command += [f"--user-data-dir={tmp_path}/browser", "--dump-dom"]
+    with ThreadingHTTPServer(("127.0.0.1", 0), Shop) as shop:
+        threading.Thread(target=shop.serve_forever).start()
+        yield lambda app: subprocess.check_output([*command, f"http://127.0.0.1:{shop.server_port}/{app}"], text=True, timeout=3 * PATIENCE)
+        shop.shutdown()
+
+
+FLASK_CORS = """
+from flask_cors import CORS
+CORS(app, expose_headers=["Retry-After"])
+app.get("/<name>")(lambda name: name)
+"""
+
+FASTAPI_CORS = """
+from fastapi.middleware.cors import CORSMiddleware
+app.add_middleware(CORSMiddleware, allow_origins=["*"], allow_headers=["*"], expose_headers=["Retry-After"])
+"""
+
+DJANGO_SITE = f"""{DJANGO}
+{re.search("# limits.py(.*?)```", PYTHON.read_text(), re.DOTALL)[1]}
+settings.MIDDLEWARE.append("main.per_ip")
+app = get_wsgi_application()
+urlpatterns = [path("orders", lambda request: HttpResponse())]
+"""
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        pytest.param(recipe(PYTHON, "Flask") + FLASK_CORS, id="flask"),
+        pytest.param(block(PYTHON, "Protect an application") + FASTAPI_CORS, id="fastapi"),
+        pytest.param(DJANGO_SITE, id="django"),
+        pytest.param(DJANGO + recipe(PYTHON, "Django REST framework") + DRF_ROUTE, id="drf"),
+    ],
+)
+def test_page_of_another_origin_reads_the_denial(browse, serve, code):
+    app, _, _ = serve(code.replace('"per-ip"', '"api"'), TWO_PER_ADDRESS)
+    assert re.search(r"<body>429 after \d+", browse(app))
+
+
+ASYNC_DENIAL = """
+from django.template.response import TemplateResponse
+async def too_many(request):
+    return TemplateResponse(request, "registration/login.html", status=429)
+"""
+
+
+@pytest.mark.parametrize("interface", ["wsgi", "asgi"])
+def test_django_middleware_with_an_async_on_denied(serve, interface):
+    site = DJANGO_SITE.replace("wsgi", interface).replace('"per-ip"', '"api", on_denied=too_many')
+    app, _, _ = serve(ASYNC_DENIAL + site, TWO_PER_ADDRESS)
+    assert [fetch(app, "GET", path)[0] for path in ("/orders", "/missing")] == [200, 404]
+    status, headers, body = fetch(app, "GET", "/orders", {"Origin": "http://app.test"})
+    assert (status, body, headers["Access-Control-Allow-Origin"], "Retry-After" in headers) == (429, b"form", "*", True)
 
 
 @pytest.mark.parametrize(

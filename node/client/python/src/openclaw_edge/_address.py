@@ -2,7 +2,9 @@
 
 import ipaddress
 import re
-from collections.abc import Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from itertools import dropwhile
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
@@ -34,9 +36,36 @@ def key_of(address: Address) -> str:
     return str(ipaddress.IPv6Network((address, 64), strict=False))
 
 
-def networks(texts: str | Sequence[str]) -> list[Network]:
+class Networks:
+    """A set of networks, in which `in` finds an address by binary search."""
+
+    def __init__(self, members: Iterable[Network]) -> None:
+        ranges = sorted((_position(network.network_address), _position(network.broadcast_address)) for network in members)
+        self._starts = [first for first, _ in ranges]
+        self._ends = sorted(last for _, last in ranges)
+
+    def __len__(self) -> int:
+        return len(self._starts)
+
+    def __contains__(self, address: Address) -> bool:
+        position = _position(address)
+        return bisect_right(self._starts, position) > bisect_left(self._ends, position)  # more networks have started than ended
+
+
+def _position(address: Address) -> tuple[int, int]:
+    return address.version, int(address)
+
+
+def networks(texts: str | Sequence[str]) -> Networks:
+    """Parses each list once, although decide_request passes it with every request. The cache is by value, as a list may be edited."""
+    return _parse_networks(texts if isinstance(texts, str) else tuple(texts))
+
+
+@lru_cache(maxsize=16)
+def _parse_networks(texts: str | tuple[str, ...]) -> Networks:
+    entries = texts.split(",") if isinstance(texts, str) else texts
     try:
-        return [ipaddress.ip_network(text.strip(), strict=False) for text in (texts.split(",") if isinstance(texts, str) else texts)]
+        return Networks(ipaddress.ip_network(text.strip(), strict=False) for text in entries)
     except ValueError as error:
         raise ValueError(f'trusted_proxies must list addresses or networks, such as ["10.0.0.0/8"]: {error}') from None
 
@@ -44,14 +73,10 @@ def networks(texts: str | Sequence[str]) -> list[Network]:
 PRIVATE = networks("127.0.0.0/8, 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 169.254.0.0/16, ::1, fc00::/7, fe80::/10")
 
 
-def is_in(address: Address, among: Sequence[Network]) -> bool:
-    return any(address in network for network in among)
-
-
-def client_behind(peer: Address, hops: list[str], trusted: Sequence[Network]) -> Address:
+def client_behind(peer: Address, hops: list[str], trusted: Networks) -> Address:
     """Returns the rightmost address that is not a trusted proxy."""
     hops = hops[-MAX_HOPS:]
-    while hops and is_in(peer, trusted) and (sender := parse(hops.pop())):
+    while hops and peer in trusted and (sender := parse(hops.pop())):
         peer = sender
     return peer
 

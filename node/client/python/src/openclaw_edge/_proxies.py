@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Any, cast
 
 from . import _address
-from ._address import LOOPBACK, PRIVATE, Address, is_in
+from ._address import LOOPBACK, PRIVATE, Address
 from ._failover import Cluster, log
 from ._request import CLIENT, Request
 
@@ -40,7 +40,7 @@ class Proxies:
                 "client_address_header needs the proxy's address, which the server has replaced; "
                 "start Uvicorn with --no-proxy-headers, or give ProxyFix x_for=0"
             )
-        if not is_in(peer, self._trusted or ()):
+        if peer not in (self._trusted or ()):
             return None
         client = _address.in_header(self._header, request.header(self._header) or "")
         if not client and _hops(request):  # a health check has neither header
@@ -58,7 +58,7 @@ class Proxies:
         if not request.peer and client == LOOPBACK:  # a Unix socket
             return True
         is_peer = client == (_address.parse(request.peer) or LOOPBACK) and not is_replaced(request)
-        may_be_proxy = is_in(client, self._trusted or ()) or (is_peer and is_in(client, PRIVATE))
+        may_be_proxy = client in (self._trusted or ()) or (is_peer and client in PRIVATE)
         return may_be_proxy and not by_address
 
     def check(self, request: Request, client: Address, denied: bool) -> None:
@@ -71,7 +71,7 @@ class Proxies:
                 "the server seems to trust every proxy, as with FORWARDED_ALLOW_IPS=*, so a client can choose its address; "
                 "start Uvicorn with --no-proxy-headers, and list your proxies in trusted_proxies"
             )
-        private = is_in(client, PRIVATE)
+        private = client in PRIVATE
         visitor = _address.behind(client, hops) if len(hops) > 1 and (private or denied) else None
         if visitor and private:
             self._cluster.warn_once(
@@ -89,12 +89,19 @@ class Proxies:
         """Reports whether the server has chosen the leftmost hop, although a later one is not a known proxy."""
         if hops[0] != peer or peer in hops[1:]:
             return False
-        return any(hop and not is_in(hop, self._trusted or PRIVATE) for hop in map(_address.parse, hops[1:][-_address.MAX_HOPS :]))
+        return any(hop and hop not in (self._trusted or PRIVATE) for hop in map(_address.parse, hops[1:][-_address.MAX_HOPS :]))
+
+
+def client_key(request: Request) -> str:
+    """Returns the key of the client that Proxies has found. Without proxy settings, only the peer of a Unix socket is trusted."""
+    known: str = request.raw.get(CLIENT) or request.peer
+    client = _address.parse(known) if known else _address.client_behind(LOOPBACK, _hops(request), _address.networks(str(LOOPBACK)))
+    return _address.key_of(client) if client else known
 
 
 def is_unlisted_proxy(request: Request, client: Address) -> bool:
     """Reports whether the client is a private address that has forwarded the request, even for a hop such as "unknown"."""
-    if not is_in(client, PRIVATE):
+    if client not in PRIVATE:
         return False
     chain = [_address.parse(hop) for hop in _hops(request)[-_address.MAX_HOPS :]]
     if not is_replaced(request):

@@ -1,21 +1,23 @@
-"""A decorator that limits single Django views."""
+"""Limits a Django site as middleware, or single views as a decorator."""
 
 import asyncio
 import functools
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeVar, cast
 
-from asgiref.sync import sync_to_async
+from asgiref.sync import async_to_sync, sync_to_async
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
+from django.utils.decorators import sync_and_async_middleware
 
 from ._guard import Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import merge_headers
+from ._proxies import client_key
 from ._request import _request_of
 from ._sync import Client
 from ._types import Amounts, Fallback
 
-__all__ = ["rate_limit"]
+__all__ = ["address_key", "rate_limit"]
 
 View = TypeVar("View", bound=Callable[..., Any])
 
@@ -33,13 +35,13 @@ def rate_limit(
     refill_rate: float | str | Callable[[HttpRequest], float | str] | None = None,
     skip: Callable[[HttpRequest], object] | None = None,
     count: Count | None = None,
-    on_denied: Callable[[HttpRequest], HttpResponse] | None = None,
+    on_denied: Callable[[HttpRequest], HttpResponse | Awaitable[HttpResponse]] | None = None,
     trusted_proxies: str | Sequence[str] | None = None,
     client_address_header: str | None = None,
     skip_preflight: bool = False,
     fallback: Fallback | None = None,
 ) -> Callable[[View], View]:
-    """Returns a decorator for a view, which finds the Result in request.rate_limit.
+    """Returns a decorator for a view, which finds the Result in request.rate_limit. It can also be listed in MIDDLEWARE.
 
     It has the options of ASGIMiddleware, but its functions get Django's request, with `user`. on_denied is a view without further
     arguments. For an async view, the client and these functions run in a thread, so they may use the database.
@@ -59,7 +61,7 @@ def rate_limit(
         if isinstance(verdict, Pass):
             return verdict
         if on_denied and verdict.result is not None:
-            return _add_headers(on_denied(request), verdict.limit_headers)
+            return _add_headers(_respond(on_denied, request), verdict.limit_headers)
         return HttpResponse(verdict.body(), status=verdict.status, headers=verdict.headers)
 
     def observe(passed: Pass, outcome: HttpResponse | Exception) -> None:
@@ -99,7 +101,22 @@ def rate_limit(
 
         return cast(View, functools.wraps(view)(limited_async if asyncio.iscoroutinefunction(view) else limited))
 
+    sync_and_async_middleware(decorate)
     return decorate
+
+
+def address_key(request: HttpRequest) -> str:
+    """Returns the client's address, or its /64 for IPv6. In a key function, it follows trusted_proxies and client_address_header."""
+    return client_key(_request_of(request))
+
+
+def _respond(on_denied: Callable[[HttpRequest], Any], request: HttpRequest) -> HttpResponse:
+    response = on_denied(request)
+    if isinstance(response, Awaitable):
+        response = cast(Any, async_to_sync)(asyncio.wait_for)(response, None)  # wait_for is a coroutine function for any awaitable
+    if request.resolver_match is None and hasattr(response, "render"):  # Django renders the templates of views, but not of middleware
+        return response.render()
+    return response
 
 
 def _status_of(outcome: HttpResponse | Exception) -> int:
