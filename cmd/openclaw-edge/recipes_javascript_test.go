@@ -46,9 +46,7 @@ func TestJavaScriptRecipes(t *testing.T) {
 	}
 	t.Run("libraries", func(t *testing.T) { runIn(t, recipes) })
 	t.Run("Next.js", func(t *testing.T) {
-		if os.Getenv("OPENCLAW_LONG") == "" {
-			t.Skip("it builds a Next.js application; set OPENCLAW_LONG=1")
-		}
+		tier.Full(t)
 		runIn(t, filepath.Join(recipes, "next"))
 	})
 }

@@ -9,7 +9,7 @@ function rateLimit(options) {
     const decide = (0, guard_js_1.guard)(options, { trust: '"trust proxy"' });
     const onDenied = (0, options_js_1.optionalFunction)("onDenied", options.onDenied);
     return (req, res, next) => {
-        const proceed = (error) => (res.status(200), next(error));
+        const proceed = (error) => ((res.statusCode = 200), next(error));
         decide(req, res, (0, incoming_js_1.fromExpress)(req))
             .then((verdict) => {
             const { result, refusal, finish, observe } = verdict;
@@ -20,9 +20,11 @@ function rateLimit(options) {
             for (const name in headers)
                 res.setHeader(name, headers[name]);
             if (result)
-                res.locals.rateLimit = result;
-            if (refusal)
-                return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
+                (res.locals ??= {}).rateLimit = result;
+            if (refusal) {
+                res.statusCode = refusal.status;
+                return custom ? custom(req, res, proceed, result) : void res.end(refusal.body);
+            }
             if (finish)
                 (0, guard_js_1.whenCountable)(res, options.count, finish);
             if (observe)

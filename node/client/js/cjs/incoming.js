@@ -34,9 +34,10 @@ function fromExpress(req) {
         (0, trust_js_1.checkTrust)('"trust proxy"', trusts, (peer, forwardedFor) => (0, address_js_1.clientBehind)(peer, [forwardedFor], trusts));
     const incoming = fromNode(req, req.ip, trusts);
     incoming.appHost = () => req.hostname;
-    incoming.appPaths = () => [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
+    incoming.appPaths = () => consumedByMiddie(req) ? [] : [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
     return incoming;
 }
+const consumedByMiddie = (req) => req.baseUrl === undefined && "ips" in req && /^\/(\?|$)/.test(req.url);
 function consumedByWildcard({ url, params = {} }) {
     return /^\/(\?|$)/.test(url) && Object.entries(params).some(([name, value]) => (name === "0" || Array.isArray(value)) && /[^/]/.test([value].flat().join("")));
 }

@@ -5,6 +5,7 @@ import { mergeHeaders } from "./stack.js";
 
 /**
  * Returns Express middleware that limits requests. Later handlers find the result in `res.locals.rateLimit`.
+ * It also accepts the plain request and response of Node.js, which NestJS passes on Fastify.
  * @param {import("./guard.js").Options<import("express").Request, import("express").Response> & {
  *   onDenied?: (req: import("express").Request, res: import("express").Response, next: import("express").NextFunction, result: import("./result.js").Result) => unknown,
  * }} options  `onDenied` responds to a request that is denied or blocked. The status and the rate limit headers are set.
@@ -15,7 +16,7 @@ export function rateLimit(options) {
   const onDenied = optionalFunction("onDenied", options.onDenied);
   return (req, res, next) => {
     /** An onDenied that only logs must not leave its status on the application's response. @param {unknown} [error] */
-    const proceed = (error) => (res.status(200), next(error));
+    const proceed = (error) => ((res.statusCode = 200), next(error));
     decide(req, res, fromExpress(req))
       .then((verdict) => {
         const { result, refusal, finish, observe } = verdict;
@@ -23,8 +24,11 @@ export function rateLimit(options) {
         const custom = result?.reason && onDenied;
         const headers = mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => res.getHeader(name));
         for (const name in headers) res.setHeader(name, headers[name]);
-        if (result) res.locals.rateLimit = result;
-        if (refusal) return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
+        if (result) (res.locals ??= {}).rateLimit = result;
+        if (refusal) {
+          res.statusCode = refusal.status;
+          return custom ? custom(req, res, proceed, result) : void res.end(refusal.body);
+        }
         if (finish) whenCountable(res, options.count, finish);
         if (observe) observeResponse(res, res, observe);
         next();

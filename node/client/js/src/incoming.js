@@ -46,9 +46,12 @@ export function fromExpress(req) {
   if (typeof trusts === "function") checkTrust('"trust proxy"', trusts, (peer, forwardedFor) => clientBehind(peer, [forwardedFor], trusts));
   const incoming = fromNode(req, req.ip, trusts);
   incoming.appHost = () => req.hostname;
-  incoming.appPaths = () => [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
+  incoming.appPaths = () => consumedByMiddie(req) ? [] : [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
   return incoming;
 }
+
+/** On Fastify, NestJS runs middleware through middie, which removes the matched path and sets no baseUrl. @param {import("express").Request} req */
+const consumedByMiddie = (req) => req.baseUrl === undefined && "ips" in req && /^\/(\?|$)/.test(req.url);
 
 /**
  * Reports whether the path is / only because a wildcard mount has consumed it. A wildcard is an array in Express 5, and the parameter 0 in Express 4.

@@ -5,6 +5,7 @@ keys: {user: {header: X-User-ID}, org: {header: X-Org}}
 groups: {site: [per-ip, orders, home], chat: [tokens, money, gpu], provider: [provider-tokens, provider-requests]}
 limits:
   - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
+  - {name: per-user, capacity: 2, refill_rate: 1/d}
   - {name: orders, key: user, capacity: 2, refill_rate: 1/d, when: {path: [/orders, /mcp]}}
   - {name: home, key: user, capacity: 1, refill_rate: 1/d, when: {path: /}}
   - {name: tokens, key: org, capacity: 1000000, window: lifetime, counts: tokens}

@@ -3,16 +3,25 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import http from "node:http";
 import test from "node:test";
+import { getRequestListener } from "@hono/node-server";
+import koaCors from "@koa/cors";
 import { Client as McpClient } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 import { McpServer } from "@modelcontextprotocol/sdk/server/mcp.js";
 import { StreamableHTTPServerTransport } from "@modelcontextprotocol/sdk/server/streamableHttp.js";
-import { All, Controller, Module } from "@nestjs/common";
+import { All, Controller, Module, UseGuards } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import cors from "cors";
 import express from "express";
+import { Hono } from "hono";
+import { cors as honoCors } from "hono/cors";
 import Koa from "koa";
 import { rateLimit } from "../../src/express.js";
+import { rateLimit as honoLimit } from "../../src/hono.js";
 import { listen, request } from "../helpers.js";
+import { needsBrowser, readFromAnotherOrigin } from "./browser.js";
 import { checkSite, connect, preflight, recipe, run } from "./harness.js";
 
 const page = "integrations/javascript";
@@ -28,19 +37,84 @@ test("Koa", async (t) => {
   await checkSite(url, outage);
 });
 
-test("NestJS", async (t) => {
-  const { client, outage } = await connect(t);
+const [nestMiddleware, nestHook, nestGuard] = ["NestJS", "NestJS on Fastify", "A user in NestJS"];
+
+class AuthGuard {
+  /** @param {import("@nestjs/common").ExecutionContext} context */
+  canActivate(context) {
+    const req = context.switchToHttp().getRequest();
+    req.user = { id: req.headers["x-user-id"] };
+    return true;
+  }
+}
+
+/**
+ * Returns the server of a NestJS application with one of the recipes.
+ * @param {Function} Adapter @param {string} heading @param {{client: object, corsOptions?: object}} options
+ */
+async function nest(Adapter, heading, { client, corsOptions }) {
+  const code = recipe(page, heading);
   class Pages {
     hello() {
       return "hello";
     }
   }
-  All(["orders", "about"])(Pages.prototype, "hello", Object.getOwnPropertyDescriptor(Pages.prototype, "hello"));
+  All(["", "orders", "about"])(Pages.prototype, "hello", Object.getOwnPropertyDescriptor(Pages.prototype, "hello"));
   Controller()(Pages);
-  const AppModule = await run(recipe(page, "NestJS"), { client }, "AppModule");
+  if (heading === nestGuard) UseGuards(AuthGuard, await run(code, { client }, "UserLimitGuard"))(Pages);
+  const AppModule = heading === nestMiddleware ? await run(code, { client }, "AppModule") : function Root() {};
   Module({ controllers: [Pages] })(AppModule);
-  const app = await (await NestFactory.create(AppModule, { logger: false })).init();
-  await checkSite(await listen(t, app.getHttpServer()), outage);
+  const app = await NestFactory.create(AppModule, new Adapter(), { logger: false });
+  if (corsOptions) app.enableCors(corsOptions);
+  if (heading === nestHook) await run(code, { app, client });
+  await app.init();
+  await app.getHttpAdapter().getInstance().ready?.();
+  return app.getHttpServer();
+}
+
+for (const [Adapter, heading] of [[ExpressAdapter, nestMiddleware], [FastifyAdapter, nestMiddleware], [FastifyAdapter, nestHook]]) {
+  test(`${heading}, with ${Adapter.name}`, async (t) => {
+    const { client, outage } = await connect(t);
+    const url = await listen(t, await nest(Adapter, heading, { client }));
+    const user = { "x-user-id": randomUUID() };
+    for (const status of [200, 429]) assert.equal((await request(url, "/", user)).status, status);
+    await checkSite(url, outage);
+  });
+}
+
+for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
+  test(`${nestGuard}, with ${Adapter.name}`, async (t) => {
+    const { client, outage } = await connect(t);
+    const url = await listen(t, await nest(Adapter, nestGuard, { client }));
+    const [ann, bob] = [randomUUID(), randomUUID()];
+    for (const [user, want] of [[ann, 200], [ann, 200], [ann, 429], [bob, 200]]) {
+      const { status, headers, text } = await request(url, "/orders", { "x-user-id": user });
+      assert.deepEqual([status, "ratelimit" in headers, text === "hello"], [want, true, want === 200]);
+    }
+    outage();
+    assert.equal((await request(url, "/orders", { "x-user-id": bob })).status, 503);
+  });
+}
+
+test("a page of another origin reads the 429 and its Retry-After", needsBrowser, async (t) => {
+  const { client } = await connect(t);
+  const options = { client, limit: "site", skipPreflight: true };
+  const exposeHeaders = ["Retry-After"];
+  const corsOptions = { exposedHeaders: exposeHeaders };
+  const koa = new Koa().use(koaCors({ exposeHeaders }));
+  await run(recipe(page, "Koa"), { app: koa, client });
+  const hono = new Hono().use(honoCors({ exposeHeaders }), honoLimit(options), (c) => c.text("hello"));
+  const servers = [
+    http.createServer(express().use(cors(corsOptions), rateLimit(options), (req, res) => res.end())),
+    http.createServer(koa.use((ctx) => (ctx.body = "hello")).callback()),
+    http.createServer(getRequestListener(hono.fetch, { overrideGlobalObjects: false })),
+    await nest(ExpressAdapter, nestMiddleware, { client, corsOptions }),
+    await nest(ExpressAdapter, nestGuard, { client, corsOptions }),
+    await nest(FastifyAdapter, nestHook, { client, corsOptions }),
+    await nest(FastifyAdapter, nestGuard, { client, corsOptions }),
+  ];
+  const urls = await Promise.all(servers.map(async (server) => `${await listen(t, server)}/orders`));
+  assert.deepEqual(await readFromAnotherOrigin(t, urls), urls.map(() => "200 200 429+Retry-After"));
 });
 
 test("a wildcard mount in Express 4 keeps the path", async (t) => {
