@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -79,6 +80,7 @@ func TestHTTPRecipes(t *testing.T) {
 				t.Helper()
 				w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
 				r.Header, served = header, false
+				w.Header().Set("Access-Control-Allow-Origin", "*") // as earlier CORS middleware does
 				app.ServeHTTP(w, r)
 				if w.Code != status || served != (status == 200) {
 					t.Errorf("%s %s: %d, served: %v; want %d", method, path, w.Code, served, status)
@@ -90,7 +92,7 @@ func TestHTTPRecipes(t *testing.T) {
 				}
 			}
 			expect("GET", "/orders", key, 200, "RateLimit")
-			expect("GET", "/orders", key, 429, "RateLimit", "Retry-After")
+			expect("GET", "/orders", key, 429, "RateLimit", "Retry-After", "Access-Control-Allow-Origin")
 			expect("GET", "/about", key, 200)
 			expect("GET", "/orders", nil, 400)
 			expect("OPTIONS", "/orders", http.Header{"Origin": {"https://a.example"}, "Access-Control-Request-Method": {"GET"}}, 200)
@@ -159,6 +161,30 @@ func TestGRPCRecipe(t *testing.T) {
 	must(t, err)
 	n.Kill()
 	expect("k", codes.Unavailable, "retry-after")
+}
+
+func TestGRPCOnAUnixSocket(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux names the peer of a Unix socket")
+	}
+	n := process.Start(t, process.Options{Config: "limits: [{name: site, key: ip, capacity: 1, refill_rate: 1/h}]"})
+	server := newGRPC(connect(t, n, client.FailClosed))
+	healthpb.RegisterHealthServer(server, health.NewServer())
+	listener, err := net.Listen("unix", t.TempDir()+"/socket")
+	must(t, err)
+	go server.Serve(listener)
+	defer server.Stop()
+	conn, err := grpc.NewClient("unix:"+listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	must(t, err)
+	defer conn.Close()
+	for _, visitor := range []string{"203.0.113.1", "203.0.113.2"} {
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "x-forwarded-for", visitor)
+		for _, want := range []codes.Code{codes.OK, codes.ResourceExhausted} {
+			if _, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}); status.Code(err) != want {
+				t.Errorf("%s: %v, want %v", visitor, err, want)
+			}
+		}
+	}
 }
 
 func logIn(app http.Handler, form string) int {
