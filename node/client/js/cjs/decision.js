@@ -34,9 +34,11 @@ async function decideRequest(context, request, options) {
             throw new TypeError("openclaw-edge: an allowed request has no denial; check allowed first");
         return denial;
     }
+    const headersFor = (res) => (0, stack_js_1.mergeHeaders)(headers, (name) => res.getHeader(name));
     return {
         allowed: !denial,
         headers,
+        headersFor,
         result,
         denial,
         refund,
@@ -46,7 +48,7 @@ async function decideRequest(context, request, options) {
             const { status, body } = denied();
             if (res.headersSent)
                 return;
-            res.writeHead(status, (0, stack_js_1.mergeHeaders)(headers, (name) => res.getHeader(name)));
+            res.writeHead(status, headersFor(res));
             res.end(body);
         },
     };

@@ -24,6 +24,8 @@ import { checkTrust } from "./trust.js";
  * @typedef {object} Decision  The decision on an HTTP request.
  * @property {boolean} allowed
  * @property {Record<string, string>} headers  For the response, whether or not the request is allowed.
+ * @property {(res: Record<"getHeader", Function>) => Record<string, string>} headersFor  Returns `headers`, merged with those that earlier
+ *   limits have set on a response.
  * @property {import("./result.js").Result} [result]  Absent if the request was skipped or is invalid.
  * @property {{status: number, body: string}} [denial]  Absent if the request is allowed.
  * @property {() => Response} response  Returns the denial as a Fetch response.
@@ -65,9 +67,12 @@ export async function decideRequest(context, request, options) {
     if (!denial) throw new TypeError("openclaw-edge: an allowed request has no denial; check allowed first");
     return denial;
   }
+  /** @type {Decision["headersFor"]} */
+  const headersFor = (res) => mergeHeaders(headers, (name) => res.getHeader(name));
   return {
     allowed: !denial,
     headers,
+    headersFor,
     result,
     denial,
     refund,
@@ -76,7 +81,7 @@ export async function decideRequest(context, request, options) {
     send(res) {
       const { status, body } = denied();
       if (res.headersSent) return;
-      res.writeHead(status, mergeHeaders(headers, (name) => res.getHeader(name)));
+      res.writeHead(status, headersFor(res));
       res.end(body);
     },
   };

@@ -12,6 +12,11 @@ export type Decision = {
      */
     headers: Record<string, string>;
     /**
+     * Returns `headers`, merged with those that earlier
+     * limits have set on a response.
+     */
+    headersFor: (res: Record<"getHeader", Function>) => Record<string, string>;
+    /**
      * Absent if the request was skipped or is invalid.
      */
     result?: import("./result.js").Result;

@@ -43,6 +43,7 @@ class AuthGuard {
   /** @param {import("@nestjs/common").ExecutionContext} context */
   canActivate(context) {
     const req = context.switchToHttp().getRequest();
+    context.switchToHttp().getResponse().header("ratelimit-policy", '"earlier";q=1');
     req.user = { id: req.headers["x-user-id"] };
     return true;
   }
@@ -90,6 +91,7 @@ for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
     for (const [user, want] of [[ann, 200], [ann, 200], [ann, 429], [bob, 200]]) {
       const { status, headers, text } = await request(url, "/orders", { "x-user-id": user });
       assert.deepEqual([status, "ratelimit" in headers, text === "hello"], [want, true, want === 200]);
+      assert.match(headers["ratelimit-policy"], /"earlier".*"per-user"/);
     }
     outage();
     assert.equal((await request(url, "/orders", { "x-user-id": bob })).status, 503);
