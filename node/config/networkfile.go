@@ -85,7 +85,7 @@ func parseNetworkFile(text string) (_ netset.Set, warning string, _ error) {
 	number := 0
 	for line := range strings.Lines(text) {
 		number++
-		if comment := strings.IndexAny(line, "#;"); comment >= 0 {
+		if comment := strings.IndexAny(line, "#;"); comment >= 0 && !isSemicolonList(line) {
 			line = line[:comment]
 		}
 		line = strings.Trim(strings.TrimSpace(line), "\", \t") // spreadsheets add quotes and empty cells
@@ -105,6 +105,15 @@ func parseNetworkFile(text string) (_ netset.Set, warning string, _ error) {
 		return nil, "", errors.New("1: the list is empty; check its download")
 	}
 	return netset.Merge(networks), warning, nil
+}
+
+// isSemicolonList reports whether a semicolon stands directly between two addresses, so that it is not meant to start a comment.
+func isSemicolonList(line string) bool {
+	first, rest, _ := strings.Cut(strings.TrimSpace(line), ";")
+	second, _, _ := strings.Cut(rest, ";")
+	_, isFirst := parseNet(first)
+	_, isSecond := parseNet(second)
+	return isFirst && isSecond
 }
 
 func parseNetworkLine(line string) (netip.Prefix, error) {

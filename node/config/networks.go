@@ -83,7 +83,9 @@ func (r *reader) address(a at[string], path string) []netip.Prefix {
 		return []netip.Prefix{network}
 	}
 	names := ""
-	if len(r.lists) > 0 {
+	if strings.HasPrefix(path, "networks.") {
+		names = ", the name of another list, or `{file: PATH}`"
+	} else if len(r.lists) > 0 {
 		names = fmt.Sprintf(", or a name from networks (%s)", strings.Join(slices.Sorted(maps.Keys(r.lists)), ", "))
 	}
 	r.fail(a.pos, "%s: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`%s", path, a.value, names)

@@ -12,13 +12,16 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Warnings returns one message for each lower capacity or rate, for each limit that loses strict or count_when, and for each spending chain
-// that skips or reorders its quotas.
+// Warnings returns one message for each lower capacity or rate, for each limit that loses strict, count_when or half of a long address list, and for
+// each spending chain that skips or reorders its quotas.
 func Warnings(before, after []crdt.Definition) (warnings []string) {
 	was, now := catalogOf(before), catalogOf(after)
 	for _, name := range slices.Sorted(maps.Keys(was.limits)) {
 		if now.limits[name] != nil {
 			warnings = append(warnings, sizeWarnings(name, was, now)...)
+			if old, next := countNetworks(was.limits[name]), countNetworks(now.limits[name]); old >= longList && next <= old/2 {
+				warnings = append(warnings, fmt.Sprintf("limit %s: its address ranges fall from %d to %d; check that its lists are complete", name, old, next))
+			}
 			warnings = append(warnings, chainWarnings("limit "+name, was.chain(name), now.chain(name))...)
 		}
 		if next := now.limits[name]; next != nil && !next.Strict && was.limits[name].Strict {
@@ -32,6 +35,17 @@ func Warnings(before, after []crdt.Definition) (warnings []string) {
 		warnings = append(warnings, groupWarnings(group, was, now)...)
 	}
 	return warnings
+}
+
+// longList is the number of address ranges from which a list was probably downloaded, and may have been cut off.
+const longList = 10
+
+func countNetworks(d *crdt.Definition) int {
+	n := len(d.Exempt)
+	for _, c := range slices.Concat(d.When, d.Unless) {
+		n += len(c.Networks)
+	}
+	return n
 }
 
 // catalog indexes a set of definitions.

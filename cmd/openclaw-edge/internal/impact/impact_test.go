@@ -58,6 +58,16 @@ func TestRemovingCountWhenIsAWarning(t *testing.T) {
 	}
 }
 
+func TestATruncatedListIsAWarning(t *testing.T) {
+	with := func(list string) []crdt.Definition {
+		return parse(t, "limits: [{name: a, key: ip, capacity: 1, window: day, unless: {ip: ["+strings.ReplaceAll(list, " ", " 192.0.2.")+"]}}]")
+	}
+	long, short := with(" 1, 3, 5, 7, 9, 11, 13, 15, 17, 19"), with(" 1, 3")
+	if cut, grown := Warnings(long, short), Warnings(short, long); len(cut) != 1 || !strings.Contains(cut[0], "from 10 to 2") || grown != nil {
+		t.Errorf("cutting it gives %q, and extending it %q", cut, grown)
+	}
+}
+
 func parse(t *testing.T, text string) []crdt.Definition {
 	t.Helper()
 	c, _, err := config.Parse("edge.yaml", []byte(text))
