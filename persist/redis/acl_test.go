@@ -37,4 +37,9 @@ func TestAdvisedACLRulesAreSufficient(t *testing.T) {
 			}
 		})
 	}
+	for _, s := range cluster.Servers {
+		if denied, err := s.Ask("ACL", "LOG"); err != nil || len(denied.([]any)) > 0 {
+			t.Errorf("the server has denied %v: %v", denied, err)
+		}
+	}
 }

@@ -107,20 +107,28 @@ func (r *Store) clusterMasters(ctx context.Context, keys []persist.Entry) (maste
 	return masters, nil
 }
 
-// commandTimeout is a hook that limits single commands to one server of a Redis Cluster. Without it, a server that hangs would use up the
-// time in which the others could be asked for the slot map.
-type commandTimeout time.Duration
+// clusterHook changes how go-redis loads the slot map from one server of a Redis Cluster.
+//
+// It limits each command's time. Otherwise a server that hangs would use up the time in which the others could be asked.
+//
+// It also makes go-redis use CLUSTER SLOTS. With a map from CLUSTER SHARDS, ForEachMaster calls dead masters that have no slots left, and
+// MasterForKey keeps failing after a failed master was replaced. The ACL rules that we advise do not permit that command either.
+type clusterHook struct{ timeout time.Duration }
 
-func (d commandTimeout) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
+func (h clusterHook) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
 	return func(ctx context.Context, cmd goredis.Cmder) error {
-		ctx, cancel := context.WithTimeout(ctx, time.Duration(d))
+		ctx, cancel := context.WithTimeout(ctx, h.timeout)
 		defer cancel()
+		if _, ok := cmd.(*goredis.ClusterShardsCmd); ok {
+			// The reply stays empty, so go-redis falls back. It reports only this first command's error, which must therefore be a real one.
+			cmd = goredis.NewClusterSlotsCmd(ctx, "cluster", "slots")
+		}
 		return next(ctx, cmd)
 	}
 }
 
-func (commandTimeout) DialHook(next goredis.DialHook) goredis.DialHook { return next }
+func (clusterHook) DialHook(next goredis.DialHook) goredis.DialHook { return next }
 
-func (commandTimeout) ProcessPipelineHook(next goredis.ProcessPipelineHook) goredis.ProcessPipelineHook {
+func (clusterHook) ProcessPipelineHook(next goredis.ProcessPipelineHook) goredis.ProcessPipelineHook {
 	return next
 }

@@ -133,6 +133,41 @@ func TestFirstCallAfterClusterFailoverSucceeds(t *testing.T) {
 	}
 }
 
+// A node that starts during an outage loads a slot map in which a master has failed.
+func TestStoreOpenedDuringClusterOutageFindsTheNewMaster(t *testing.T) {
+	t.Parallel()
+	c := redis.StartCluster(t, 3, redis.Options{Args: syncAtOnce})
+	replica := addClusterReplica(t, c, c.Servers[0])
+	do(t, replica, "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+	c.Servers[0].Kill()
+	await(t, c.Servers[1], "master,fail ", "CLUSTER", "NODES")
+	r := openRedis(t, c.Servers[1].URL(), true)
+	values, keys := segments(1)
+	if err := r.Put(t.Context(), values); err == nil {
+		t.Fatal("Put succeeded without a master")
+	}
+
+	do(t, replica, "CLUSTER", "FAILOVER", "TAKEOVER")
+	for _, s := range []*redis.Server{replica, c.Servers[1], c.Servers[2]} {
+		await(t, s, "[0 5460 [127.0.0.1 "+portOf(replica), "CLUSTER", "SLOTS")
+		await(t, s, "cluster_state:ok", "CLUSTER", "INFO")
+	}
+	stores.Put(t, r, values...)
+	if held := stores.Holds(t, r, "rating_"); len(held) != len(keys) {
+		t.Errorf("holds %d values, want %d", len(held), len(keys))
+	}
+}
+
+func TestClusterThatAnnouncesNoHostsStoresValues(t *testing.T) {
+	t.Parallel()
+	c := redis.StartCluster(t, 3, redis.Options{Args: []string{"--cluster-preferred-endpoint-type", "unknown-endpoint"}})
+	values, _ := segments(1)
+	stores.Put(t, openRedis(t, c.URL(), true), values...)
+	if held := stores.Holds(t, openRedis(t, c.URL(), true), "rating_"); len(held) != len(values) {
+		t.Errorf("holds %d values, want %d", len(held), len(values))
+	}
+}
+
 func TestFirstCallAfterSentinelFailoverSucceeds(t *testing.T) {
 	t.Parallel()
 	// The URL names one sentinel, which often shares a machine with the master. The other one promotes the replica.

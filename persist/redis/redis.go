@@ -79,7 +79,7 @@ func New(cfg Config) (*Store, error) {
 	}
 	r.client = goredis.NewUniversalClient(opts)
 	if cluster, ok := r.client.(*goredis.ClusterClient); ok {
-		cluster.OnNewNode(func(server *goredis.Client) { server.AddHook(commandTimeout(r.timeout)) })
+		cluster.OnNewNode(func(server *goredis.Client) { server.AddHook(clusterHook{r.timeout}) })
 	}
 	return r, nil
 }

@@ -69,6 +69,7 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	// Once PoolSize dials have failed, go-redis keeps dialing in the background, even after Close. A large PoolSize delays that, and MaxActiveConns still
 	// limits the connections.
 	o.PoolSize = 4096
+	o.PipelinePoolSize = -1 // a separate pool for pipelines would escape both settings
 	o.PoolTimeout = o.ReadTimeout
 	return o, nil
 }
