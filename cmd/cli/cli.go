@@ -19,6 +19,7 @@
 //	placeholder  what stands for the value in the help
 //	required     a flag that must be given
 //	optional     an argument that need not be given
+//	or           on an argument: the flag whose value it takes if it is not given
 //	group        on a command: the heading under which a Compact help lists it and the commands that follow it
 //	requires     on a command, inherited by its subcommands: completes the sentence "Requires …" at the end of the help
 //	complete     the kind of value for shell completion, which Complete passes to its callback
@@ -62,6 +63,7 @@ type Value struct {
 	Enum                 []string
 	Complete             string
 	arg, required, given bool
+	orFlag               string
 	field                reflect.Value
 }
 
@@ -103,7 +105,7 @@ func (c *Command) describe(fields reflect.Value) {
 func newValue(field reflect.Value, kind reflect.StructField) *Value {
 	tag := kind.Tag
 	v := &Value{Name: nameOf(kind), Short: tag.Get("short"), Default: tag.Get("default"), Env: tag.Get("env"),
-		Placeholder: tag.Get("placeholder"), Complete: tag.Get("complete"), field: field}
+		Placeholder: tag.Get("placeholder"), Complete: tag.Get("complete"), orFlag: tag.Get("or"), field: field}
 	if v.Default == "" && !field.IsZero() {
 		v.Default = fmt.Sprint(field)
 	}

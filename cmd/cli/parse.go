@@ -17,7 +17,7 @@ var ErrHelp = errors.New("help requested")
 // EnvError reports an environment variable with an invalid value.
 type EnvError struct{ error }
 
-// wordError reports a word that is neither a command nor an argument.
+// wordError reports a word that is not a command, a flag or an argument.
 type wordError struct {
 	error
 	word string
@@ -89,15 +89,17 @@ func (l *line) read(word string) error {
 func (l *line) readFlag(word string) error {
 	name, value, found := strings.Cut(word, "=")
 	if word[1] != '-' { // -ojson or -o=json
+		if len(name) > 2 && l.at.flag(name[1:]) != nil { // -http is not -h with a value
+			return unknown("flag", name, []string{"-" + name})
+		}
 		name = word[:2]
 		value = strings.TrimPrefix(word[2:], "=")
 		found = len(word) > 2
 	}
-	var known []string
+	var shorts []string
 	for _, f := range l.at.allFlags() {
-		known = append(known, "--"+f.Name)
 		if f.Short != "" {
-			known = append(known, "-"+f.Short)
+			shorts = append(shorts, "-"+f.Short)
 		}
 		switch {
 		case name != "--"+f.Name && (f.Short == "" || name != "-"+f.Short):
@@ -110,7 +112,41 @@ func (l *line) readFlag(word string) error {
 		l.flag = f
 		return nil
 	}
-	return unknown("unknown flag", name, known)
+	err := unknown("flag", name, l.at.similarFlags(name))
+	if len(name) == 2 && len(shorts) > 1 { // more than -h
+		return fmt.Errorf("%w (short flags: %s)", err, strings.Join(shorts, ", "))
+	}
+	return err
+}
+
+// flag returns the flag with a long name, or nil.
+func (c *Command) flag(name string) *Value {
+	for _, f := range c.allFlags() {
+		if f.Name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// similarFlags returns what an unknown flag may stand for.
+func (c *Command) similarFlags(typed string) (near []string) {
+	name := strings.TrimLeft(typed, "-")
+	isConventional := typed == "-v" || typed == "--json" // not short for --voters, nor a slip for --join
+	for _, f := range c.allFlags() {
+		switch {
+		case f.Short != "" && slices.Contains(f.Enum, name):
+			return []string{"-" + f.Short + " " + name}
+		case isConventional:
+		case strings.HasPrefix(f.Name, name), strings.EqualFold(f.Short, name), len(name) > 1 && resembles(typed, "--"+f.Name):
+			near = append(near, "--"+f.Name)
+		}
+	}
+	return near
+}
+
+func resembles(typed, known string) bool {
+	return strings.HasPrefix(known, typed) || api.Nearest(typed, []string{known}) != ""
 }
 
 // nextArg returns the argument that the next word would set, or nil. The values of a list argument must be adjacent, so that "forget edge-1 --force
@@ -128,38 +164,36 @@ func (l *line) readWord(word string) error {
 	if l.arg = l.nextArg(); l.arg != nil {
 		return l.arg.set(word)
 	}
-	var known []string
+	var near []string
 	for _, c := range l.at.Commands {
 		if c.Name == word {
 			l.at = c
 			return nil
 		}
-		known = append(known, c.Name)
+		if resembles(word, c.Name) {
+			near = append(near, c.Name)
+		}
 	}
-	if len(known) > 0 {
-		return wordError{unknown("unknown command", word, known), word}
+	if len(l.at.Commands) > 0 {
+		return unknown("command", word, near)
 	}
 	return wordError{fmt.Errorf("unexpected argument %s", api.Redact(word)), word}
 }
 
-// unknown returns the error for an unknown flag or command, and suggests similar names from the list known.
-func unknown(what, word string, known []string) error {
-	var near []string
-	for _, k := range known {
-		if strings.HasPrefix(k, word) || api.Nearest(word, []string{k}) != "" {
-			near = append(near, strconv.Quote(k))
-		}
-	}
+// unknown returns the error for an unknown flag or command, and suggests the names in near.
+func unknown(what, word string, near []string) error {
+	shown := word
 	if !strings.HasPrefix(word, "--") {
-		word = api.Redact(word)
+		shown = api.Redact(word)
 	}
-	switch len(near) {
-	case 0:
-		return fmt.Errorf("%s %s", what, word)
-	case 1:
-		return fmt.Errorf("%s %s, did you mean %s?", what, word, near[0])
+	suggestion := ""
+	switch {
+	case len(near) == 1:
+		suggestion = fmt.Sprintf(", did you mean %q?", near[0])
+	case len(near) > 1:
+		suggestion = fmt.Sprintf(`, did you mean one of "%s"?`, strings.Join(near, `", "`))
 	}
-	return fmt.Errorf("%s %s, did you mean one of %s?", what, word, strings.Join(near, ", "))
+	return wordError{fmt.Errorf("unknown %s %s%s", what, shown, suggestion), word}
 }
 
 // fill sets each flag and argument that was not on the command line from its environment variable, or else to its default.
@@ -173,6 +207,9 @@ func (c *Command) fill() error {
 			if err := v.set(text); err != nil {
 				return EnvError{fmt.Errorf("%w (from the environment variable %s)", err, v.Env)}
 			}
+		case v.orFlag != "" && !c.flag(v.orFlag).field.IsZero():
+			v.field.Set(c.flag(v.orFlag).field)
+			v.given = true
 		case v.Default != "":
 			if err := v.set(v.Default); err != nil {
 				return err

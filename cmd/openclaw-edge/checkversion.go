@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"reflect"
 
 	"github.com/openclaw/edge/node/config"
@@ -9,11 +10,11 @@ import (
 
 // warnOfOutdatedVersion warns if a cluster that runs the file against would reject c because of its version. Files with neither a version nor a join list
 // are taken to be for a single node, which applies any version.
-func warnOfOutdatedVersion(c *config.Config, against string) {
+func (r *checkReport) warnOfOutdatedVersion(c *config.Config, against string) {
 	old, _, err := config.ReadPolicy(against)
 	isForOneNode := old.LimitsVersion == 0 && len(c.Join) == 0
 	if err != nil || isForOneNode || c.LimitsVersion > old.LimitsVersion || reflect.DeepEqual(c.Limits, old.Limits) {
 		return
 	}
-	fmt.Printf("%s: warning: the limits have changed, so a cluster needs a higher version; set version: %d\n", c.File, old.LimitsVersion+1)
+	r.warn(os.Stdout, fmt.Sprintf("%s: warning: the limits have changed, so a cluster needs a higher version; set version: %d", c.File, old.LimitsVersion+1))
 }

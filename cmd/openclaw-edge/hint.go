@@ -12,13 +12,16 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// synonyms maps the commands of similar programs to those that do the same here.
+// synonyms maps the commands and flags of similar programs to those that do the same here.
 var synonyms = map[string][]string{
 	"serve": {"run"}, "server": {"run"}, "start": {"run"}, "daemon": {"run"}, "agent": {"run"}, "up": {"run"},
 	"info": {"members", "limits"}, "stats": {"top"}, "ping": {"health"},
 	"nodes": {"members"}, "peers": {"members"}, "cluster": {"members"}, "list": {"limits"}, "ls": {"limits"},
 	"validate": {"check"}, "verify": {"check"}, "lint": {"check"}, "test": {"check"}, "configtest": {"check"},
 	"unban": {"reset"}, "unlock": {"reset"},
+	"-v": {"version", "--log-level debug"}, "-V": {"version"}, "--version": {"version"},
+	"--verbose": {"--log-level debug"}, "--debug": {"--log-level debug"},
+	"--json": {"COMMAND -o json", "--log-format json"}, "-o": {"COMMAND -o json"}, "--output": {"COMMAND -o json"},
 }
 
 // hint says what to try after a parse error in the command at.
@@ -32,19 +35,20 @@ func hint(at *cli.Command, args []string, err error) string {
 		return fmt.Sprintf("To run %q, put it before the flags: openclaw-edge %[1]s [flags]", args[i])
 	}
 	word := strayWord(err)
+	isFlag := strings.HasPrefix(word, "-")
 	near := api.Nearest(word, names)
 	switch {
-	case isRoot && synonyms[word] != nil:
+	case (isRoot || isFlag && at.Name == "run") && synonyms[word] != nil:
 		return didYouMean(synonyms[word]...)
 	case (isRoot || at.Name == "run") && isConfigFile(word):
 		return didYouMean("--config "+word, "check "+word)
-	case isRoot && near != "":
+	case isRoot && !isFlag && near != "":
 		return didYouMean(near)
 	}
 	return fmt.Sprintf("Run \"%s --help\" for usage.", at.Path())
 }
 
-// strayWord returns the command or argument that a parse error rejects, or "".
+// strayWord returns the command, flag or argument that a parse error rejects, or "".
 func strayWord(err error) string {
 	var stray interface{ Word() string }
 	if errors.As(err, &stray) {

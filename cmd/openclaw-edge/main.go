@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/cmd/openclaw-edge/exporter"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
 )
@@ -82,9 +81,10 @@ openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946
 }
 
 type checkCmd struct {
-	File    string `arg:"" help:"Config file to validate."`
+	File    string `arg:"" or:"config" help:"Config file to validate (default: that of --config)."`
 	Strict  bool   `help:"Also fail if the file has an invalid or empty value that a node would ignore. Recommended before every deployment."`
 	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about lower limits, skipped quotas, and changes that reset or orphan customer data."`
+	outputFlag
 }
 
 func (*checkCmd) Help() string {
@@ -95,7 +95,10 @@ Environment variables and files that the config refers to must be present. Varia
 
 func (*checkCmd) Examples() string {
 	return `openclaw-edge check --strict edge.yaml
-openclaw-edge check new.yaml --against edge.yaml`
+openclaw-edge check new.yaml --against edge.yaml
+
+# Print "file", "valid", "warnings", and either "error" or "config".
+openclaw-edge check edge.yaml -o json`
 }
 
 type schemaCmd struct{}
@@ -109,7 +112,7 @@ to the config file and start that file with this line:
 
 func (*schemaCmd) Examples() string { return `openclaw-edge schema > edge.schema.json` }
 
-type versionCmd struct{}
+type versionCmd struct{ outputFlag }
 
 func (*versionCmd) Examples() string { return `openclaw-edge version` }
 
@@ -173,7 +176,7 @@ func start(args []string) int {
 	}
 	switch c := command.Struct.(type) {
 	case *checkCmd:
-		err = check(c.File, c.Against, c.Strict)
+		err = c.run()
 	case *initCmd:
 		err = c.run(program, args)
 	case *convertCmd:
@@ -183,7 +186,7 @@ func start(args []string) int {
 	case *webhookTestCmd:
 		err = testWebhook(cmp.Or(c.File, program.Struct.(*flags).Config))
 	case *versionCmd:
-		fmt.Println("openclaw-edge", node.Version())
+		err = c.run()
 	default:
 		err = run(program.Struct.(*flags))
 	}
@@ -195,14 +198,14 @@ func start(args []string) int {
 }
 
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
-func check(file, against string, strict bool) error {
+func (r *checkReport) check(file, against string, strict bool) error {
 	loadEnvironment(file)
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
 	c, warnings, err := config.Read(file)
 	for _, w := range append(warnings, c.LevelWarnings()...) {
-		fmt.Fprintln(os.Stderr, w)
+		r.warn(os.Stderr, w)
 	}
 	if err == nil {
 		err = errors.Join(access.Check(&c), warnIfServiceCannotRead(file))
@@ -221,9 +224,9 @@ func check(file, against string, strict bool) error {
 		}
 		warnings := append(config.DataWarnings(old, c.Limits), impact.Warnings(old, c.Limits)...)
 		for _, w := range warnings {
-			fmt.Printf("%s: warning: %s\n", file, w)
+			r.warn(os.Stdout, fmt.Sprintf("%s: warning: %s", file, w))
 		}
-		warnOfOutdatedVersion(&c, against)
+		r.warnOfOutdatedVersion(&c, against)
 		if len(warnings) > 0 {
 			verdict = "valid, with " + ctl.Plural(len(warnings), "warning") + " about customer data"
 		}
@@ -240,6 +243,7 @@ func check(file, against string, strict bool) error {
 	if len(plans) > 0 {
 		holds += ", " + ctl.Plural(len(plans), "plan")
 	}
-	fmt.Printf("%s: %s; %s, version %d\n", file, verdict, holds, c.LimitsVersion)
+	r.Config = &configSummary{Limits: limits, Plans: len(plans), Version: c.LimitsVersion}
+	r.print(os.Stdout, fmt.Sprintf("%s: %s; %s, version %d", file, verdict, holds, c.LimitsVersion))
 	return nil
 }
