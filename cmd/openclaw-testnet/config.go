@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"path/filepath"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -14,6 +15,10 @@ type userConfig struct {
 	Tune     func(*config.Config) // for local.Config.Tune
 	Ignored  []string             // a sentence for each part of the file that the testnet does not use
 	Warnings []string             // as openclaw-edge check prints them
+}
+
+func looksLikeConfig(path string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path))
 }
 
 // loadConfig reads a config file without the secrets, key files and certificates that it names. Its errors are those of openclaw-edge check.

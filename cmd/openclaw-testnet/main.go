@@ -41,6 +41,9 @@ func main() {
 		return
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-testnet: error:", err)
+		if looksLikeConfig(args[0]) {
+			fmt.Fprintln(os.Stderr, "For a config file, use: openclaw-testnet --config", args[0])
+		}
 		os.Exit(exitUsage)
 	}
 	if err := command.Struct.(interface{ Run() error }).Run(); err != nil {

@@ -66,10 +66,10 @@ func (c *runCmd) measure(ctx context.Context, out io.Writer, bubble func(func())
 	for _, warning := range user.Warnings {
 		fmt.Fprintln(os.Stderr, warning)
 	}
-	fmt.Fprintf(out, "Playing faults against the limits of %s in virtual time.\n\n", c.Config)
+	fmt.Fprintf(out, "Playing faults against the limits of %s in virtual time.\n", c.Config)
 	began := time.Now()
 	report, err := cost.Measure(ctx, cost.Config{File: c.Config, Limits: user.Limits, Tune: user.Tune, Ignored: user.Ignored, Seed: c.Seed,
-		FaultDuration: c.FaultDuration, Bubble: bubble})
+		FaultDuration: c.FaultDuration, Bubble: bubble, Progress: os.Stderr})
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
@@ -107,6 +107,9 @@ func (c *runCmd) pick() (scenarios []*scenario.Scenario, err error) {
 	}
 	for _, name := range c.Scenarios {
 		s, err := scenario.Open(name)
+		if err != nil && looksLikeConfig(name) {
+			return nil, fmt.Errorf("run: %s is not a scenario; for a config file, use: openclaw-testnet run --config %[1]s", name)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -18,6 +18,7 @@ package cost
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -36,7 +37,14 @@ type Config struct {
 
 	FaultDuration time.Duration // of the partition and the lost region; a run takes time and memory in proportion
 
-	Bubble func(func()) // runs a function in a new synctest bubble
+	Bubble   func(func()) // runs a function in a new synctest bubble
+	Progress io.Writer    // gets a line before each run; may be nil
+}
+
+func (c Config) announce(format string, args ...any) {
+	if c.Progress != nil {
+		fmt.Fprintf(c.Progress, format+"\n", args...)
+	}
 }
 
 // Measure plays every fault.
@@ -60,6 +68,7 @@ func measure(ctx context.Context, cfg Config, faults []fault) (*Report, error) {
 		cfg.Bubble(func() { outcomes, err = play(ctx, net, f, load.targets) })
 		return outcomes, err
 	}
+	cfg.announce("  1/%d one node", len(faults)+1)
 	reference, err := run(oneNode, faultsOf(cfg.FaultDuration)[0])
 	if err != nil {
 		return nil, fmt.Errorf("one node: %w", err)
@@ -71,7 +80,8 @@ func measure(ctx context.Context, cfg Config, faults []fault) (*Report, error) {
 		}
 		report.Sections = append(report.Sections, t.section(reference[i], written))
 	}
-	for _, f := range faults {
+	for n, f := range faults {
+		cfg.announce("  %d/%d %s", n+2, len(faults)+1, f.Name)
 		outcomes, err := run(threeRegions, f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)

@@ -239,7 +239,7 @@ func TestTheVerdictKeepsStrictLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if notes := strings.Join(report.Verdict().Notes, " "); report.Recommended != nil || !strings.Contains(notes, "For login and site, move the traffic") {
+	if notes := strings.Join(report.Verdict().Notes, " "); report.Recommended != nil || !strings.Contains(notes, `For "login" and "site", move the traffic`) {
 		t.Errorf("recommended %+v, with the notes: %s", report.Recommended, notes)
 	}
 }

@@ -194,7 +194,7 @@ func (l *load) add(t *target, seed uint64) {
 		why = "it is unlimited"
 	}
 	if why != "" {
-		l.omitted = append(l.omitted, fmt.Sprintf("%s gets no requests: %s.", t.title(), why))
+		l.omitted = append(l.omitted, fmt.Sprintf("%q gets no requests: %s.", t.title(), why))
 		return
 	}
 	random := rand.New(rand.NewPCG(seed, crdt.HashKey(t.name, t.plan.name))) //nolint:gosec // the requests must be repeatable

@@ -28,6 +28,7 @@ func (r *Report) recommend(ctx context.Context, cfg Config) error {
 		if !helps || a.follow == nil || a.isRisky {
 			continue
 		}
+		cfg.announce("Trying %s.", a.Setting)
 		changed := cfg
 		changed.Limits = a.changed(cfg.Limits, a.follow)
 		trial, err := measure(ctx, changed, played)

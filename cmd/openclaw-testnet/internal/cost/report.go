@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -36,27 +37,9 @@ var assumptions = []string{
 	"Keys, conditions, exemptions, overrides and top-ups are not used: every request counts.",
 }
 
-// Print writes the report as text.
+// Print writes the report as text. The verdict comes last, where a terminal still shows it.
 func (r *Report) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	v := r.Verdict()
-	fmt.Fprintf(w, "%s.\n%s\n\n", v.Headline, v.Scene)
-	for _, f := range v.Worst {
-		fmt.Fprintf(w, "  %s\t%s\n", f.Name, f.Summary())
-		if f.Plans != "" {
-			fmt.Fprintf(w, "  \t%s\n", f.Plans)
-		}
-	}
-	if a := r.Recommended; a != nil {
-		fmt.Fprintf(w, "\n%s %s for %s.\n  It %s.\n  %s\n", a.Lead(), a.Setting, list(a.Limits), a.Effect, a.Trial)
-	}
-	fmt.Fprintf(w, "\n%s\n", strings.Join(v.Notes, "\n"))
-	if len(r.Advice) > 0 {
-		fmt.Fprint(w, "\nOther settings:\n")
-	}
-	for _, a := range r.Advice {
-		fmt.Fprintf(w, "  * %s %s.\n    For %s.\n", a.Setting, a.Effect, list(a.Limits))
-	}
 	for _, s := range r.Sections {
 		fmt.Fprintf(w, "\n%s (%s)\n  %s\n", s.Name, s.Kind, strings.Join(s.Notes, " "))
 		fmt.Fprint(w, "  FAULT\tTOO MUCH ADMITTED\tLAWFUL DENIED\n")
@@ -72,7 +55,24 @@ func (r *Report) Print(out io.Writer) error {
 	if len(r.NotMeasured) > 0 {
 		fmt.Fprintf(w, "\nNot measured:\n  %s\n", strings.Join(r.NotMeasured, "\n  "))
 	}
-	fmt.Fprintf(w, "\n%s. The verdict is at the top.\n", v.Headline) // which has scrolled out of a terminal by now
+	if len(r.Advice) > 0 {
+		fmt.Fprint(w, "\nOther settings:\n")
+	}
+	for _, a := range r.Advice {
+		fmt.Fprintf(w, "  * %s %s.\n    For %s.\n", a.Setting, a.Effect, quotedList(a.Limits))
+	}
+	v := r.Verdict()
+	fmt.Fprintf(w, "\n%s.\n%s\n\n", v.Headline, v.Scene)
+	for _, f := range v.Worst {
+		fmt.Fprintf(w, "  %s\t%s\n", f.Name, f.Summary())
+		if f.Plans != "" {
+			fmt.Fprintf(w, "  \t%s\n", f.Plans)
+		}
+	}
+	if a := r.Recommended; a != nil {
+		fmt.Fprintf(w, "\n%s %s for %s.\n  It %s.\n  %s\n", a.Lead(), a.Setting, quotedList(a.Limits), a.Effect, a.Trial)
+	}
+	fmt.Fprintf(w, "\n%s\n", strings.Join(v.Notes, "\n"))
 	return w.Flush()
 }
 
@@ -85,10 +85,19 @@ func list(names []string) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
+// quotedList is list for the names of limits, which would otherwise read as words of the sentence.
+func quotedList(names []string) string {
+	var quoted []string
+	for _, name := range names {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	return list(quoted)
+}
+
 //go:embed report.html
 var reportText string
 
-var reportPage = template.Must(template.New("report").Funcs(template.FuncMap{"list": list}).Parse(reportText))
+var reportPage = template.Must(template.New("report").Funcs(template.FuncMap{"list": quotedList}).Parse(reportText))
 
 // Write makes a page in a directory, and returns its path. For edge.yaml, that is edge-faults.html.
 func (r *Report) Write(dir string) (string, error) {

@@ -84,7 +84,7 @@ func (r *Report) Verdict() Verdict {
 	if len(denying) > 0 {
 		limits := fmt.Sprintf("%d of %d limits", len(denying), len(all))
 		if len(denying) == 1 {
-			limits = denying[0]
+			limits = quotedList(denying)
 		}
 		v.Headline = fmt.Sprintf("In a partition of %s, customers are wrongly denied by %s", elapsed(r.duration), limits)
 	}
@@ -98,12 +98,12 @@ func (r *Report) Verdict() Verdict {
 	}
 	note := func(format string, matches func(*Section) bool) {
 		if names := r.limitsWhere(matches); len(names) > 0 {
-			v.Notes = append(v.Notes, fmt.Sprintf(format, list(names)))
+			v.Notes = append(v.Notes, fmt.Sprintf(format, quotedList(names)))
 		}
 	}
 	note("Customers are also denied by %s.", func(s *Section) bool { return s.row(partition).Denied > 0 && !slices.Contains(named, s.target.name) })
 	if strict := r.needingAMajority(); len(strict) > 0 {
-		v.Notes = append(v.Notes, "A strict limit needs a majority, also within a group. For "+list(strict)+", move the traffic to another region.")
+		v.Notes = append(v.Notes, "A strict limit needs a majority, also within a group. For "+quotedList(strict)+", move the traffic to another region.")
 	}
 	note("Customers who are denied by %s can stay locked out after the partition.", func(s *Section) bool {
 		return s.row(partition).Denied > 0 && s.target.limit.Lockout > 0 && !s.target.limit.Strict
