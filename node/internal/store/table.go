@@ -52,10 +52,9 @@ type shard struct {
 	newer  map[uint32]bool // see Store.noteNewer
 	added  memory.Added
 
-	carried map[uint32]carried
-
 	refused refusal.Last
-	_       [24]byte
+	carried map[uint32]carried
+	_       [16]byte
 }
 
 // An entry has 128 bytes. A denied take reads only the first 64. The key is not a string field, whose length would take 8 bytes instead of 1.
