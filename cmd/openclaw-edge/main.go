@@ -201,14 +201,14 @@ func start(args []string) int {
 func (r *checkReport) check(file, against string, strict bool) error {
 	loadEnvironment(file)
 	for _, w := range misspelledVariables(os.Environ(), file) {
-		fmt.Fprintln(os.Stderr, "warning:", w)
+		r.warn(os.Stderr, "warning: "+w)
 	}
 	c, warnings, err := config.Read(file)
 	for _, w := range append(warnings, c.LevelWarnings()...) {
 		r.warn(os.Stderr, w)
 	}
 	if err == nil {
-		err = errors.Join(access.Check(&c), warnIfServiceCannotRead(file))
+		err = errors.Join(access.Check(&c), r.warnIfServiceCannotRead(file))
 	}
 	if err != nil {
 		return err

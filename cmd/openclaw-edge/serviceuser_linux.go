@@ -20,7 +20,7 @@ const (
 
 // warnIfServiceCannotRead reads the service's config again as its user, because root's check passes whatever permissions the files have. It only
 // warns, since a drop-in may choose another user.
-func warnIfServiceCannotRead(file string) error {
+func (r *checkReport) warnIfServiceCannotRead(file string) error {
 	path, _ := filepath.Abs(file)
 	service, _ := user.Lookup(serviceUser)
 	if os.Geteuid() != 0 || service == nil || filepath.Dir(path) != serviceDir {
@@ -45,7 +45,7 @@ func warnIfServiceCannotRead(file string) error {
 	}
 	if syscall.Setegid(gid) == nil && syscall.Seteuid(uid) == nil {
 		if _, _, err := config.Read(path); err != nil {
-			fmt.Fprintf(os.Stderr, "%s: warning: root can read these files, but the service cannot, so it would not start:\n%v\n", file, err)
+			r.warn(os.Stderr, fmt.Sprintf("%s: warning: root can read these files, but the service cannot, so it would not start:\n%v", file, err))
 		}
 	}
 	return errors.Join(syscall.Seteuid(0), syscall.Setegid(ownGID), syscall.Setgroups(own))

@@ -2,4 +2,4 @@
 
 package main
 
-func warnIfServiceCannotRead(string) error { return nil }
+func (*checkReport) warnIfServiceCannotRead(string) error { return nil }
