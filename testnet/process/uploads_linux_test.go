@@ -38,7 +38,7 @@ func transferFile(t *testing.T, n *process.Node, method, path string, file []byt
 
 // uploadAsAdvised sends a file to ever larger nodes, as their errors advise. It repeats it on the node that accepts it, and returns that node.
 func uploadAsAdvised(t *testing.T, path string, file []byte) *process.Node {
-	for mib := 96; ; {
+	for mib := 176; ; { // below about 150 MiB, garbage and the mapped executable alone can reach the limit
 		n := startBelow(t, mib)
 		status, body := transferFile(t, n, "POST", path, file)
 		checkPeak(t, n, fmt.Sprintf("after %d for %d MiB to %s, with a limit of %d MiB", status, len(file)>>20, path, mib), mib<<20)
