@@ -23,7 +23,7 @@ func TextBytes(length int) int64 { return int64(length+15) &^ 15 }
 
 const (
 	alwaysFits    = 1 << 20  // the working memory that is granted to any file, as it is to an ordinary request
-	snapshotBytes = 20 << 20 // the most that the snapshot of a file's data holds, after the file has been freed
+	snapshotBytes = 20 << 20 // the buffers of a snapshot; that of many buckets needs more
 	slackShare    = 8        // this part of the limit stays free, because a file's short-lived items leave gaps in the heap
 )
 
@@ -73,7 +73,7 @@ func (e *Estimate) Check(final Need) error {
 	if err := e.Add(final); err != nil {
 		return err
 	}
-	e.need.Working = max(e.need.Working, min(e.need.Data/2, snapshotBytes))
+	e.need.Working = max(e.need.Working, min(e.need.Data/2, snapshotBytes), e.need.Data/3) // the snapshot follows once the file is freed
 	room, fits := e.usableRoom(), true
 	if e.before != nil { // the heap now includes the file, and requests may have added data during the upload
 		room.Working = max(0, e.before.Working-max(0, e.before.Data-room.Data))
