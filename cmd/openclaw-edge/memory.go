@@ -49,7 +49,7 @@ func limitHeapGrowth() {
 }
 
 // codeBytes is the resident part of the executable, which Go's memory limit does not count.
-const codeBytes = 16 << 20
+const codeBytes = 32 << 20
 
 // collectBelow is like limitMemory for --max-memory. Stored data loads even above that, so Go's limit follows a larger heap, up to the container's
 // limit. Otherwise the collector would never rest.

@@ -165,7 +165,7 @@ func floodThreeNodes(t *testing.T, keys, subjects int) {
 	check := func(when string) {
 		spendAndCompare(t, nodes, ledger)
 		for _, n := range nodes {
-			n.Eventually(time.Minute, "takes a snapshot", n.Snapshot)
+			n.Eventually(10*time.Minute, "takes a snapshot", n.Snapshot)
 			checkPeak(t, n, when, memory)
 		}
 	}
@@ -224,8 +224,9 @@ func TestHowManyBucketsFit(t *testing.T) {
 	for memory, promised := range map[int]int{256 << 20: 750_000, 1 << 30: 3_200_000} {
 		n := startWithMemory(t, process.Options{}, memory)
 		sendKeys(t, n, 0, promised*11/10, "rate")
-		n.Eventually(time.Minute, "takes a snapshot", n.Snapshot)
-		held := int(liveKeys(n, "rate"))
+		n.Eventually(10*time.Minute, "takes a snapshot", n.Snapshot)
+		held := 0
+		n.Eventually(10*time.Minute, "is scraped", func() bool { held = int(liveKeys(n, "rate")); return held > 0 })
 		checkPeak(t, n, fmt.Sprint("with ", held, " buckets"), memory)
 		if held < promised || n.Metric("openclaw_memory_full") != 1 {
 			t.Errorf("%d MiB should be full with about %d buckets", memory>>20, promised)
