@@ -67,17 +67,30 @@ func TestShortWindowsMatchModel(t *testing.T) {
 		h := history{nodes: 1 + 2*int(seed%2), seed: seed}
 		h.playFound(t, []model.Limit{quota("a", 20, "3s", "")}, func(s scenario) {
 			s.g.Rand = rand.New(rand.NewPCG(seed, 0))
-			var ids [4]string
-			for range 100 {
-				s.at = s.g.IntN(h.nodes)
-				id, n := &ids[s.g.IntN(len(ids))], 1+s.g.Int64N(8)
-				hold := func() { *id = s.holdFor(n, s.g.ttl()) }
-				settle := func() { s.settle(*id, n/3) }
-				pause := func() { s.pause(time.Duration(n) * time.Second / 2) }
-				pick(s.g, hold, hold, settle, settle, pause, func() { s.take(n) }, func() { s.charge(4 * n) }, func() { s.credit(s.call(n), s.at) })()
-				s.betweenOperations()
-				s.audit()
+			for range 3 {
+				settleAfterOvershoot(s)
 			}
 		})
 	})
+}
+
+func settleAfterOvershoot(s scenario) {
+	s.clear()
+	s.pause(time.Second)
+	var ids [4]string
+	for i := range ids {
+		s.at = s.g.IntN(len(s.cluster.members))
+		ids[i] = s.holdFor(1+s.g.Int64N(5), pick(s.g, 5*time.Second, time.Minute, time.Minute))
+	}
+	s.charge(10 + s.g.Int64N(40))
+	s.pause(3 * time.Second)
+	for range 12 {
+		s.at = s.g.IntN(len(s.cluster.members))
+		n := 1 + s.g.Int64N(8)
+		settle := func() { s.settle(pick(s.g, ids[:]...), n/3) }
+		pause := func() { s.pause(time.Duration(n) * time.Second / 4) }
+		pick(s.g, settle, settle, pause, func() { s.take(n) }, func() { s.charge(3 * n) }, func() { s.credit(s.call(n), s.at) })()
+		s.betweenOperations()
+		s.audit()
+	}
 }
