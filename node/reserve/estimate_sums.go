@@ -48,6 +48,9 @@ func (r *Reservations) sumOf(key string, empty estimateSum) int64 {
 	if empty.limit.IsPresent() {
 		window = currentWindow
 	}
+	if first.share.sums == nil {
+		first.share.sums = new([summedWindows]estimateSum)
+	}
 	sum := &first.share.sums[window]
 	if sum.limit == nil || sum.Scope != empty.Scope || sum.editedAt != empty.editedAt {
 		*sum = empty
@@ -75,7 +78,7 @@ func (r *Reservations) addend(sum *estimateSum, rec *reservation) int64 {
 
 // updateSums follows a change of a record.
 func (r *Reservations) updateSums(rec *reservation) {
-	if rec.share == nil {
+	if rec.share == nil || rec.share.sums == nil {
 		return
 	}
 	for window := range summedWindows {
@@ -84,6 +87,9 @@ func (r *Reservations) updateSums(rec *reservation) {
 }
 
 func (rec *reservation) setSummed(window int, tokens int64) {
+	if tokens == rec.summed[window] {
+		return
+	}
 	rec.share.sums[window].tokens += tokens - rec.summed[window]
 	rec.summed[window] = tokens
 }

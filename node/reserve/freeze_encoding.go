@@ -53,7 +53,7 @@ func (c *frozenRecords) add(rec *reservation) uint32 {
 	}
 	c.counts[budget].parts++
 	c.body = appendBody(c.body[:0], rec, &h)
-	return c.calls.Add(&h, rec.place, compact.Shape[shape]{Fields: c.shapeOf(rec), Mask: compact.Xor(hash(rec.ID[:]), hash(f[:]))}, c.body)
+	return c.calls.Add(&h, rec.place, &compact.Shape[shape]{Fields: c.shapeOf(rec), Mask: compact.Xor(hash(rec.ID[:]), hash(f[:]))}, c.body)
 }
 
 func (c *frozenRecords) shapeOf(rec *reservation) shape {

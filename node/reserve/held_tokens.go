@@ -74,8 +74,8 @@ type keyShare struct {
 	held  int    // number of unfinished reservations
 	open  []hold // sorted by deadline
 
-	unsettled *reservation               // head of the list of records that may still change the bucket; guarded by Reservations.mu
-	sums      [summedWindows]estimateSum // of the records in that list; guarded likewise
+	unsettled *reservation                // head of the list of records that may still change the bucket; guarded by Reservations.mu
+	sums      *[summedWindows]estimateSum // of the records in that list, once a spending chain has asked; guarded likewise
 }
 
 // spareShares is a pool of empty keyShares. Most keys need one only for the duration of a call.
@@ -184,7 +184,9 @@ func (s *shares) forget(rec *reservation) {
 	if rec.share.held == 0 {
 		delete(rec.share.limit.keys, rec.share.key)
 		rec.share.limit, rec.share.key = nil, ""
-		clear(rec.share.sums[:])
+		if rec.share.sums != nil {
+			clear(rec.share.sums[:])
+		}
 		spareShares.Put(rec.share)
 	}
 	rec.share = nil

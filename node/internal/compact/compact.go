@@ -43,7 +43,7 @@ type Header struct {
 }
 
 // Add stores a part, and returns the number of its call. h is either new, or the result of Find since the last change.
-func (c *Calls[F]) Add(h *Header, place uint32, s Shape[F], body []byte) uint32 {
+func (c *Calls[F]) Add(h *Header, place uint32, s *Shape[F], body []byte) uint32 {
 	number := h.Number
 	if number == 0 {
 		number = c.calls.add("")

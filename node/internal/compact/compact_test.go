@@ -12,7 +12,7 @@ func TestRemovedPartsLeaveNothingBehind(t *testing.T) {
 	var numbers [100]uint32
 	for i := range numbers {
 		h := c.Find([20]byte{byte(i % 7)}, i%2)
-		numbers[i] = c.Add(&h, uint32(i), Shape[int]{i % 5, Hash{1: byte(i % 3)}}, fmt.Append(nil, i))
+		numbers[i] = c.Add(&h, uint32(i), &Shape[int]{i % 5, Hash{1: byte(i % 3)}}, fmt.Append(nil, i))
 	}
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(len(numbers)) {
 		h, s, body := c.Read(numbers[i], uint32(i))

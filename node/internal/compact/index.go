@@ -45,17 +45,17 @@ type entry[T any] struct {
 	uses  int
 }
 
-func (d *dictionary[T]) add(v T) uint32 {
+func (d *dictionary[T]) add(v *T) uint32 {
 	number := d.last
-	if number == 0 || *d.at(number) != v {
-		number = d.numbers[v]
+	if number == 0 || *d.at(number) != *v {
+		number = d.numbers[*v]
 	}
 	if number == 0 {
 		if d.numbers == nil {
 			d.numbers = map[T]uint32{}
 		}
-		number = d.entries.add(entry[T]{value: v})
-		d.numbers[v] = number
+		number = d.entries.add(entry[T]{value: *v})
+		d.numbers[*v] = number
 	}
 	d.entries.values[number].uses++
 	d.last = number
