@@ -76,7 +76,8 @@ var situations = map[string]situation{
 			}
 			s.pass(4 * minute)
 		},
-		incidents: partitionPages(150*time.Second, 6*minute, majorityLost), resolves: true,
+		// Prometheus 3 leaves the first sample out of a range, so it needs one more evaluation in the second partition.
+		incidents: partitionPages(150*time.Second, 6*minute+15*time.Second, majorityLost), resolves: true,
 	},
 	"a region is cut off again for a moment": {
 		fault: func(s *stage) {

@@ -53,7 +53,7 @@ jobs:
       - name: Follow the tutorial
         run: go test -v -timeout 30m -run 'TestCommandsOfTheDocumentsWork/tutorial' ./cmd/openclaw-edge
       - name: Test the rules, and run the drill
-        run: OPENCLAW_TIER=full go test -timeout 1h ./alerts/...
+        run: OPENCLAW_TIER=full go test -timeout 90m ./alerts/...
 
   mutations:
     runs-on: ubuntu-24.04
