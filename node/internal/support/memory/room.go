@@ -17,7 +17,7 @@ func (b *Budget) Room() Room {
 	}
 	limit := b.max
 	if limit == 0 {
-		limit = int64(min(Limit(), unlimited))
+		limit = int64(min(hardLimit(), unlimited))
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
