@@ -1,6 +1,7 @@
 package reload
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -22,6 +23,7 @@ const (
 // start is the state of the verdict on the file that the node started with. Start, CaughtUp and then Run own it, in that order.
 type start struct {
 	caughtUp   chan struct{} // closed by CaughtUp
+	saved      *crdt.Set     // the limits of the previous run, or nil; never changed after Start
 	isPending  bool
 	caughtUpAt time.Time
 	cutOffAt   time.Time // when the node last lacked a majority, or else caughtUpAt
@@ -33,6 +35,7 @@ type start struct {
 // holds the limits of the previous run, and before those that they had replaced. Either may be nil.
 func (j *Judge) Start(saved, before *crdt.Set) {
 	c, file := j.Settings, j.Limits.InForce()
+	j.start.saved = saved
 	mistakes := rule(c)
 	if compat.ReusedVersion.RejectedAt(c.CompatibilityLevel) && (c.Voters > 1 || c.NoVote) { // a single node applies any version
 		mistakes = append(mistakes, mistake.ReusedVersion(nameOf(c)))
@@ -118,7 +121,7 @@ func (j *Judge) WithholdsLimits() bool {
 	if j.HasMajority() || len(j.Limits.View().Members) <= 1 {
 		return false
 	}
-	sent := j.Limits.ForPeer(gossip.Version)
+	sent := cmp.Or(j.Limits.ForPeer(gossip.Version), j.start.saved) // an unchanged file is no news for peers
 	return sent == nil || j.Limits.InForce().Newer(sent)
 }
 

@@ -133,3 +133,18 @@ func TestEveryFrontEndReportsRejectedCallers(t *testing.T) {
 		})
 	}
 }
+
+func TestAnUnchangedFileIsNotReportedAsWithheld(t *testing.T) {
+	const config = "version: 1\nlimits: [{name: api, capacity: 5, window: day, sliding: true}]\n"
+	harness.Story(t, 3, config, func(network *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(10 * time.Second)
+		harness.Partition(network, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		defer network.HealAll()
+		nodes[0].Stop()
+		nodes[0].Launch()
+		time.Sleep(30 * time.Second)
+		if got := nodes[0].Send("GET /v1/cluster"); !strings.Contains(got, "no_majority") || strings.Contains(got, "limits_withheld") {
+			t.Error(got)
+		}
+	})
+}
