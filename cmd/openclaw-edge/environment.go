@@ -31,6 +31,9 @@ func loadEnvironment(configFile string) {
 // serviceLink matches the variables that Kubernetes and Docker add for each service.
 var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT|PORT_\d+_|PORT=\w+://)`)
 
+// padding matches the words that similar programs have in such names.
+var padding = regexp.MustCompile(`^EDGE_|_(ADDR|ADDRESS|NAME)$`)
+
 // misspelledVariables returns a warning for each variable of environ that nothing reads, and that resembles one of the node's which is not set.
 func misspelledVariables(environ []string, configFile string) (warnings []string) {
 	const prefix = "OPENCLAW_"
@@ -50,7 +53,7 @@ func misspelledVariables(environ []string, configFile string) (warnings []string
 		if api.Nearest(strings.TrimPrefix(first, "OPEN"), []string{"CLAW"}) == "" || slices.Contains(known, name) || serviceLink.MatchString(variable) {
 			continue
 		}
-		if near := api.Nearest(strings.TrimPrefix(rest, "EDGE_"), unset); near != "" {
+		if near := api.Nearest(padding.ReplaceAllString(rest, ""), unset); near != "" {
 			warnings = append(warnings, fmt.Sprintf("the environment variable %s has no effect; did you mean %s?", name, prefix+near))
 		}
 	}

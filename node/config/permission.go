@@ -19,6 +19,6 @@ func explainDenial(err error) error {
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username
 	}
-	denied.Err = fmt.Errorf("%w for user %s; give the file that user's group and mode 640 (chgrp, chmod), and check its directories", denied.Err, name)
+	denied.Err = fmt.Errorf("%w for user %s; a node's files need the group of its service and mode 640 (chgrp, chmod), in a directory that it may enter", denied.Err, name)
 	return err
 }

@@ -26,6 +26,8 @@ func (s *session) unreachable(err error) error {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")
+	case errors.Is(err, syscall.ECONNREFUSED) && s.base == defaultAddr && strings.HasPrefix(s.tokens.operator.from, serviceDataDir):
+		return fmt.Errorf("cannot connect to %s: connection refused\nCheck \"systemctl status openclaw-edge\". If it runs, use this command as root, or set --addr", s.base)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("cannot connect to %s: connection refused\nStart a node with \"openclaw-edge\", or set --addr or OPENCLAW_ADDR to the address of a running node", s.base)
 	case errors.As(err, &dns):

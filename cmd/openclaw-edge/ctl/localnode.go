@@ -17,10 +17,12 @@ import (
 const (
 	autoAddr    = "auto"                  // the default of --addr
 	defaultAddr = "http://127.0.0.1:8080" // what it means if no data directory names a running node
+
+	serviceDataDir = "/var/lib/openclaw-edge"
 )
 
 // usualDataDirs are the data directories of a node without flags, and of the packages and the image.
-var usualDataDirs = []string{"openclaw-data", "/var/lib/openclaw-edge"}
+var usualDataDirs = []string{"openclaw-data", serviceDataDir}
 
 // localNode is what a node on this machine has written to addresses.json.
 type localNode struct {

@@ -47,7 +47,7 @@ func (*statusCmd) Run(s *session) error {
 		s.say("no report from %s: %s", name(m.Node), strings.ReplaceAll(m.Reason, "_", " "))
 	}
 	if len(report.Missing) > 0 {
-		s.say("  - to ask a running node directly, run: openclaw-edge members --addr HOST:PORT")
+		s.say("  - to ask a running node directly, run on its machine: openclaw-edge members")
 	}
 	if report.Verdict != "ok" {
 		return errUnhealthy
