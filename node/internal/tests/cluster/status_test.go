@@ -135,7 +135,7 @@ func TestEveryFrontEndReportsRejectedCallers(t *testing.T) {
 }
 
 func TestAnUnchangedFileIsNotReportedAsWithheld(t *testing.T) {
-	const config = "version: 1\nlimits: [{name: api, capacity: 5, window: day, sliding: true}]\n"
+	const config = "limits: [{name: api, capacity: 5, window: day, sliding: true}]\n"
 	harness.Story(t, 3, config, func(network *memnet.Network, nodes []*harness.Operator) {
 		time.Sleep(10 * time.Second)
 		harness.Partition(network, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
