@@ -1,11 +1,14 @@
 package ctl
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,11 +18,12 @@ import (
 )
 
 const (
-	autoAddr    = "auto"                  // the default of --addr
-	defaultAddr = "http://127.0.0.1:8080" // what it means if no data directory names a running node
-
+	autoAddr       = "auto" // the default of --addr
 	serviceDataDir = "/var/lib/openclaw-edge"
 )
+
+// defaultAddr is the node of commands without flags, unless none runs there. Tests replace it.
+var defaultAddr = "http://127.0.0.1:8080"
 
 // usualDataDirs are the data directories of a node without flags, and of the packages and the image.
 var usualDataDirs = []string{"openclaw-data", serviceDataDir}
@@ -35,7 +39,7 @@ type localNode struct {
 }
 
 // findLocalNode returns the node on this machine that the flags mean, or nil.
-func findLocalNode(f *flags) *localNode {
+func findLocalNode(ctx context.Context, f *flags) *localNode {
 	dirs := usualDataDirs
 	if f.DataDir != "" {
 		dirs = []string{f.DataDir}
@@ -46,11 +50,31 @@ func findLocalNode(f *flags) *localNode {
 			continue
 		}
 		isMeant := slices.Contains([]string{autoAddr, n.HTTP, n.url()}, strings.TrimSuffix(f.Addr, "/"))
-		if isMeant && n.isListening() { // a crash leaves the file behind
+		if f.Addr == autoAddr && f.DataDir == "" && n.url() != defaultAddr {
+			isMeant = !hasNode(ctx, defaultAddr)
+		}
+		if isMeant && n.isListening(ctx) { // a crash leaves the file behind
 			return n
 		}
 	}
 	return nil
+}
+
+// hasNode tells a node from another program by its response to an unknown path.
+func hasNode(ctx context.Context, base string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/openclaw-edge", nil)
+	if err != nil {
+		return false
+	}
+	resp, err := http.DefaultTransport.RoundTrip(req)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // a part may suffice
+	return strings.Contains(string(body), "nothing is at this path")
 }
 
 // readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.
@@ -87,8 +111,8 @@ func (n *localNode) url() string {
 	return "http://" + n.HTTP
 }
 
-func (n *localNode) isListening() bool {
-	conn, err := net.DialTimeout("tcp", n.HTTP, time.Second)
+func (n *localNode) isListening(ctx context.Context) bool {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", n.HTTP)
 	if err != nil {
 		return os.IsTimeout(err) // a hung node
 	}

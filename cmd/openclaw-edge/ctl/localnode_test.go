@@ -14,6 +14,12 @@ import (
 // inEmptyShell moves to a new directory, and clears the variables of the commands. It returns a function that writes files.
 func inEmptyShell(t *testing.T) func(name, text string) {
 	t.Chdir(t.TempDir())
+	usual, app := defaultAddr, httptest.NewServer(http.NotFoundHandler())
+	defaultAddr = app.URL
+	t.Cleanup(func() {
+		app.Close()
+		defaultAddr = usual
+	})
 	for _, name := range []string{"ADDR", "ADMIN_TOKEN", "API_TOKEN", "DATA_DIR", "TLS_CA", "TLS_CERT", "TLS_KEY"} {
 		t.Setenv("OPENCLAW_"+name, "")
 		if err := os.Unsetenv("OPENCLAW_" + name); err != nil {
@@ -57,6 +63,14 @@ func TestCommandsFindANodeWithTLS(t *testing.T) {
 	}
 	write("node.pem", "damaged")
 	expectOutput(t, "snapshot", 0, "")
+
+	// A node at the default address still gets the commands.
+	dir := t.TempDir()
+	write(dir+"/edge.yaml", "limits: [{name: other, capacity: 5, refill_rate: 1}]")
+	_, at, stopOther := startNode(t, dir)
+	defer stopOther()
+	defaultAddr = "http://" + at.HTTP
+	expectOutput(t, "take other ann", 0, "allowed")
 }
 
 func TestTheDataDirectoryLeadsToNoOtherServer(t *testing.T) {
@@ -66,7 +80,7 @@ func TestTheDataDirectoryLeadsToNoOtherServer(t *testing.T) {
 	expectOutput(t, "snapshot --data-dir .", 1, "failed to verify")
 
 	other.Close()
-	if n := findLocalNode(&flags{Addr: autoAddr, DataDir: "."}); n != nil {
+	if n := findLocalNode(t.Context(), &flags{Addr: autoAddr, DataDir: "."}); n != nil {
 		t.Errorf("a crashed node is used: %+v", n)
 	}
 	write("addresses.json", `{"http": "203.0.113.254:8080"}`)

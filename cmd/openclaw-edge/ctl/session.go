@@ -50,7 +50,7 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 		scheme = "https://"
 	}
 	addr, dir := f.Addr, f.DataDir
-	local := findLocalNode(f)
+	local := findLocalNode(ctx, f)
 	switch {
 	case local != nil:
 		dir = local.dir
