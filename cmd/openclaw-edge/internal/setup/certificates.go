@@ -144,7 +144,7 @@ func (g *generator) issue(n node, names *x509.Certificate) error {
 		NotBefore:             g.now.Add(-clockSkew),
 		NotAfter:              slices.MinFunc([]time.Time{g.now.Add(certLifetime), ca.Leaf.NotAfter}, time.Time.Compare),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, // commands present it under tls.client_ca
 		BasicConstraintsValid: true,
 	}, ca.Leaf, key.Public(), ca.PrivateKey)
 	if err != nil {

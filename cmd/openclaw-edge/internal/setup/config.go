@@ -52,8 +52,7 @@ func (g *generator) firstConfig() (string, error) {
 	return fmt.Sprintf(configHead, g.Settings.Cluster) + exampleLimits + fmt.Sprintf(configTail, tlsComment, joinList(g.Nodes), voterCount(g.Nodes)) + persist, err
 }
 
-// configs gives all nodes one config. An edited copy replaces those that are not edited. Nodes that this run removes get it too, because
-// they must learn the lower number of voters before they stop.
+// configs gives all nodes one config. An edited copy replaces those that are not edited.
 func (g *generator) configs() (err error) {
 	if g.isNew() {
 		if g.Config, err = g.firstConfig(); err != nil {
@@ -72,17 +71,24 @@ func (g *generator) configs() (err error) {
 	if len(edits) > 1 && len(without(g.Nodes, g.before.Nodes)) > 0 {
 		return fmt.Errorf("the files %s have different edits; merge them into one and delete the others, so that a new node gets the right config", g.dir.path("*/"+configFile))
 	}
-	for _, n := range slices.Concat(g.Nodes, without(g.before.Nodes, g.Nodes)) {
+	for _, n := range g.recipients() {
 		name := n.file(configFile)
 		switch text, exists := g.configOf(n); {
 		case !exists || text == unedited:
 			g.dir.write(name, g.Config, private)
 		case text != g.Config:
-			g.warn("%s differs from the other nodes' config, and keeps its edits; to replace it, delete it and run init again", g.dir.path(name))
+			if err := g.keepDifferent(n, configFile); err != nil {
+				return err
+			}
 		}
 		g.maintain(name, g.Config, joinList, voterCount)
 	}
 	return nil
+}
+
+// recipients includes the nodes that this run removes, because they must learn the lower number of voters before they stop.
+func (g *generator) recipients() []node {
+	return slices.Concat(g.Nodes, without(g.before.Nodes, g.Nodes))
 }
 
 // configOf returns a node's config with updated lists, so that the copies can be compared after an interrupted run.
@@ -92,15 +98,18 @@ func (g *generator) configOf(n node) (text string, exists bool) {
 	return text, exists
 }
 
-// editedConfigs returns the distinct edited configs, and fails if one is invalid.
+// editedConfigs returns the distinct edited configs, and fails if one is invalid or harmful.
 func (g *generator) editedConfigs(unedited string) (edits []string, err error) {
 	for _, n := range g.before.Nodes {
 		text, exists := g.configOf(n)
 		if !exists || text == unedited || slices.Contains(edits, text) {
 			continue
 		}
-		_, warnings, err := config.ReadWithoutSecrets(g.dir.path(n.file(configFile)))
+		c, warnings, err := config.ReadWithoutSecrets(g.dir.path(n.file(configFile)))
 		if err != nil {
+			return nil, err
+		}
+		if err := g.checkEdit(&c, text); err != nil {
 			return nil, err
 		}
 		g.warnings = append(g.warnings, warnings...)

@@ -56,7 +56,7 @@ func (d *directory) read(name string) (text string, exists bool) {
 }
 
 func (d *directory) write(name, text string, mode fs.FileMode) {
-	if old, _ := d.read(name); old != text {
+	if old, exists := d.read(name); !exists || old != text {
 		d.pending = append(d.pending, file{name, text, mode})
 	}
 }

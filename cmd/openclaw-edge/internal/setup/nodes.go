@@ -16,6 +16,7 @@ import (
 
 const (
 	httpPort   = 8080
+	grpcPort   = 8081
 	gossipPort = 7946
 	maxNodes   = 100
 	maxName    = 64 // of a node
@@ -103,6 +104,9 @@ func parseNodes(args []string) (nodes []node, err error) {
 		}
 		if host, err = parseHost(host); err != nil {
 			return nil, err
+		}
+		if strings.Contains(region, ".") && !strings.ContainsAny(host, ".:") {
+			return nil, fmt.Errorf("region %s looks like a host; write %s=%[1]s, or use a region without a dot", region, host)
 		}
 		if indexOf(nodes, host) >= 0 {
 			return nil, fmt.Errorf("host %s is listed twice; each node needs its own machine", host)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -45,7 +46,32 @@ func (g *generator) secrets() error {
 	}
 	g.maintain(clientFile, "# For applications. List the nearest node first.\n"+g.urlList(g.Nodes)+assignment(apiTokenEnv, token(environment, apiTokenEnv)), g.urlList)
 	g.dir.create(monitoringDir+"/"+adminTokenFile, token(environment, adminTokenEnv), private)
+	g.compareSecrets()
 	return nil
+}
+
+// compareSecrets warns of secrets that do not match the first node's. During a rotation, callers may have any of its tokens.
+func (g *generator) compareSecrets() {
+	read := func(name string) string {
+		text, _ := g.dir.read(name)
+		return strings.TrimSpace(text)
+	}
+	expect := func(matches bool, secret, a, b string) {
+		if !matches {
+			g.warn("%s differs between %s and %s; make them match before you deploy them", secret, g.dir.path(a), g.dir.path(b))
+		}
+	}
+	environment, key := g.Nodes[0].file(environmentFile), g.Nodes[0].file(gossipKeyFile)
+	for _, n := range g.Nodes[1:] {
+		expect(read(key) == read(n.file(gossipKeyFile)), "the gossip key", key, n.file(gossipKeyFile))
+		other := n.file(environmentFile)
+		for _, variable := range []string{apiTokenEnv, adminTokenEnv} {
+			expect(slices.Equal(tokens(read(environment), variable), tokens(read(other), variable)), variable, environment, other)
+		}
+	}
+	const adminFile = monitoringDir + "/" + adminTokenFile
+	expect(slices.Contains(tokens(read(environment), apiTokenEnv), token(read(clientFile), apiTokenEnv)), apiTokenEnv, environment, clientFile)
+	expect(slices.Contains(tokens(read(environment), adminTokenEnv), read(adminFile)), adminTokenEnv, environment, adminFile)
 }
 
 // shared returns the file of the first node that has it, so that new nodes get rotated secrets and added variables.
@@ -107,11 +133,16 @@ func assignment(name, value string) string {
 }
 
 // token returns the first token in a variable of an environment file.
-func token(environment, variable string) (value string) {
+func token(environment, variable string) string { return tokens(environment, variable)[0] }
+
+var comma = regexp.MustCompile(`\s*,\s*`)
+
+func tokens(environment, variable string) []string {
+	var value string
 	for line := range strings.Lines(environment) {
-		if tokens, ok := strings.CutPrefix(line, variable+"="); ok {
-			value, _, _ = strings.Cut(strings.Trim(tokens, "\"' \r\n"), ",")
+		if rest, ok := strings.CutPrefix(strings.TrimPrefix(line, "export "), variable+"="); ok {
+			value = strings.Trim(rest, "\"' \r\n")
 		}
 	}
-	return value
+	return comma.Split(value, -1)
 }

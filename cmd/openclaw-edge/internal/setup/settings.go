@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/config"
@@ -48,8 +49,8 @@ func (s Settings) check() error {
 	switch {
 	case !plainName.MatchString(s.Cluster):
 		return fmt.Errorf("cluster name %q: pass --cluster, and %s", s.Cluster, plainNameRule)
-	case s.MetricsPort < 1024 || s.MetricsPort > 65535 || s.MetricsPort == httpPort || s.MetricsPort == gossipPort:
-		return fmt.Errorf("--metrics-port: use a port from 1024 to 65535 other than %d and %d", httpPort, gossipPort)
+	case s.MetricsPort < 1024 || s.MetricsPort > 65535 || slices.Contains([]int{httpPort, grpcPort, gossipPort}, s.MetricsPort):
+		return fmt.Errorf("--metrics-port: use a port from 1024 to 65535 other than %d, %d and %d", httpPort, grpcPort, gossipPort)
 	case hasKV && (!plainName.MatchString(s.KVAccount) || !plainName.MatchString(s.KVNamespace)):
 		return errors.New("--kv-account and --kv-namespace each need an ID from the Workers KV page of the Cloudflare dashboard")
 	}

@@ -51,6 +51,8 @@ type state struct {
 	Settings Settings `json:"settings"`
 	Nodes    []node   `json:"nodes"`
 	Config   string   `json:"config"` // edge.yaml as last distributed; empty until a run has completed
+
+	Files map[string]string `json:"files,omitempty"` // digests of the shared files that Config names, as last distributed
 }
 
 func (s state) encode() string {
@@ -66,6 +68,7 @@ type generator struct {
 	now      time.Time
 	renew    bool
 	expires  time.Time // of the certificate that expires first
+	deploy   []string  // files that running nodes need, even if this run does not write them
 	warnings []string
 }
 
@@ -91,7 +94,7 @@ func plan(o Options, now time.Time) (*generator, error) {
 		return nil, cmp.Or(g.dir.err, err)
 	}
 	g.warnOfLayout()
-	for _, step := range []func() error{g.configs, g.secrets, g.certificates, g.monitoring} {
+	for _, step := range []func() error{g.configs, g.secrets, g.certificates, g.namedFiles, g.monitoring} {
 		if err := step(); err != nil {
 			return nil, cmp.Or(g.dir.err, err)
 		}

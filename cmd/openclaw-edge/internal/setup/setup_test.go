@@ -194,6 +194,7 @@ func TestBadInputWritesNothing(t *testing.T) {
 	for want, s := range map[string]Settings{
 		"--cluster":      {Cluster: "a b"},
 		"--metrics-port": {MetricsPort: 8080},
+		"8081":           {MetricsPort: 8081},
 		"--kv-namespace": {KVAccount: "1"},
 		"CF_API_TOKEN":   {KVAccount: "1", KVNamespace: "2"},
 		"REDIS_PASSWORD": {RedisURL: "redis://:hunter2@r"},
@@ -202,6 +203,8 @@ func TestBadInputWritesNothing(t *testing.T) {
 	} {
 		refuses(t, Options{Settings: s, Nodes: three}, want)
 	}
+	refuses(t, Options{Nodes: []string{"a.example=eu"}}, "eu=a.example")
+	refuses(t, Options{Nodes: []string{"203.0.113.7=eu"}}, "eu=203.0.113.7")
 	refuses(t, Options{}, "no nodes")
 	refuses(t, Options{Renew: true}, "does not exist")
 
@@ -244,6 +247,7 @@ func TestEditsSurviveAndReachNewNodes(t *testing.T) {
 	changedSince(t, before, "a/edge.yaml", "c/edge.yaml", "init.json")
 
 	edit(t, "c/edge.yaml", "capacity: 20", "capacity: 9")
+	edit(t, "c/edge.yaml", "version: 1", "version: 2")
 	run(t, Options{Nodes: []string{"sa=d"}})
 	formCluster(t, "a", "b", "c", "d")
 	contains(t, tree(t)["d/edge.yaml"], "capacity: 7", "capacity: 9")

@@ -51,8 +51,10 @@ func (g *generator) nodeCommands() (text string) {
 	}
 	for _, n := range running {
 		var files []string
-		for _, name := range g.dir.changed(n.Host) {
-			files = append(files, g.argument(name))
+		for _, name := range slices.Concat(g.dir.changed(n.Host), g.deploy) {
+			if strings.HasPrefix(name, n.file("")) {
+				files = append(files, g.argument(name))
+			}
 		}
 		if g.Config != g.before.Config {
 			files = append(files, g.argument(n.file(configFile))) // also the copy that was edited

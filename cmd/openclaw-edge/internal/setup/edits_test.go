@@ -1,0 +1,127 @@
+package setup
+
+import (
+	"crypto/x509"
+	"os"
+	"strings"
+	"testing"
+)
+
+func put(t *testing.T, name, text string) {
+	t.Helper()
+	must(t, os.WriteFile("prod/"+name, []byte(text), 0o600))
+}
+
+// warns runs init, and expects exactly these warnings.
+func warns(t *testing.T, want ...string) Report {
+	t.Helper()
+	report := run(t, Options{})
+	contains(t, strings.Join(report.Warnings, "\n"), want...)
+	if len(report.Warnings) != len(want) {
+		t.Errorf("got %q, want %q", report.Warnings, want)
+	}
+	return report
+}
+
+func TestAReturningNodeBringsNoStaleFile(t *testing.T) {
+	create(t, Options{Nodes: three})
+	edit(t, "a/edge.yaml", "edge.key", "edge.key, client_ca: clients.pem")
+	put(t, "a/clients.pem", "old")
+	run(t, Options{Remove: []string{"b"}})
+	edit(t, "a/edge.yaml", "capacity: 100", "capacity: 7")
+	edit(t, "a/edge.yaml", "version: 1", "version: 3")
+	put(t, "a/clients.pem", "new")
+	run(t, Options{})
+	for _, name := range []string{"b/edge.yaml", "b/clients.pem"} {
+		refuses(t, Options{Nodes: []string{"us=b"}}, name+" differs")
+		must(t, os.Remove("prod/"+name))
+	}
+	run(t, Options{Nodes: []string{"us=b"}})
+	warns(t)
+	contains(t, tree(t)["b/edge.yaml"], "capacity: 7")
+	contains(t, tree(t)["b/clients.pem"], "new")
+}
+
+func TestHarmfulEditsDoNotSpread(t *testing.T) {
+	t.Setenv(redisPasswordEnv, "hunter2")
+	create(t, Options{Settings: Settings{RedisURL: "redis://redis.example"}, Nodes: three})
+	t.Setenv(redisPasswordEnv, "") // later runs lack it
+	edit(t, "a/edge.yaml", "capacity: 100", "capacity: 7")
+	warns(t, "if the nodes already run")
+	edit(t, "b/edge.yaml", "capacity: 7", "capacity: 8")
+	refuses(t, Options{}, "set version: 2")
+	edit(t, "b/edge.yaml", "version: 1", "version: 2")
+	warns(t)
+	good := tree(t)["a/edge.yaml"]
+	for _, c := range []struct{ old, next, want string }{
+		{"version: 2", "version: 1", "older"},
+		{`"prod"`, "other", "renaming"},
+		{"voters: 3", "voters: 1", "gossip.voters"},
+		{"voters: 3", "voters: 5", "gossip.voters"},
+		{`, "c:7946"`, "", "gossip.join"},
+	} {
+		edit(t, "a/edge.yaml", c.old, c.next)
+		refuses(t, Options{}, c.want)
+		put(t, "a/edge.yaml", good)
+	}
+	for _, host := range []string{"a", "b", "c"} {
+		edit(t, host+"/edge.yaml", `"prod"`, "other")
+	}
+	warns(t, "renaming")
+	warns(t)
+}
+
+func TestNamedFilesFollowTheConfig(t *testing.T) {
+	create(t, Options{Nodes: three})
+	edit(t, "b/edge.yaml", "edge.key", "edge.key, client_ca: ./clients.pem")
+	warns(t, "a/clients.pem is missing", "b/clients.pem is missing", "c/clients.pem is missing")
+	for _, host := range []string{"b", "c"} {
+		put(t, host+"/clients.pem", "from "+host)
+		contains(t, warns(t).Text, "a/clients.pem root@a", "b/clients.pem root@b", "c/clients.pem root@c")
+		contains(t, tree(t)["a/clients.pem"], "from "+host)
+	}
+	put(t, "a/clients.pem", "one")
+	put(t, "b/clients.pem", "another")
+	before := tree(t)
+	warns(t, "a/clients.pem differs", "b/clients.pem differs")
+	changedSince(t, before)
+	edit(t, "b/edge.yaml", "./clients.pem", "sub/clients.pem")
+	warns(t, "sub/clients.pem")
+}
+
+func TestANodesOwnKeyIsDeployedButNotShared(t *testing.T) {
+	create(t, Options{Nodes: three})
+	edit(t, "a/edge.yaml", "edge.key", "own.key")
+	put(t, "a/own.key", "secret")
+	contains(t, warns(t, "b/own.key is missing", "c/own.key is missing").Text, "a/own.key root@a")
+}
+
+func TestCommandsCanPresentTheNodesCertificate(t *testing.T) {
+	create(t, Options{Nodes: three})
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(tree(t)["a/ca.pem"]))
+	cert, err := x509.ParseCertificate(decodePEM(tree(t)["a/edge.pem"]))
+	must(t, err)
+	_, err = cert.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	must(t, err)
+}
+
+func TestMismatchedSecretsWarn(t *testing.T) {
+	create(t, Options{Nodes: three})
+	before := tree(t)
+	for _, c := range [][2]string{
+		{"b/environment", "API_TOKEN="}, {"c/environment", "ADMIN_TOKEN="}, {"b/gossip.key", ""},
+		{clientFile, "API_TOKEN="}, {"monitoring/" + adminTokenFile, ""},
+	} {
+		name, prefix := c[0], c[1]
+		edit(t, name, prefix, prefix+"hunter2")
+		if strings.Contains(strings.Join(warns(t, name).Warnings, ""), "hunter2") {
+			t.Error("the warning has a secret")
+		}
+		put(t, name, before[name])
+	}
+	for _, host := range []string{"a", "b", "c"} {
+		edit(t, host+"/environment", "API_TOKEN=", "API_TOKEN=rotated,")
+	}
+	warns(t)
+}
