@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -151,6 +152,9 @@ func newNode(cfg config.Config, run uint32) *Node {
 	n.life = newLifeCycle(n)
 	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
 	n.memory = memory.NewBudget(cfg.MaxMemory, n.measure)
+	if limit := n.memory.Max(); limit < cfg.MaxMemory && cfg.MaxMemory != math.MaxInt64 {
+		n.log.Warn("--max-memory exceeds the limit of the container, unit or machine, so that limit applies instead", "max_memory_mib", cfg.MaxMemory>>20, "limit_mib", limit>>20)
+	}
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
 	n.findings = findings.NewTracker(n.log)

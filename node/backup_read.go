@@ -15,12 +15,13 @@ import (
 // readBackup implements private.Uploads.ReadBackup. Once the file is too large to hold, its batches are only counted, to tell how much it needs.
 func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
 	var batches []backup.Batch
-	var data int64
+	var data, size int64
 	estimate, needOf := memory.NewEstimate(n.memory.Room), n.restoreNeeds()
 	h, err := backup.Read(in, func(h backup.Header, b backup.Batch) {
 		need := needOf(h, b)
 		need.Working += int64(len(b.Data))
 		data += need.Data
+		size += int64(len(b.Data))
 		batches = append(batches, b)
 		if estimate.Add(need) != nil { // the need only grows, so Check fails too
 			batches = nil
@@ -29,7 +30,7 @@ func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := estimate.Check(memory.Need{Data: data}); err != nil {
+	if err := estimate.Check(memory.Need{Data: data, Working: memory.SnapshotBuffers(size)}); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) (api.Restored, error) { return n.restoreBackup(ctx, h, batches) }, nil

@@ -19,12 +19,18 @@ const (
 func (n *Node) measure(all bool) memory.Sizes {
 	sizes := private.Of(n.Limiter).Store().Measure(all)
 	records := n.customers.Len()
-	sizes.Tables["customers"] = int64(records.Customers+records.Tombstones) * heapPerCustomer
-	sizes.Tables["top-ups"] = int64(records.Grants) * heapPerTopUp
-	sizes.Tables["reservations"], sizes.Tables["idempotency keys"] = private.ReservationBytes(n.Reservations)
-
+	reservations, keys := private.ReservationBytes(n.Reservations)
 	ratings, own, copied := private.RatingBytes(n.Ratings)
-	sizes.Tables["ratings"] = ratings
+	for name, bytes := range map[string]int64{
+		"customers":        int64(records.Customers+records.Tombstones) * heapPerCustomer,
+		"top-ups":          int64(records.Grants) * heapPerTopUp,
+		"reservations":     reservations,
+		"idempotency keys": keys,
+		"ratings":          ratings,
+	} {
+		sizes.Tables[name] = bytes
+		sizes.Saved += memory.SavedBytes(bytes)
+	}
 	sizes.Added.Own += own
 	sizes.Added.Copied += copied
 	view := n.gossip.View()

@@ -208,8 +208,8 @@ func (c *Config) Check() error {
 	if c.Gossip == "" && c.Transport == nil && c.NoVote {
 		return fmt.Errorf("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
 	}
-	if c.MaxMemory != 0 && c.MaxMemory < 32<<20 {
-		return fmt.Errorf("--max-memory is %d bytes, but a node needs at least 32MiB", c.MaxMemory)
+	if c.MaxMemory != 0 && c.MaxMemory < 64<<20 {
+		return fmt.Errorf("--max-memory is %d bytes, but a node needs at least 64MiB", c.MaxMemory)
 	}
 	if c.Voters < 0 || c.Voters > maxVoters {
 		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)

@@ -61,10 +61,10 @@ func startWithMemory(t *testing.T, o process.Options, bytes int) *process.Node {
 }
 
 // sendKeys takes from count new keys through the Redis port, which is the fastest way to flood a node.
-func sendKeys(t *testing.T, n *process.Node, first, count int, limits ...string) {
+func sendKeys(t *testing.T, n *process.Node, first, count, keyBytes int, limits ...string) {
 	converse(t, strings.TrimPrefix(n.Env[0], "OPENCLAW_REDIS="), func(w io.Writer) {
 		for i := range count {
-			fmt.Fprintf(w, "TAKE %s %016d\r\n", limits[i%len(limits)], first+i)
+			fmt.Fprintf(w, "TAKE %s %0*d\r\n", limits[i%len(limits)], keyBytes, first+i)
 		}
 		fmt.Fprint(w, "PING\r\n")
 	}, func(r *bufio.Reader) error {
@@ -177,7 +177,7 @@ func floodThreeNodes(t *testing.T, keys, subjects int) {
 		all.Wait()
 	}
 	spendAndCompare(t, nodes, ledger)
-	flood(func(at int, n *process.Node) { sendKeys(t, n, at*keys, keys/3, floodLimits...) })
+	flood(func(at int, n *process.Node) { sendKeys(t, n, at*keys, keys/3, 16, floodLimits...) })
 	check("after the keys")
 	flood(func(at int, n *process.Node) {
 		pipeline(t, n, subjects/3, func(i int) (string, string) { return fmt.Sprintf("/v1/ratings/%016d", at*subjects+i), `{"vote":1}` })
@@ -221,9 +221,9 @@ func spendAndCompare(t *testing.T, nodes []*process.Node, ledger map[string]floa
 
 func TestHowManyBucketsFit(t *testing.T) {
 	tier.Full(t)
-	for memory, promised := range map[int]int{256 << 20: 750_000, 1 << 30: 3_200_000} {
+	for memory, promised := range map[int]int{256 << 20: 650_000, 1 << 30: 3_500_000} {
 		n := startWithMemory(t, process.Options{}, memory)
-		sendKeys(t, n, 0, promised*11/10, "rate")
+		sendKeys(t, n, 0, promised*11/10, 16, "rate")
 		n.Eventually(10*time.Minute, "takes a snapshot", n.Snapshot)
 		held := 0
 		n.Eventually(10*time.Minute, "is scraped", func() bool { held = int(liveKeys(n, "rate")); return held > 0 })

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
@@ -38,7 +39,7 @@ func transferFile(t *testing.T, n *process.Node, method, path string, file []byt
 
 // uploadAsAdvised sends a file to ever larger nodes, as their errors advise. It repeats it on the node that accepts it, and returns that node.
 func uploadAsAdvised(t *testing.T, path string, file []byte) *process.Node {
-	for mib := 176; ; { // below about 150 MiB, garbage and the mapped executable alone can reach the limit
+	for mib := 96; ; {
 		n := startBelow(t, mib)
 		status, body := transferFile(t, n, "POST", path, file)
 		checkPeak(t, n, fmt.Sprintf("after %d for %d MiB to %s, with a limit of %d MiB", status, len(file)>>20, path, mib), mib<<20)
@@ -52,6 +53,38 @@ func uploadAsAdvised(t *testing.T, path string, file []byte) *process.Node {
 		}
 		checkPeak(t, n, "after a repetition", mib<<20)
 		return n
+	}
+}
+
+func TestTheBackupOfAFullNodeFitsIntoOneOfTheSameSize(t *testing.T) {
+	tier.Full(t)
+	for _, mib := range []int{128, 256} {
+		for _, limit := range floodLimits {
+			for _, keyBytes := range []int{16, 212} {
+				t.Run(fmt.Sprintf("%dMiB/%s/%d", mib, limit, keyBytes), func(t *testing.T) { floodAndRestore(t, mib<<20, limit, keyBytes) })
+			}
+		}
+	}
+}
+
+func floodAndRestore(t *testing.T, memory int, limit string, keyBytes int) {
+	full := startWithMemory(t, process.Options{}, memory)
+	sendKeys(t, full, 0, memory/2/(150+keyBytes), keyBytes, limit)
+	full.Eventually(time.Minute, "is full", func() bool { return full.Metric("openclaw_memory_full") == 1 })
+	full.Eventually(time.Minute, "takes a snapshot", full.Snapshot)
+	_, file := transferFile(t, full, "GET", "/-/backup", nil)
+	checkPeak(t, full, fmt.Sprintf("after a backup of %.0f buckets in %d bytes", liveKeys(full, limit), len(file)), memory)
+	full.Kill()
+
+	standby := startWithMemory(t, process.Options{}, memory)
+	for _, path := range []string{"/-/restore", "/-/restore?merge=true"} {
+		if status, body := transferFile(t, standby, "POST", path, file); status != http.StatusOK {
+			t.Fatalf("%s: %s", path, body)
+		}
+		checkPeak(t, standby, "after "+path, memory)
+		if tokens := standby.Tokens(limit, fmt.Sprintf("%0*d", keyBytes, 0)); tokens != 999 {
+			t.Errorf("the first key has %v tokens, want 999", tokens)
+		}
 	}
 }
 

@@ -91,7 +91,7 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 		return row{shard: sh}
 	}
 	if m == Create {
-		sh.added.Own++
+		s.countOwn(sh)
 	} else {
 		sh.added.Copied++
 	}

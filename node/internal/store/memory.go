@@ -14,9 +14,21 @@ import (
 const (
 	entryBytes = int64(unsafe.Sizeof(entry{})) + 16     // with its average share of the index
 	noteBytes  = int64(unsafe.Sizeof(note{})+8) * 3 / 2 // with its average share of the map
+	slotBytes  = int64(unsafe.Sizeof(crdt.Slot{}))
+
+	savedEntryBytes = 16 // in a backup, without the key and the slots
+	savedSlotBytes  = 12
+	restoreSlots    = 2 // in which a quota's bucket records a restore; see crdt.Bucket.Restored
 
 	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
 )
+
+// footprint is the size of some buckets in bytes. See memory.Sizes.
+type footprint struct{ heap, saved, notes int64 }
+
+func (f footprint) plus(o footprint) footprint {
+	return footprint{f.heap + o.heap, f.saved + o.saved, f.notes + o.notes}
+}
 
 // meter holds the results of Measure.
 type meter struct {
@@ -25,7 +37,7 @@ type meter struct {
 	turn   int                      // the shard to visit even if its number of buckets is the same
 	shards [Shards]struct {
 		buckets int32
-		bytes   map[uint32]int64 // by series
+		bytes   map[uint32]footprint // by series
 	}
 }
 
@@ -58,6 +70,14 @@ func (s *Store) hasMemoryFor(sh *shard, l *Limit, key string) bool {
 	return isKnown && s.Budget().Admits(memory.KnownKey) || l.HasAccount(key)
 }
 
+// countOwn counts a bucket that a request creates. The first shard stands for all, and has the data measured whenever it has grown by about 1%.
+func (s *Store) countOwn(sh *shard) {
+	sh.added.Own++
+	if sh.number == 0 && sh.added.Own%uint32(4+sh.live/128) == 0 {
+		s.Budget().NoteGrowth()
+	}
+}
+
 // holdPlace gives the key of an ended window's bucket an empty one in the present window, if memory is short. Otherwise the key would be new when it
 // returns. A key that does not use that bucket gets no further one.
 func (s *Store) holdPlace(b row) {
@@ -80,14 +100,25 @@ func (s *Store) holdPlace(b row) {
 
 // bytes returns the heap that a bucket needs.
 func (e *entry) bytes() int64 {
-	size := entryBytes + (int64(e.keyLen)+7)&^7 + crdt.CellBytes(&e.Bucket)
+	size := entryBytes + memory.TextBytes(int(e.keyLen)) + crdt.CellBytes(&e.Bucket)
 	if slots := cap(e.Slots()); slots > len(e.room) {
-		size += int64(slots) * int64(unsafe.Sizeof(crdt.Slot{}))
+		size += int64(slots) * slotBytes
 	}
 	if e.is(setAside) {
 		size += noteBytes
 	}
 	return size
+}
+
+func (e *entry) footprint() footprint {
+	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes + crdt.CellBytes(&e.Bucket)/3}
+	if e.IsQuota() {
+		f.notes = restoreSlots * slotBytes
+		if cap(e.Slots()) <= len(e.room) { // its own slot has to move out too
+			f.notes += slotBytes
+		}
+	}
+	return f
 }
 
 // Measure returns the size of each limit's buckets. Unless all is true, it visits only the shards that have grown or shrunk, and one other. So takes
@@ -96,7 +127,7 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
 	sizes := memory.Sizes{Tables: map[string]int64{}}
-	bySeries := map[uint32]int64{}
+	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
 		sh, last := &s.shards[i], &m.shards[i]
 		sh.mu.LockToLook()
@@ -109,13 +140,14 @@ func (s *Store) Measure(all bool) memory.Sizes {
 			last.buckets, last.bytes = buckets, sh.measure()
 		}
 		for id, bytes := range last.bytes {
-			bySeries[id] += bytes
+			bySeries[id] = bySeries[id].plus(bytes)
 		}
 	}
 	// A quota that keeps its previous window doubles if all keys return. Half of that is counted in advance, and the rest fits above the threshold.
 	for _, l := range s.InForce().All {
 		if previous := l.Previous(); previous != nil {
-			bySeries[l.Series] += max(0, bySeries[l.Series]-bySeries[previous.Series]) / 2
+			now, then := bySeries[l.Series], bySeries[previous.Series]
+			bySeries[l.Series] = now.plus(footprint{max(0, now.heap-then.heap) / 2, max(0, now.saved-then.saved) / 2, max(0, now.notes-then.notes) / 2})
 		}
 	}
 	inUse := s.catalog.inUse()
@@ -124,16 +156,18 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		if owner := s.active.Load().owners[in.name]; owner != nil {
 			in.name = owner.Name
 		}
-		sizes.Tables["limit "+in.name] += bySeries[in.id]
+		sizes.Tables["limit "+in.name] += bySeries[in.id].heap
+		sizes.Saved += bySeries[in.id].saved
+		sizes.Notes += bySeries[in.id].notes
 	}
 	return sizes
 }
 
 // measure returns the size of the shard's buckets by series.
-func (s *shard) measure() map[uint32]int64 {
-	bytes := map[uint32]int64{}
+func (s *shard) measure() map[uint32]footprint {
+	bytes := map[uint32]footprint{}
 	for from, more := uint32(0), true; more; from += stride {
-		more = s.walk(from, func(b row) { bytes[b.series] += b.bytes() })
+		more = s.walk(from, func(b row) { bytes[b.series] = bytes[b.series].plus(b.footprint()) })
 	}
 	return bytes
 }

@@ -83,7 +83,7 @@ func (d *diagnosis) checkMemory() {
 		id: "memory_full", severity: warning, alert: "OpenClawMemoryNearlyFull", nodes: []string{d.Node},
 		problem: "this node is near its --max-memory, so new keys share overflow buckets, strict limits deny them, and new subjects cannot be rated; " +
 			"the table that has grown most is " + d.GrownTable + " (largest: " + list(d.LargestTables) + ")",
-		action: "if the keys are invented, block their source, and this ends when their buckets expire; otherwise give each node more memory",
+		action: "if the keys are invented, block their source; then give each node more memory, or wait until buckets expire, which lifetime quotas and ratings never do",
 	})
 }
 

@@ -10,8 +10,10 @@ import (
 	"time"
 )
 
-// programBytes is what a node without data needs.
-const programBytes = 24 << 20
+const (
+	programBytes = 56 << 20 // what a busy node without data needs: the mapped executable, the runtime, garbage and emptyHeap
+	emptyHeap    = 8 << 20
+)
 
 // A Class is a kind of item that a request can add. Its value is the size of the data, in percent of the threshold, from which such items are rejected.
 // The classes differ so that a flood of new keys leaves room for those who were there before.
@@ -38,6 +40,8 @@ const (
 type Sizes struct {
 	Tables map[string]int64 // by a name for operators
 	Spare  int64            // left by removed buckets; only other buckets can reuse it
+	Saved  int64            // the size of a backup
+	Notes  int64            // what the tables need in addition once that backup is restored
 
 	Added Added
 	Lags  []time.Duration // of the replication to each running peer; see backlog.go
@@ -57,6 +61,7 @@ type Budget struct {
 	max      int64
 	percent  atomic.Int64 // the size of the data, relative to the threshold
 	shortage atomic.Pointer[Shortage]
+	grown    chan struct{}
 
 	mu      sync.Mutex // serializes the calls of measure
 	measure func(all bool) Sizes
@@ -73,11 +78,25 @@ func NewBudget(bytes int64, measure func(all bool) Sizes) *Budget {
 	if bytes > 0 {
 		bytes = int64(min(float64(bytes), hardLimit(), unlimited))
 	}
-	return &Budget{max: bytes, measure: measure, averages: map[string]float64{}}
+	return &Budget{max: bytes, measure: measure, grown: make(chan struct{}, 1), averages: map[string]float64{}}
 }
+
+// Max returns --max-memory, or the hard limit if that is lower.
+func (b *Budget) Max() int64 { return b.max }
 
 // Admits reports whether there is room for an item.
 func (b *Budget) Admits(c Class) bool { return b == nil || b.percent.Load() < int64(c) }
+
+// NoteGrowth asks for a measurement now, because a flood can fill a small node within one interval. It never blocks.
+func (b *Budget) NoteGrowth() {
+	if b == nil {
+		return
+	}
+	select {
+	case b.grown <- struct{}{}:
+	default:
+	}
+}
 
 // Shortage returns nil unless the node admits no new keys, or did so a moment ago.
 func (b *Budget) Shortage() *Shortage {
@@ -95,10 +114,10 @@ func (b *Budget) Limit() float64 {
 	return min(Limit(), float64(b.max))
 }
 
-// threshold returns the size of the data at which a node with a limit stops admitting new keys. The other half is for garbage, snapshots and replication.
+// threshold returns the load at which a node with a limit stops admitting new keys. The other half is for garbage, snapshots and replication.
 func threshold(limit int64) int64 { return max(1, (limit-programBytes)/2) }
 
-// total returns the bytes that count against the threshold. Spare memory counts only in part, because it never shrinks: the node must admit keys again
+// total returns the heap of the data. Spare memory counts only in part, because it never shrinks: the node must admit keys again
 // after a flood has expired, but other tables must not fill the whole room a second time.
 func (s Sizes) total(threshold int64) int64 {
 	sum := max(0, min(s.Spare, threshold)-threshold/4)
@@ -107,6 +126,16 @@ func (s Sizes) total(threshold int64) int64 {
 	}
 	return sum
 }
+
+// load returns what counts against the threshold for so many bytes of heap. It follows the peak of a restore, which exceeds that of a snapshot or a
+// backup. At the threshold, that peak is nine tenths of an empty node's Room.Working, so the backup of a full node fits into one of the same size.
+func (s Sizes) load(heap int64) int64 {
+	restore := Need{Data: heap + s.Notes, Working: s.Saved + SnapshotBuffers(s.Saved)}.withSnapshot()
+	return (restore.Data + restore.Working) * 2 / 3
+}
+
+// SavedBytes estimates the size in a backup of data other than buckets.
+func SavedBytes(heap int64) int64 { return heap / 2 }
 
 func (b *Budget) sizes(all bool) Sizes {
 	if b.measure == nil {
@@ -124,16 +153,18 @@ func (b *Budget) Run(ctx context.Context) {
 	}
 	most, wait := threshold(b.max), growingInterval
 	for before := int64(0); ; {
+		began := time.Now()
 		select {
 		case <-time.After(wait):
+		case <-b.grown:
 		case <-ctx.Done():
 			return
 		}
 		sizes := b.sizes(false)
-		total := sizes.total(most)
+		total := sizes.load(sizes.total(most))
 		coming := b.backlog.estimate(sample{time.Now(), total, sizes.Added}, sizes.Lags)
 		b.percent.Store(max(total*100/most, (total+coming)*100/most-backlogAllowance))
-		b.noteShortage(sizes.Tables, wait)
+		b.noteShortage(sizes.Tables, min(time.Since(began), wait))
 		wait = min(idleInterval, wait+growingInterval)
 		if total-before > most/500 {
 			wait = growingInterval

@@ -23,9 +23,17 @@ func TextBytes(length int) int64 { return int64(length+15) &^ 15 }
 
 const (
 	alwaysFits    = 1 << 20  // the working memory that is granted to any file, as it is to an ordinary request
-	snapshotBytes = 20 << 20 // the buffers of a snapshot; that of many buckets needs more
-	slackShare    = 8        // this part of the limit stays free, because a file's short-lived items leave gaps in the heap
+	snapshotBytes = 24 << 20 // the buffers of a snapshot; that of many buckets needs more
 )
+
+// SnapshotBuffers returns the heap of a snapshot that runs while a node holds a backup of the given size.
+func SnapshotBuffers(saved int64) int64 { return min(saved, snapshotBytes) }
+
+// withSnapshot includes the snapshot that follows once the file is freed.
+func (n Need) withSnapshot() Need {
+	n.Working = max(n.Working, min(n.Data/2, snapshotBytes), n.Data/3)
+	return n
+}
 
 // An Estimate sums what one file needs while it is read. It reserves nothing, because a node handles one file at a time. With a nil Estimate,
 // everything fits.
@@ -37,12 +45,6 @@ type Estimate struct {
 
 // NewEstimate returns an Estimate that compares with Room.Data and Room.Working.
 func NewEstimate(room func() Room) *Estimate { return &Estimate{room: room} }
-
-func (e *Estimate) usableRoom() Room {
-	room := e.room()
-	room.Working = max(0, room.Working-room.Limit/slackShare)
-	return room
-}
 
 // Add counts a part of the file. It returns a *NoRoomError if the caller must keep no more of the file. That does not depend on part.Data, so the
 // caller may count every row as new, and give Check the exact sum.
@@ -56,7 +58,7 @@ func (e *Estimate) Add(part Need) error {
 	}
 	if e.before == nil {
 		runtime.GC() // the last collection may have counted an earlier file
-		e.before = new(e.usableRoom())
+		e.before = new(e.room())
 	}
 	if e.need.Working > e.before.Working {
 		return &NoRoomError{e.need, *e.before}
@@ -73,8 +75,8 @@ func (e *Estimate) Check(final Need) error {
 	if err := e.Add(final); err != nil {
 		return err
 	}
-	e.need.Working = max(e.need.Working, min(e.need.Data/2, snapshotBytes), e.need.Data/3) // the snapshot follows once the file is freed
-	room, fits := e.usableRoom(), true
+	e.need = e.need.withSnapshot()
+	room, fits := e.room(), true
 	if e.before != nil { // the heap now includes the file, and requests may have added data during the upload
 		room.Working = max(0, e.before.Working-max(0, e.before.Data-room.Data))
 		fits = e.need.Data+e.need.Working <= room.Working
@@ -106,8 +108,11 @@ func Extrapolate(err error, skipRest func() (read, all int64)) error {
 func (e *NoRoomError) Error() string {
 	mib := func(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 	peak := e.Need.Data + e.Need.Working
-	lacks := max(2*(e.Need.Data-e.Room.Data), (peak-e.Room.Working)*3/2) // only a part of a higher limit becomes room
-	return fmt.Sprintf("the file needs about %d MiB of memory, of which up to %d MiB is new data, but this node's limit of %d MiB leaves %d MiB, and %d MiB for data; "+
-		"raise the memory limit and any --max-memory of every node by %d MiB or more",
-		mib(peak), mib(e.Need.Data), e.Room.Limit>>20, e.Room.Working>>20, min(e.Room.Data, e.Room.Working)>>20, mib(lacks))
+	lacks := max((e.Need.Data-e.Room.Data)*8/3, (peak-e.Room.Working)*3/2) // only a part of a higher limit becomes room
+	free := fmt.Sprintf("only %d MiB free", e.Room.Working>>20)
+	if peak <= e.Room.Working {
+		free = fmt.Sprintf("room for only %d MiB of new data", e.Room.Data>>20)
+	}
+	return fmt.Sprintf("the file needs about %d MiB of memory, of which up to %d MiB is new data, but this node has %s below its limit of %d MiB; "+
+		"raise the memory limit and any --max-memory of every node by %d MiB or more", mib(peak), mib(e.Need.Data), free, e.Room.Limit>>20, mib(lacks))
 }

@@ -1,6 +1,9 @@
 package memory
 
-import "runtime/metrics"
+import (
+	"runtime/metrics"
+	"sort"
+)
 
 // Room is how many more bytes of heap fit into a node. No field is negative.
 type Room struct {
@@ -21,11 +24,17 @@ func (b *Budget) Room() Room {
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	heap, used := limit-programBytes, b.sizes(true).total(threshold(limit))
-	room := Room{Limit: limit, Data: max(0, heap*2/3-used), Working: max(0, heap*9/10-max(used, int64(live[0].Value.Uint64())))}
+	sizes := b.sizes(true)
+	heap, used := limit-programBytes, sizes.total(threshold(limit))
+	// A sixth stays free for garbage, and because a file's short-lived items leave gaps in the heap.
+	room := Room{Limit: limit, Data: max(0, heap*2/3-used), Working: max(0, heap*5/6-max(used, int64(live[0].Value.Uint64())-emptyHeap))}
 	room.Admitted = room.Data
 	if b.max > 0 {
-		room.Admitted = max(0, threshold(limit)-used)
+		room.Admitted = 1024 * int64(sort.Search(int(room.Data/1024), func(kib int) bool {
+			added, after := 1024*int64(kib), sizes
+			after.Saved += SavedBytes(added)
+			return after.load(used+added) >= threshold(limit)
+		}))
 	}
 	return room
 }

@@ -33,7 +33,7 @@ plans: {pro: {lasting: {capacity: 1000}}}
 `
 
 const (
-	smallMemory = 32 << 20
+	smallMemory = 70 << 20
 	floodKeys   = 20_000 // nearly twice what fits into smallMemory
 )
 

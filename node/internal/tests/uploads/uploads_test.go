@@ -90,11 +90,11 @@ func TestARejectedImportFitsTheAdvisedLimitAndCanBeRepeated(t *testing.T) {
 		{"POST /-/plans", "org,plan,daily", "c%0100d,pro,5"},
 	} {
 		file, raise := csv(c[1], c[2], 20_000), int64(0)
-		withNode(t, 48, func(o *harness.Operator) {
+		withNode(t, 80, func(o *harness.Operator) {
 			_, raise = wantNoRoom(o, c[0], file)
 			wantEmpty(o)
 		})
-		withNode(t, 48+raise, func(o *harness.Operator) {
+		withNode(t, 80+raise, func(o *harness.Operator) {
 			o.Do(c[0], file)
 			o.Do(c[0], file)
 		})
@@ -139,7 +139,7 @@ func TestAnOversizedFileIsNotHeldAndExcludesASecondOne(t *testing.T) {
 			w.Finish()
 		},
 	} {
-		withNode(t, 48, func(o *harness.Operator) {
+		withNode(t, 80, func(o *harness.Operator) {
 			server, before := o.Server(), heap()
 			in, out := io.Pipe()
 			defer in.Close()
@@ -171,7 +171,7 @@ func TestAFullNodeAcceptsOnlyFilesThatAddNothing(t *testing.T) {
 		for i := range 20_000 {
 			o.MustTake("daily", fmt.Sprintf("c%0200d", i), 1)
 		}
-		o.Config.MaxMemory = 32 << 20
+		o.Config.MaxMemory = 64 << 20
 		o.Restart()
 		o.Do("POST /-/restore?merge=true", file)
 		o.OK("POST /-/ratings "+votes, "POST /-/plans "+plans)
@@ -213,7 +213,7 @@ func TestTheEstimateOfARestoreIsCloseToTheHeapThatItAdds(t *testing.T) {
 				fill(o)
 				file = o.Do("GET /-/backup", "")
 			})
-			withNode(t, 32, func(o *harness.Operator) {
+			withNode(t, 64, func(o *harness.Operator) {
 				estimate, _ = wantNoRoom(o, "POST /-/restore", file)
 				wantEmpty(o)
 			})
