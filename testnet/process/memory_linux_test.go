@@ -228,7 +228,8 @@ func TestHowManyBucketsFit(t *testing.T) {
 		held := 0
 		n.Eventually(10*time.Minute, "is scraped", func() bool { held = int(liveKeys(n, "rate")); return held > 0 })
 		checkPeak(t, n, fmt.Sprint("with ", held, " buckets"), memory)
-		if held < promised || n.Metric("openclaw_memory_full") != 1 {
+		n.Eventually(10*time.Minute, "is full", func() bool { return n.Metric("openclaw_memory_full") == 1 })
+		if held < promised {
 			t.Errorf("%d MiB should be full with about %d buckets", memory>>20, promised)
 		}
 		n.Kill()

@@ -139,7 +139,7 @@ func TestAnOversizedFileIsNotHeldAndExcludesASecondOne(t *testing.T) {
 			w.Finish()
 		},
 	} {
-		withNode(t, 80, func(o *harness.Operator) {
+		withNode(t, 72, func(o *harness.Operator) {
 			server, before := o.Server(), heap()
 			in, out := io.Pipe()
 			defer in.Close()
