@@ -169,7 +169,7 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // the bucket is invalid, and Collection.load drops it
 	case l.Window != crdt.NoWindow:
 		c.restoreQuota(&live, in, made, owed)
-	case isLocks(l):
+	case isLocks(l) && (found || !hasNote(in)): // a change would void the note of a lockout that an edit has set aside
 		*backup = crdt.RestoredLock(&live, backup, made, l.Reading())
 	case found:
 		*backup = restoredTokens(l, live, backup)

@@ -73,3 +73,16 @@ func playLockouts(t *testing.T, primary, standby, peer *harness.Operator) {
 	unlock(primary)
 	expect("a lockout on the standby", backup(), 1)
 }
+
+func TestARestoreLeavesALockoutSetAside(t *testing.T) {
+	const limits = "limits: [{name: api, key: org, capacity: 1, window: %s, lockout: 6h}]"
+	harness.Story(t, 1, fmt.Sprintf(limits, "day"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		o := nodes[0]
+		time.Sleep(3 * time.Minute) // so that the two windows start at different times
+		o.OK("POST /v1/take/api/ann")
+		o.Want("POST /v1/take/api/ann", `"locked":true`)
+		o.Reload(2, fmt.Sprintf(limits, "90s"))
+		restore(o.Do("GET /-/backup", ""), o)
+		o.OK("POST /v1/take/api/ann")
+	})
+}
