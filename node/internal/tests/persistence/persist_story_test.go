@@ -67,7 +67,7 @@ func TestACrashLosesAtMostOneInterval(t *testing.T) {
 }
 
 // A config file that was changed while a lone node was down applies at once, even if its version is older. Usage is preserved, and the downtime is
-// refilled at the new rate.
+// refilled at the former rate.
 func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	seeds.SkipSlow(t)
 	for name, version := range map[string]uint64{"newer": 2, "the same version": 1, "older": 0} {
@@ -87,11 +87,11 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 				m.Config.LimitsVersion = version
 				time.Sleep(time.Hour)
 				m.Start()
-				m.ExpectLevel("600 used, and 200 back within the hour", "hourly", "alice", 1600, 1)
-				m.ExpectLevel("90 used, 12 back at the old rate until the crash, and one since", "slow", "bob", 23, 1.5)
+				m.ExpectLevel("600 used, and 100 back within the hour", "hourly", "alice", 1500, 1)
+				m.ExpectLevel("90 used, and all back at the old rate", "slow", "bob", 100, 0)
 				m.MustTake("new", "carol", 5)
 				time.Sleep(6 * time.Minute)
-				m.ExpectLevel("six minutes later", "hourly", "alice", 1620, 1)
+				m.ExpectLevel("six minutes later", "hourly", "alice", 1520, 1)
 				if m.Drift("hourly") {
 					t.Error("the file is not in force")
 				}
