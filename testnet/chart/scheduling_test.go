@@ -45,8 +45,10 @@ func documented(t *testing.T, page, pattern string) int64 {
 }
 
 func TestMemoryRequestFollowsTheSizingAdvice(t *testing.T) {
-	bytesPerBucket := documented(t, "README.md", `about (\d+) MB per million`)
-	want := 1000 * documented(t, "cmd/openclaw-edge/deploy/chart/values.yaml", `enough for (\d+),000 buckets`) * bytesPerBucket
+	const sizing = "cmd/openclaw-edge/docs/reference/sizing.md"
+	bytesPerBucket := 2 * (documented(t, sizing, `million × \((\d+) \+`) + documented(t, sizing, `million × \(\d+ \+ (\d+)\)`))
+	want := 1000 * documented(t, "cmd/openclaw-edge/deploy/chart/values.yaml", `enough for (\d+),000 token buckets`) * bytesPerBucket
+	want += 1e6 * documented(t, sizing, `add (\d+) MB for the program`)
 	got := install(t, read(t, ""), nil).set().Spec.Template.Spec.Containers[0].Resources.Requests.Memory()
 	if got.Value() < want || got.Value() > want+want/10 {
 		t.Errorf("the chart requests %v, but the advice for the buckets that it promises is %d bytes", got, want)
