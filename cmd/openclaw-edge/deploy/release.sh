@@ -21,13 +21,14 @@ for arch in ${architectures:-amd64 arm64}; do
 	files=$work/$arch
 	mkdir "$files"
 	cp ./*.service package/* "$files"
-	grep -v ^compatibility_level package/edge.yaml >"$files/level-1.yaml" # see package/postinst
 	bash manual.sh "$files/manual"
 	CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -tags=grpcnotrace -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
 		-ldflags "-s -w -X github.com/openclaw/edge/node.version=$version_with_commit" -o "$files" ..
 	CGO_ENABLED=0 GOOS=linux GOARCH=$arch sh notices.sh -tags=grpcnotrace .. >"$files/THIRD_PARTY_NOTICES.txt"
 	tar -C "$files" --owner=0 --group=0 -czf "$out/openclaw-edge_${version#v}_$arch.tar.gz" openclaw-edge \
 		openclaw-edge.service openclaw-edge-observe@.service edge.yaml THIRD_PARTY_NOTICES.txt manual
+	cp package/edge.yaml "$files/sample.yaml"
+	grep -v ^compatibility_level package/edge.yaml >"$files/edge.yaml" # see package/postinst
 	for kind in deb rpm; do
 		(cd "$files" && ARCH=$arch VERSION=$version "$work/nfpm" package -f nfpm.yaml -p $kind -t "$out")
 	done
