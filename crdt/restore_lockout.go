@@ -59,7 +59,8 @@ func (b *Bucket) lockEnd() int64 {
 // copyLock makes the lockout end when that of another bucket does, and copies whether a client waits to retry.
 func (b *Bucket) copyLock(d *Definition, r Instant, from *Bucket) {
 	left := from.LockedFor(d, r)
-	if ours := b.LockedFor(d, r); left == 0 {
+	ours := b.LockedFor(d, r)
+	if left == 0 {
 		b.Reset(d, r)
 	} else if ours == 0 || (left-ours).Abs() > lockDrift {
 		b.Lock(d, r, left)

@@ -50,7 +50,7 @@ func TestEveryFrontEndSendsTheResetAsUnixTime(t *testing.T) {
 				all[call] = fixture.Serve(s, call+limit+"?cost=1", "localhost").Header()
 			}
 			for name, h := range all {
-				if strings.Join(h[api.HeaderLegacyReset], ",") != want || h[api.HeaderLegacyLimit] == nil {
+				if strings.Join(h[api.HeaderLegacyReset], ",") != want || h[api.HeaderLegacyLimit] == nil { //nolint:staticcheck // the node keeps this spelling
 					t.Errorf("%s %s: want the reset %q in %v", name, limit, want, h)
 				}
 			}

@@ -41,7 +41,7 @@ func (r *checkReport) warnIfServiceCannotRead(file string) error {
 	}
 	ownGID := os.Getegid()
 	if syscall.Setgroups(groups) != nil {
-		return nil // a container may forbid it
+		return nil //nolint:nilerr // a container may forbid it
 	}
 	if syscall.Setegid(gid) == nil && syscall.Seteuid(uid) == nil {
 		if _, _, err := config.Read(path); err != nil {

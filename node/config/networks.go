@@ -84,7 +84,7 @@ func (r *reader) address(a at[string], path string) []netip.Prefix {
 	}
 	names := ""
 	if strings.HasPrefix(path, "networks.") {
-		names = ", the name of another list, or `{file: PATH}`"
+		names = ", the name of another list, or {file: PATH}"
 	} else if len(r.lists) > 0 {
 		names = fmt.Sprintf(", or a name from networks (%s)", strings.Join(slices.Sorted(maps.Keys(r.lists)), ", "))
 	}

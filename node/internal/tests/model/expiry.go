@@ -60,7 +60,8 @@ func (m *Model) withNextOverridesPermanent(v Verdict) *Model {
 		var first time.Time
 		for _, customer := range slices.Backward(m.customersOf(&v.Bucket)) {
 			a := c.Account(customer)
-			if end := a.OverrideEnds[l.Name]; first.IsZero() {
+			end := a.OverrideEnds[l.Name]
+			if first.IsZero() {
 				first = end
 			} else if end.After(first) {
 				a.OverrideEnds = maps.Clone(a.OverrideEnds)
