@@ -37,7 +37,7 @@ func (d *diagnosis) checkVoters() {
 	}
 	if voters := len(d.where(func(m *Member) bool { return m.Voter })); d.Majority && voters < d.WantedVoters {
 		d.add(finding{
-			id: "too_few_voters", severity: warning, after: settling,
+			id: "too_few_voters", severity: info,
 			problem: fmt.Sprintf("the cluster has fewer voters than it should: %d, while gossip.voters is %d", voters, d.WantedVoters),
 			action:  "start more nodes, or lower the setting",
 		})
