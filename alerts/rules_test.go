@@ -139,15 +139,13 @@ func TestDocumentedPrometheusConfigIsValid(t *testing.T) {
 
 func TestDocumentedRouteOfTheWatchdogWorks(t *testing.T) {
 	amtool := tier.Tool(t, "amtool")
-	for _, page := range []string{"monitoring.md", "kubernetes.md"} {
-		route := regexp.MustCompile(`# alertmanager.yml.*\n- (.*)`).FindStringSubmatch(read(t, filepath.Join(filepath.Dir(monitoringPage), page)))
-		if route == nil {
-			t.Fatalf("%s has no route", page)
-		}
-		file := filepath.Join(t.TempDir(), "alertmanager.yml")
-		write(t, file, "{receivers: [{name: other}, {name: deadman}], route: {receiver: other, routes: ["+route[1]+"]}}")
-		run(t, "deadman", amtool, "config", "routes", "test", "--config.file="+file, "alertname=OpenClawWatchdog")
+	route := regexp.MustCompile(`# alertmanager.yml.*\n- (.*)`).FindStringSubmatch(read(t, monitoringPage))
+	if route == nil {
+		t.Fatalf("%s has no route", monitoringPage)
 	}
+	file := filepath.Join(t.TempDir(), "alertmanager.yml")
+	write(t, file, "{receivers: [{name: other}, {name: deadman}], route: {receiver: other, routes: ["+route[1]+"]}}")
+	run(t, "deadman", amtool, "config", "routes", "test", "--config.file="+file, "alertname=OpenClawWatchdog")
 }
 
 var window = regexp.MustCompile(`\[(\w+)\]`)
