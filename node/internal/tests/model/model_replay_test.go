@@ -11,6 +11,9 @@ import (
 )
 
 func TestSeedFixesTheShardsAndSnapshotsOfANode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the race stage uses -short, and shuffles goroutines, whose order no seed fixes")
+	}
 	play := func(seed uint64) (order string, saved time.Time) {
 		history{nodes: 1, seed: seed}.playFound(t, []model.Limit{quota("a", 5, "day", "")}, func(s scenario) {
 			for i := range 10 {
