@@ -96,13 +96,13 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 	r.store.receive(aside, fromStore)
 }
 
-// holds reports whether a bucket counts in the window l, which starts in the same minute as the bucket's own. l may be nil.
+// holds reports whether a bucket counts in l, which may be nil. One that an edit has set aside does so only if that edit has been reverted.
 func (r *restoring) holds(l *Limit, in *crdt.Entry) bool {
 	if l == nil || !hasNote(in) {
 		return l != nil
 	}
 	aside := unpack(new(*in))
-	return aside.since == 0 || !r.store.startsAfterEdit(l, &aside)
+	return aside.since == 0 || r.store.claimant(r.store.active.Load(), &aside) != nil
 }
 
 // reconcileAside is reconcile for a bucket that no active limit holds.

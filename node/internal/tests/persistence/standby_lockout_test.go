@@ -86,3 +86,21 @@ func TestARestoreLeavesALockoutSetAside(t *testing.T) {
 		o.OK("POST /v1/take/api/ann")
 	})
 }
+
+func TestARestoreKeepsTheLockoutsOfTwoWindowsApart(t *testing.T) {
+	const limits = "limits: [{name: api, key: org, capacity: 1, window: %s, lockout: [2m, 6h]}]"
+	harness.Story(t, 1, fmt.Sprintf(limits, "90s"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		o := nodes[0]
+		lock := func() {
+			time.Sleep(3 * time.Minute) // the previous lockout ends, but its step is remembered
+			o.OK("POST /v1/take/api/ann")
+			o.Want("POST /v1/take/api/ann", `"locked":true`)
+		}
+		lock()
+		o.Reload(2, fmt.Sprintf(limits, "day"))
+		lock()
+		o.Reload(3, fmt.Sprintf(limits, "90s"))
+		restore(o.Do("GET /-/backup", ""), o)
+		o.OK("POST /v1/take/api/ann")
+	})
+}
