@@ -13,6 +13,8 @@
 //
 // (*) If an edit or a top-up has kept an inactive bucket that still has the estimate, that bucket gets the refund.
 //
+// A quota's reset with an idempotency key is a credit of its confirmed usage, so its estimates stay Current.
+//
 // A place is never stored, so after a revert an estimate is Current again. Usage above the estimate always counts in the key's current bucket.
 package estimate
 
