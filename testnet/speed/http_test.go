@@ -3,6 +3,7 @@ package speed_test
 import (
 	"flag"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -134,19 +135,23 @@ func BenchmarkHTTP(b *testing.B) {
 }
 
 // compare runs the servers alternately, and reports the ratio of their CPU time per request. It returns the nanoseconds per request in each round: for
-// nginx, for the nodes, and for a separate set of nodes under each additional wrk script.
+// nginx, for the nodes, and for a separate set of nodes under each additional wrk script. The build in OPENCLAW_BASELINE, if that is set, comes last.
 func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
 	writeFile(b, dir, "cert.pem", cert)
 	writeFile(b, dir, "key.pem", key)
-	servers := []*server{d.startNginx(b, dir), d.startNodes(b, dir)}
+	servers := []*server{d.startNginx(b, dir), d.startNodes(b, process.Binary(b), dir)}
 	for range more { // each script gets its own nodes, so that it does not pay for the snapshots and garbage of another
-		servers = append(servers, d.startNodes(b, b.TempDir()))
+		servers = append(servers, d.startNodes(b, process.Binary(b), dir))
 	}
 	// nginx gets a GET, because its empty_gif directive rejects a POST. Its return directive would accept one, but skips limit_req.
 	asGet := strings.Replace(request, "POST ", "GET ", 1)
 	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
+	baseline := os.Getenv("OPENCLAW_BASELINE")
+	if baseline != "" {
+		servers, scripts = append(servers, d.startNodes(b, baseline, dir)), append(scripts, scripts[1])
+	}
 	load, rest := *roundTime, time.Duration(0)
 	if d.nodes > 1 {
 		rest = 500 * time.Millisecond // to finish replicating
@@ -177,6 +182,9 @@ func (d deployment) compare(b *testing.B, request string, more ...string) (ns []
 	b.ReportMetric(medianRatio(ns[1], ns[0]), "of-theirs")
 	b.ReportMetric(median(ns[1]), "our-ns")
 	b.ReportMetric(median(ns[0]), "their-ns")
+	if baseline != "" {
+		b.ReportMetric(medianRatio(ns[1], ns[len(ns)-1]), "of-baseline")
+	}
 	return ns
 }
 
@@ -207,7 +215,7 @@ func (d deployment) startNginx(b *testing.B, dir string) *server {
 	return s
 }
 
-func (d deployment) startNodes(b *testing.B, dir string) *server {
+func (d deployment) startNodes(b *testing.B, binary, dir string) *server {
 	s, config := new(server), edgeLimits
 	if d.tls {
 		config += "tls: {cert: cert.pem, key: key.pem}\n"
@@ -219,7 +227,7 @@ func (d deployment) startNodes(b *testing.B, dir string) *server {
 	var join []string
 	for i := range d.nodes {
 		name, addr, gossip := fmt.Sprint("edge-", i+1), process.FreeAddr(b), process.FreeAddr(b)
-		s.start(b, append([]string{process.Binary(b), "--config", file, "--node", name, "--data-dir", filepath.Join(dir, name),
+		s.start(b, append([]string{binary, "--config", file, "--node", name, "--data-dir", filepath.Join(b.TempDir(), name),
 			"--http", addr, "--gossip", gossip, "--grpc", process.FreeAddr(b), "--metrics-port", "0", "--region", fmt.Sprint("region-", i+1)}, join...)...)
 		s.url, join = d.url(addr), []string{"--join", gossip}
 		await(b, s.url+"/readyz", "")
