@@ -48,6 +48,8 @@ func (s *Store) hasLapsed(r *record) bool {
 	switch {
 	case r.first != windowOf(r.Bucket): // it is left over from another window than that of its series
 		return true
+	case s.awaitsRetry(r):
+		return false
 	case !r.isQuota() && s.isEmpty(r):
 		return true
 	case r.since == 0 || s.isRecent(&r.note):
@@ -58,6 +60,17 @@ func (s *Store) hasLapsed(r *record) bool {
 	// A quota's usage stays for as long as the key has a top-up in that window. A longer window with the same start would bring the top-up
 	// back, and without the usage it could be spent twice. A starting node may not know the top-ups yet.
 	return s.CaughtUp() && !s.hasGrant(r)
+}
+
+// awaitsRetry reports whether r is a lockout whose client was told to retry at a time that has not come yet. Like an active one, it is kept until then,
+// even if it has ended: it prevents another lockout, and a backup of it ends a standby's copy.
+func (s *Store) awaitsRetry(r *record) bool {
+	if r.isQuota() || r.variant == 0 {
+		return false
+	}
+	retry, _ := r.Retry()
+	now := s.now().UnixMilli()
+	return now < cmp.Or(r.since, now)+min(asideFor, time.Duration(retry-r.Mark)).Milliseconds()
 }
 
 // isEmpty reports whether a token bucket or a lockout holds nothing that a revert would need.

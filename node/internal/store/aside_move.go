@@ -60,7 +60,7 @@ func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
 	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
 		moved.Lock(&to.Definition, r, locked)
 	}
-	if steps > 0 {
+	if steps > 0 && left > 0 {
 		moved.SetSteps(r, steps, left)
 	}
 	retry, waiting := old.Retry()

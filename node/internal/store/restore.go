@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/store/counter"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -77,6 +78,15 @@ func (r *restoring) convert(l *Limit, in *crdt.Entry) bool {
 
 // merge combines a converted bucket with the live one, which may be set aside.
 func (r *restoring) merge(l *Limit, in *crdt.Entry) {
+	if lineage := r.otherLineage(in); l != nil && lineage != 0 {
+		aside := unpack(in)
+		aside.variant = lineage
+		r.store.describe(&aside, l, l.Reading())
+		if r.store.check(in, in.Bucket.WithinBounds(false, maxStrictReading)) {
+			r.store.receive(aside, fromStore)
+		}
+		return
+	}
 	var owed crdt.Owed
 	if r.Owed != nil {
 		owed = r.Owed(in.Limit, keyOf(in), &in.Bucket)
@@ -94,6 +104,23 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 	aside := unpack(in)
 	aside.since = cmp.Or(aside.since, r.store.now().UnixMilli())
 	r.store.receive(aside, fromStore)
+}
+
+// otherLineage returns the counter.Lineage that the limit of an active lockout has in the backup, if an edit from there to this cluster's limit would
+// set the lockout aside. Otherwise it returns 0.
+func (r *restoring) otherLineage(in *crdt.Entry) uint32 {
+	owner := r.store.active.Load().owners[in.Limit]
+	if owner == nil || r.loader.Set == nil || hasNote(in) {
+		return 0
+	}
+	was := r.loader.Set.Find(owner.Name)
+	if was == nil || counter.Lineage(was) == counter.Lineage(&owner.Definition) {
+		return 0
+	}
+	if window := counter.WindowAt(was, r.made); window != 0 && window == counter.WindowAt(&owner.Definition, r.made) {
+		return 0
+	}
+	return counter.Lineage(was)
 }
 
 // holds reports whether a bucket counts in l, which may be nil. One that an edit has set aside does so only if that edit has been reverted.

@@ -86,3 +86,16 @@ func Lineage(d *crdt.Definition) uint32 {
 	}
 	return uint32(xxhash.Sum64String(text)) | 1
 }
+
+// WindowAt returns the number (see crdt.Generation) that identifies a quota's window at a time, or 0 for any other limit and for nil.
+func WindowAt(d *crdt.Definition, at time.Time) uint32 {
+	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
+		return 0
+	}
+	zone, err := time.LoadLocation(d.Zone)
+	if err != nil {
+		return 0
+	}
+	start, _ := d.Interval().Around(at, zone)
+	return Of(d, start).Window
+}

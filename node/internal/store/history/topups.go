@@ -2,7 +2,6 @@ package history
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/store/counter"
@@ -14,7 +13,7 @@ func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 	now := h.now()
 	for i := range before.Limits {
 		old := &before.Limits[i]
-		if presentWindow(old, now) == presentWindow(after.Find(old.Name), now) {
+		if counter.WindowAt(old, now) == counter.WindowAt(after.Find(old.Name), now) {
 			continue
 		}
 		if keys := h.grantees(old); keys > 0 {
@@ -27,22 +26,9 @@ func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 
 // grantees counts the keys that have a top-up in the present window of a limit, which may be nil.
 func (h *History) grantees(d *crdt.Definition) int {
-	window := presentWindow(d, h.now())
+	window := counter.WindowAt(d, h.now())
 	if h.Grantees == nil || window == 0 {
 		return 0
 	}
 	return len(h.Grantees(d.Name, window))
-}
-
-// presentWindow returns the number (see crdt.Generation) that identifies a quota's current window, or 0 for any other limit and for nil.
-func presentWindow(d *crdt.Definition, now time.Time) uint32 {
-	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
-		return 0
-	}
-	zone, err := time.LoadLocation(d.Zone)
-	if err != nil {
-		return 0
-	}
-	start, _ := d.Interval().Around(now, zone)
-	return counter.Of(d, start).Window
 }

@@ -104,3 +104,61 @@ func TestARestoreKeepsTheLockoutsOfTwoWindowsApart(t *testing.T) {
 		o.OK("POST /v1/take/api/ann")
 	})
 }
+
+func TestARestoredLockoutBelongsToTheWindowOfItsBackup(t *testing.T) {
+	const limits = "limits: [{name: api, key: org, capacity: 1, window: %s, lockout: 6h}]"
+	for window, want := range map[string]string{"90s": `^200`, "month": `"locked":true`} { // the story begins on the first of a month
+		harness.Story(t, 1, fmt.Sprintf(limits, "day"), func(_ *memnet.Network, nodes []*harness.Operator) {
+			primary := nodes[0]
+			others, machines := harness.Operators(primary.T, memnet.New(2), 1, fmt.Sprintf(limits, window))
+			defer harness.StopAll(machines...)
+			standby := others[0]
+			time.Sleep(3 * time.Minute)
+			primary.OK("POST /v1/take/api/ann")
+			primary.Want("POST /v1/take/api/ann", `"locked":true`)
+			primary.OK("POST /v1/credit/api/ann?tokens=1") // only the lockout denies now
+			copyTo(standby, primary)
+			standby.Want("POST /v1/take/api/ann", want)
+			standby.Reload(2, fmt.Sprintf(limits, "day"))
+			standby.Want("POST /v1/take/api/ann", `"locked":true`)
+		})
+	}
+}
+
+func TestAnUnlockReachesAStandbyAfterAnEditAndItsRevert(t *testing.T) {
+	const limits = "limits: [{name: api, key: org, capacity: 1, window: %s, lockout: [30m, 2h]}]"
+	harness.Story(t, 1, fmt.Sprintf(limits, "day"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		primary := nodes[0]
+		others, machines := harness.Operators(primary.T, memnet.New(2), 1, fmt.Sprintf(limits, "day"))
+		defer harness.StopAll(machines...)
+		standby := others[0]
+		time.Sleep(3 * time.Minute)
+		primary.OK("POST /v1/take/api/ann")
+		primary.Want("POST /v1/take/api/ann", `"locked":true`)
+		copyTo(standby, primary)
+		time.Sleep(time.Second)
+		primary.OK("POST /v1/reset/api/ann")
+		for i, window := range []string{"90s", "day"} {
+			time.Sleep(time.Minute)
+			primary.Reload(2+i, fmt.Sprintf(limits, window))
+			standby.Reload(2+i, fmt.Sprintf(limits, window))
+			copyTo(standby, primary)
+		}
+		standby.OK("POST /v1/take/api/ann")
+	})
+}
+
+func TestAnAnnouncedRetryTimeSurvivesAnEditAndItsRevert(t *testing.T) {
+	const limits = "limits: [{name: api, key: org, capacity: 1, window: day%s}]"
+	harness.Story(t, 1, fmt.Sprintf(limits, ", lockout: 20s"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		o := nodes[0]
+		o.OK("POST /v1/take/api/ann")
+		o.Want("POST /v1/take/api/ann", `"locked":true`)
+		time.Sleep(time.Minute)
+		o.Reload(2, fmt.Sprintf(limits, ""))
+		o.Reload(3, fmt.Sprintf(limits, ", lockout: 20s"))
+		o.Want("POST /v1/take/api/ann", `^429`) // the client was told to wait until midnight, so this starts no lockout
+		o.OK("POST /v1/credit/api/ann?tokens=1")
+		o.OK("POST /v1/take/api/ann")
+	})
+}
