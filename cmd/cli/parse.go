@@ -92,6 +92,9 @@ func (l *line) readFlag(word string) error {
 		if len(name) > 2 && l.at.flag(name[1:]) != nil { // -http is not -h with a value
 			return unknown("flag", name, []string{"-" + name})
 		}
+		if name == "-json" {
+			return unknown("flag", name, l.at.similarFlags("--json"))
+		}
 		name = word[:2]
 		value = strings.TrimPrefix(word[2:], "=")
 		found = len(word) > 2
@@ -132,7 +135,7 @@ func (c *Command) flag(name string) *Value {
 // similarFlags returns what an unknown flag may stand for.
 func (c *Command) similarFlags(typed string) (near []string) {
 	name := strings.TrimLeft(typed, "-")
-	isConventional := typed == "-v" || typed == "--json" // not short for --voters, nor a slip for --join
+	isConventional := typed == "-v" || typed == "--json" || typed == "--version" // not meant as --voters, --join or --region
 	for _, f := range c.allFlags() {
 		switch {
 		case f.Short != "" && slices.Contains(f.Enum, name):
