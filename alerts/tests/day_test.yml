@@ -16,6 +16,8 @@ tests:
       - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x5 stale'}
       - {series: 'openclaw_exporter_nodes{job="exporter",instance="x"}', values: '3x5 stale'}
       - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="exporter",instance="x"}', values: '0+600x5 stale'}
+      - {series: 'openclaw_build_info{namespace="x",job="edge",instance="app",node="app",region="eu"}', values: '1x5 stale'}
+      - {series: 'openclaw_cluster_non_voter{namespace="x",job="edge",instance="app"}', values: '1x5 stale'}
     promql_expr_test:
       - expr: group by (alertname, job, node) (ALERTS{alertstate="firing",alertname!="OpenClawWatchdog"})
         eval_time: 23h
@@ -26,3 +28,9 @@ tests:
       - expr: group by (alertname, job, instance, node) (ALERTS{alertstate="firing",alertname!="OpenClawWatchdog"}) # down still, its name forgotten
         eval_time: 26h
         exp_samples: [{labels: '{alertname="OpenClawNodeDown",job="edge",instance="n2"}', value: 1}]
+      - {expr: &named 'count(openclaw:node:info{node="app"})', eval_time: 23h, exp_samples: [{value: 1}]}
+      - {expr: *named, eval_time: 26h}
+      - {expr: &placed 'count(openclaw:node:info_with_namespace{namespace="x"})', eval_time: 23h, exp_samples: [{value: 1}]}
+      - {expr: *placed, eval_time: 26h}
+      - {expr: &nonVoter 'count(openclaw:node:non_voter)', eval_time: 23h, exp_samples: [{value: 1}]}
+      - {expr: *nonVoter, eval_time: 26h}

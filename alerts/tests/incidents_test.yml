@@ -227,7 +227,7 @@ tests:
       - {series: 'openclaw_cluster_impaired_voters{job="other",instance="n1"}', values: '1x19 2x1 1x1 2x1 1x14'}
     promql_expr_test:
       - {expr: 'openclaw:node:cut_off', eval_time: 6m5s}
-      - expr: '{__name__=~"openclaw:node:(unstable|cut_off|in_majority|spare_voters|minority)"}'
+      - expr: '{__name__=~"openclaw:node:unstable|openclaw:node:cut_off|openclaw:node:in_majority|openclaw:node:spare_voters|openclaw:node:minority"}'
         eval_time: 6m20s
         exp_samples:
           - {labels: 'openclaw:node:unstable{job="edge",instance="n1",region="eu",edge_cluster="a"}', value: 75}
