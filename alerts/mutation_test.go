@@ -1,11 +1,9 @@
 package alerts
 
 import (
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"os/exec"
-	"path/filepath"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -24,26 +21,15 @@ const oneOf = 60
 
 // survivor names the mutations that change nothing, and says why.
 var survivor = map[string]string{
-	"openclaw:node:info: 1 is 1.5 (0)":                  "topk cuts it to 1",
-	"OpenClawAbsent: 1 is 1.5 (0)":                      "the same",
-	"openclaw:bucket:configured_rate: [1m] is 120s":     "the window bridges scrapes that fail",
-	"openclaw:bucket:configured_capacity: [1m] is 120s": "the same",
-	"OpenClawMonitoringFailing: [1m] is 120s":           "the same",
-	"OpenClawCertificateExpiring: [1m] is 120s":         "the same",
-	"OpenClawReconcileStale: [1m] is 120s":              "the same",
-	"OpenClawSnapshotTooOld: [1m] is 120s":              "the same",
-	"OpenClawDataDropped: [1m] is 120s":                 "the same",
-	"OpenClawLinkFailing: [1m] is 120s":                 "a member that has left is gone before its rate is 0",
-	"OpenClawReconcileStale: 0 is 1 (0)":                "0 is never, and nobody had a success in January 1970",
-	"OpenClawSnapshotTooOld: 0 is 1 (0)":                "the same",
-	"OpenClawReconcileStale: 0 is 1 (2)":                "no interval is a second",
-	"OpenClawSnapshotTooOld: 0 is 1 (2)":                "the same",
-	"OpenClawClusterSplit: 1 is 1.5 (0)":                "groups are whole",
-	"openclaw:node:down: 1 is 0.666667 (0)":             "nobody reads its value",
-	"openclaw:node:down: 1 is 0.666667 (2)":             "the same",
-	"OpenClawWatchdog: 1 is 1.5 (0)":                    "nobody reads its value",
-	"OpenClawWatchdog: 1 is 0.666667 (0)":               "the same",
-	"OpenClawTokenBucketEmpty: [30s] is 1s":             "the last sample has to do then",
+	"openclaw:node:info: 1 is 1.5 (0)":                "topk cuts it to 1",
+	"openclaw:node:info_with_namespace: 1 is 1.5 (0)": "the same",
+	"OpenClawAbsent: 1 is 1.5 (0)":                    "the same",
+	"OpenClawReconcileStale: 0 is 1 (0)":              "0 is never, and nobody had a success in January 1970",
+	"OpenClawSnapshotTooOld: 0 is 1 (0)":              "the same",
+	"OpenClawClusterSplit: 1 is 1.5 (0)":              "groups are whole",
+	"OpenClawStoreFallbackFailing: 2 is 1.33333 (2)":  "changes are whole",
+	"OpenClawWatchdog: 1 is 1.5 (0)":                  "nobody reads its value",
+	"OpenClawWatchdog: 1 is 0.666667 (0)":             "the same",
 
 	`OpenClawEnvoyNoRuleMatches: reason="no_rule" is  (0)`: "the only other reason silences the alert",
 }
@@ -52,34 +38,102 @@ var survivor = map[string]string{
 // window, for and operator slipped, each label dropped from a join: some test must see it.
 func TestEveryMutationIsCaught(t *testing.T) {
 	promtool := tier.Tool(t, "promtool")
-	all, n := rules(t), 0
-	cases := testCases(t, all)
-	cases = append(cases, inNamespace(t, cases, all)...)
+	t.Setenv("TMPDIR", nodetest.Disk(t)) // promtool creates and syncs a database for each case
+	all := rules(t)
+	cases := testCases(t)
+	cases = append(cases, inNamespace(t, cases, func(c testCase) []rule { return namedIn(c.text, all) })...)
+	unused, total := maps.Clone(survivor), 0
 	for _, r := range all {
+		var mutants []mutant
 		for _, m := range mutate(r) {
+			name := r.name() + ": " + m.what
+			delete(unused, name)
 			// TestEveryAlertSaysWhatItIsAbout checks that every alert keeps the label of its cluster.
-			dropsCluster := strings.Contains(m.what, "edge_cluster is node, region (") || strings.Contains(m.what, " is node, region, namespace (")
-			if name := r.name() + ": " + m.what; survivor[name] == "" && !dropsCluster {
-				if n++; seeds.Long() || crc32.ChecksumIEEE([]byte(name))%oneOf == 0 {
-					t.Run(name, func(t *testing.T) {
-						t.Parallel()
-						if !slices.ContainsFunc(cases, func(c testCase) bool { return c.catches(t, promtool, m, all) }) {
-							t.Errorf("no test notices:\n%s", m.Expr)
-						}
-					})
+			dropsCluster := r.Alert != "" && withoutCluster.MatchString(m.Expr)
+			if survivor[name] == "" && !dropsCluster {
+				if total++; seeds.Long() || crc32.ChecksumIEEE([]byte(name))%oneOf == 0 {
+					mutants = append(mutants, m)
 				}
 			}
 		}
+		if len(mutants) > 0 {
+			t.Run(r.name(), func(t *testing.T) {
+				t.Parallel()
+				catchAll(t, promtool, mutants, trialsOf(t, r.name(), cases, all))
+			})
+		}
 	}
-	if n < 300 {
-		t.Errorf("only %d mutations", n)
+	if total < 300 || len(unused) > 0 {
+		t.Errorf("%d mutations, and these survivors are not among them: %q", total, unused)
 	}
+}
+
+// catchAll expects each mutant of one rule to fail a trial.
+func catchAll(t *testing.T, promtool string, mutants []mutant, trials []*trial) {
+	for _, m := range mutants {
+		t.Run(m.what, func(t *testing.T) {
+			i := slices.IndexFunc(trials, func(c *trial) bool { return !c.holds(t, promtool, m.among(c.loaded)) })
+			if i < 0 {
+				t.Fatalf("no test notices %q:\n%s", m.name()+": "+m.what, m.Expr)
+			}
+			c := trials[i]
+			if c.caught == 0 && !c.holds(t, promtool, c.loaded) {
+				t.Fatalf("this case fails without a mutation, too:\n%s", c.text)
+			}
+			c.caught++ // so it is likely to catch the next one
+			slices.SortStableFunc(trials, func(a, b *trial) int { return b.caught - a.caught })
+		})
+	}
+}
+
+// trial is the part of a case that depends on one rule.
+type trial struct {
+	testCase
+	loaded []rule
+	caught int // mutants so far
+}
+
+// trialsOf returns the trials of a rule. Those that name it come first, and then those that load few rules.
+func trialsOf(t *testing.T, name string, cases []testCase, all []rule) (trials []*trial) {
+	isMutated := func(r rule) bool { return r.name() == name }
+	isAboutOthers := func(check map[string]any) bool {
+		question := fmt.Sprintln(check["expr"], check["alertname"])
+		asked := namedIn(question, all)
+		return len(asked) > 0 && !strings.Contains(question, everyAlert) && !slices.ContainsFunc(asked, isMutated)
+	}
+	for _, c := range cases {
+		if slices.ContainsFunc(namedIn(c.text, all), isMutated) {
+			part := c.without(t, isAboutOthers)
+			trials = append(trials, &trial{testCase: part, loaded: namedIn(part.text, all)})
+		}
+	}
+	rank := func(c *trial) int {
+		if strings.Contains(c.text, name) {
+			return len(c.loaded)
+		}
+		return len(all) + len(c.loaded)
+	}
+	slices.SortStableFunc(trials, func(a, b *trial) int { return rank(a) - rank(b) })
+	return trials
 }
 
 // mutant is a rule with one thing changed.
 type mutant struct {
 	rule
 	what string // was changed
+}
+
+// among returns the rules with the mutant in place of its original.
+func (m *mutant) among(all []rule) (mutated []rule) {
+	for _, r := range all {
+		if r.name() == m.name() {
+			r = m.rule
+		}
+		if r.Expr != "" {
+			mutated = append(mutated, r)
+		}
+	}
+	return mutated
 }
 
 var (
@@ -165,84 +219,4 @@ func dropEach(list string) (all []string) {
 		all = append(all, strings.TrimSpace(strings.Join(slices.Concat(parts[:i], parts[i+1:]), ",")))
 	}
 	return all
-}
-
-// testCase is one entry of tests: in a file for promtool.
-type testCase struct {
-	every string // evaluation_interval of its file
-	text  string // the entry itself
-}
-
-// testCases are those of all files, fast ones first.
-func testCases(t *testing.T, known []rule) (all []testCase) {
-	t.Helper()
-	for _, file := range glob(t, "tests/*_test.yml") {
-		var f struct {
-			Every string           `yaml:"evaluation_interval"`
-			Tests []map[string]any `yaml:"tests"`
-		}
-		if err := yaml.Unmarshal([]byte(read(t, file)), &f); err != nil {
-			t.Fatalf("%s: %v", file, err)
-		}
-		for _, entry := range f.Tests {
-			text, err := json.Marshal(entry) // JSON is YAML, and no string in it is mistaken for a number
-			if err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, testCase{f.Every, string(text)})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b testCase) int { return len(a.needs(known)) - len(b.needs(known)) })
-	return all
-}
-
-// catches tells whether the case holds with the rules as they are, and fails with the mutant.
-func (c *testCase) catches(t *testing.T, promtool string, m mutant, all []rule) bool {
-	loaded := c.needs(all)
-	i := slices.IndexFunc(loaded, func(r rule) bool { return r.name() == m.name() })
-	if i < 0 {
-		return false
-	}
-	mutated := slices.Clone(loaded)
-	if mutated[i] = m.rule; m.Expr == "" {
-		mutated = slices.Delete(mutated, i, i+1)
-	}
-	if c.holds(t, promtool, mutated) {
-		return false
-	}
-	if !c.holds(t, promtool, loaded) {
-		t.Errorf("this case fails without a mutation, too:\n%s", c.text)
-	}
-	return true
-}
-
-// needs are the rules that a case asks about, and what those read: promtool is as slow as there
-// are rules.
-func (c *testCase) needs(all []rule) (loaded []rule) {
-	asked := c.text
-	for _, r := range slices.Backward(all) { // alerts before what they read, and that in reverse order too
-		if regexp.MustCompile(`\b`+r.name()+`\b`).MatchString(asked) || strings.Contains(c.text, "alertname!=") {
-			loaded = append(loaded, r)
-			asked += " " + r.Expr
-		}
-	}
-	slices.Reverse(loaded)
-	return loaded
-}
-
-func (c *testCase) holds(t *testing.T, promtool string, loaded []rule) bool {
-	t.Helper()
-	dir := t.TempDir()
-	text, err := json.Marshal(ruleFile{Groups: []ruleGroup{{Name: "all", Rules: loaded}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join(dir, "rules.yml"), string(text))
-	file := filepath.Join(dir, "test.yml")
-	write(t, file, fmt.Sprintf(`{"rule_files": ["rules.yml"], "evaluation_interval": %q, "tests": [%s]}`, c.every, c.text))
-	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", file).CombinedOutput()
-	if err != nil && !strings.Contains(string(out), "FAILED") {
-		t.Fatalf("promtool: %v\n%s", err, out)
-	}
-	return err == nil
 }

@@ -14,7 +14,7 @@ import (
 func TestEveryAlertKeepsTheNamespace(t *testing.T) {
 	tier.Full(t)
 	promtool, all := tier.Tool(t, "promtool"), rules(t)
-	for _, c := range inNamespace(t, testCases(t, all), all) {
+	for _, c := range inNamespace(t, testCases(t), func(c testCase) []rule { return c.needs(all) }) {
 		if !c.holds(t, promtool, c.needs(all)) {
 			t.Errorf("an alert lacks the namespace in %s", c.text)
 		}
@@ -24,7 +24,7 @@ func TestEveryAlertKeepsTheNamespace(t *testing.T) {
 var evalTime = regexp.MustCompile(`"eval_time":"(\w+)"`)
 
 // inNamespace gives the targets of each case a namespace, and expects only that all of their alerts have it.
-func inNamespace(t *testing.T, cases []testCase, all []rule) (moved []testCase) {
+func inNamespace(t *testing.T, cases []testCase, rulesOf func(testCase) []rule) (moved []testCase) {
 	for _, c := range cases {
 		var entry map[string]any
 		if err := json.Unmarshal([]byte(strings.ReplaceAll(c.text, `{job=`, `{namespace=\"limits\",job=`)), &entry); err != nil {
@@ -35,7 +35,7 @@ func inNamespace(t *testing.T, cases []testCase, all []rule) (moved []testCase) 
 			end = max(end, duration(t, m[1]))
 		}
 		var names []string
-		for _, r := range c.needs(all) {
+		for _, r := range rulesOf(c) {
 			names = append(names, r.Alert)
 		}
 		query := `count_over_time(ALERTS{alertname=~"` + strings.Join(names, "|") + `",job!="",namespace=""}[2d])`

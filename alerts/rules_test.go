@@ -200,6 +200,8 @@ func duration(t *testing.T, text string) time.Duration {
 	return d
 }
 
+var withoutCluster = regexp.MustCompile(`group_left \(node, region(, namespace)?\)`)
+
 // Who is woken reads the description first: which node, which bucket, which peer.
 func TestEveryAlertSaysWhatItIsAbout(t *testing.T) {
 	all := alerting(t)
@@ -216,7 +218,7 @@ func TestEveryAlertSaysWhatItIsAbout(t *testing.T) {
 				t.Errorf("%s: its description names no %s", r.Alert, label)
 			}
 		}
-		if strings.Contains(r.Expr, "group_left (node, region)") || strings.Contains(r.Expr, "group_left (node, region, namespace)") {
+		if withoutCluster.MatchString(r.Expr) {
 			t.Errorf("%s: without edge_cluster, two clusters of one job share its notifications", r.Alert)
 		}
 		if strings.Contains(r.Expr, "job=") {
