@@ -101,11 +101,15 @@ func (c *testCase) holds(t *testing.T, promtool string, loaded []rule) bool {
 	write(t, filepath.Join(dir, "rules.yml"), string(text))
 	file := filepath.Join(dir, "test.yml")
 	write(t, file, fmt.Sprintf(`{"rule_files": ["rules.yml"], "evaluation_interval": %q, "tests": [%s]}`, c.every, c.text))
-	cmd := exec.CommandContext(t.Context(), promtool, "test", "rules", file)
-	cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1", "GOGC=400") // it is sequential and short-lived
-	out, err := cmd.CombinedOutput()
+	out, err := testRules(t, promtool, file)
 	if err != nil && !strings.Contains(string(out), "FAILED") {
 		t.Fatalf("promtool: %v\n%s", err, out)
 	}
 	return err == nil
+}
+
+func testRules(t *testing.T, promtool, file string) ([]byte, error) {
+	cmd := exec.CommandContext(t.Context(), promtool, "test", "rules", file)
+	cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1", "GOGC=400") // it is sequential and short-lived
+	return cmd.CombinedOutput()
 }

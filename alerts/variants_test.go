@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -57,8 +56,8 @@ func (v variant) target(node, run int) string {
 	return fmt.Sprintf(`job="edge",instance="10.0.%d.%d:9100",namespace="limits",pod="edge-%[2]d",service="edge",endpoint="metrics",container="edge"`, run, node)
 }
 
-// scrape returns the samples of one scrape of a node, for the metrics that are named in exprs.
-func (v variant) scrape(m *moment, node int, isMissed bool, exprs string) map[string]float64 {
+// scrape returns the samples of one scrape of a node, for the metrics that are used.
+func (v variant) scrape(m *moment, node int, isMissed bool, used map[string]bool) map[string]float64 {
 	n := m.nodes[node]
 	target := v.target(node, n.run)
 	isCutOff := m.isPartitioned && v.view != everyNode && (node == eu) == (v.view == majorityOnly)
@@ -67,7 +66,7 @@ func (v variant) scrape(m *moment, node int, isMissed bool, exprs string) map[st
 	}
 	samples := map[string]float64{"up{" + target + "}": 1}
 	for series, value := range n.samples {
-		if name, own, _ := strings.Cut(series, "{"); strings.Contains(exprs, name) {
+		if name, own, _ := strings.Cut(series, "{"); used[name] {
 			samples[name+"{"+target+","+cmp.Or(own, "}")] = value
 		}
 	}
@@ -75,7 +74,7 @@ func (v variant) scrape(m *moment, node int, isMissed bool, exprs string) map[st
 }
 
 // series returns promtool's input, in steps of 5 s. Each target has its own phase, and no scrape coincides with an evaluation.
-func (v variant) series(moments []moment, random *rand.Rand, exprs string) (all []labels) {
+func (v variant) series(moments []moment, random *rand.Rand, used map[string]bool) (all []labels) {
 	values := map[string][]string{}
 	step, missedNode := int(v.interval/recordEvery), random.IntN(len(moments[0].nodes))
 	missedAt := int((faultAt + time.Duration(random.IntN(180))*time.Second) / v.interval)
@@ -85,7 +84,7 @@ func (v variant) series(moments []moment, random *rand.Rand, exprs string) (all 
 			for series := range last {
 				values[series][3*i+1] = "stale"
 			}
-			last = v.scrape(&moments[i], node, v.missesOne && node == missedNode && i/step == missedAt, exprs)
+			last = v.scrape(&moments[i], node, v.missesOne && node == missedNode && i/step == missedAt, used)
 			for series, value := range last {
 				if values[series] == nil {
 					values[series] = slices.Repeat([]string{"_"}, 3*len(moments))
@@ -109,6 +108,7 @@ type alert struct {
 
 var (
 	reportLine = regexp.MustCompile(`alertname: \w+, time: (\w+)|Labels:(.*)\n\s*Annotations:(.*)`)
+	identifier = regexp.MustCompile(`\w+`)
 	labelPair  = regexp.MustCompile(`(\w+)=("(?:[^"\\]|\\.)*")`)
 )
 
@@ -122,15 +122,17 @@ func parseLabels(text string) labels {
 
 // evaluate returns the alerts that fire at each moment, without the watchdog. promtool prints them because it is told to expect none.
 func (v variant) evaluate(t *testing.T, s *situation, moments []moment, random *rand.Rand) [][]alert {
-	var exprs string
+	used := map[string]bool{}
 	var checks []labels
 	for _, r := range rules(t) {
-		exprs += r.Expr + r.Annotations["description"]
+		for _, name := range identifier.FindAllString(r.Expr+" "+r.Annotations["description"], -1) {
+			used[name] = true
+		}
 		for i := 0; r.Alert != "" && i < len(moments); i++ {
 			checks = append(checks, labels{"alertname": r.Alert, "eval_time": fmt.Sprint(15*i, "s")})
 		}
 	}
-	input := v.series(moments, random, exprs)
+	input := v.series(moments, random, used)
 	if s.sharesJob {
 		input = append(input, labels{
 			"series": `openclaw_build_info{job="edge",instance="staging:9100",node="eu-1",region="eu",cluster="staging"}`,
@@ -146,7 +148,7 @@ func (v variant) evaluate(t *testing.T, s *situation, moments []moment, random *
 	}
 	file := filepath.Join(t.TempDir(), "test.yml")
 	write(t, file, string(text))
-	out, _ := exec.CommandContext(t.Context(), tier.Tool(t, "promtool"), "test", "rules", file).CombinedOutput()
+	out, _ := testRules(t, tier.Tool(t, "promtool"), file)
 	firing, at, evaluated := make([][]alert, len(moments)), 0, 0
 	for _, m := range reportLine.FindAllStringSubmatch(string(out), -1) {
 		switch a := (alert{Labels: parseLabels(m[2]), Annotations: parseLabels(m[3])}); {
