@@ -77,12 +77,20 @@ func (s *history) compare(c comparison) {
 func (s *history) snapshotAtOnce() {
 	for range 60 {
 		synctest.Wait()
-		if began := time.Now(); s.snapshot() && time.Since(began) == 0 {
+		began := time.Now()
+		if !s.mayRefundBeInFlight() && s.snapshot() && time.Since(began) == 0 {
 			return
 		}
 		time.Sleep(round)
 	}
 	s.t.Fatal("the nodes cannot save a snapshot")
+}
+
+// mayRefundBeInFlight reports whether a reservation has just expired. Whole segments are no reference then: a record and its bucket come from
+// different nodes, of which only one may have the refund.
+func (s *history) mayRefundBeInFlight() bool {
+	const refundedWithin = 2 * time.Second // a deadline is rounded up to a second, which then has to end
+	return slices.ContainsFunc(s.expiries, func(at time.Time) bool { return time.Since(at) > 0 && time.Since(at) < refundedWithin+spread })
 }
 
 // wholeSegments packs all segments of a node, or those that it owns. It bypasses the node's snapshots and its tracking of changes.

@@ -36,6 +36,7 @@ type history struct {
 	began    time.Time
 	previous settings // before the latest edit
 	open     []reservation
+	expiries []time.Time // of all reservations
 	used     totals
 	floors   []floor
 	log      []string // lines with an asterisk concern all keys

@@ -28,10 +28,12 @@ func (s *history) request(h *host) {
 	case n < 36:
 		s.logf(h, "reset %s/%s: %v", limit, key, h.Reset(limit, key))
 	case n < 42:
-		r, err := h.Reserve(limit, key, cost, pick(s.rng, 5*time.Second, time.Hour))
+		ttl := pick(s.rng, 5*time.Second, time.Hour)
+		r, err := h.Reserve(limit, key, cost, ttl)
 		s.logf(h, "reserve %d of %s/%s: %q %v", cost, limit, key, r.ID, err)
 		if r.ID != "" {
 			s.open = append(s.open, reservation{r.ID, limit + "/" + key})
+			s.expiries = append(s.expiries, time.Now().Add(ttl))
 		}
 	case n < 46 && len(s.open) > 0:
 		r := s.open[0]
