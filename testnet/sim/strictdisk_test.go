@@ -171,7 +171,7 @@ func TestAVoterWithDamagedDataDoesNotCount(t *testing.T) {
 					paths, _ := filepath.Glob(filepath.Join(m.Dir(), tc.files))
 					must(c.t, tc.damage(paths[0]))
 				})
-				c.wantAdvice(lagging, "forget "+unreachable.Name)
+				c.wantAdvice(lagging, unreachable, "forget NAME")
 				c.recover()
 			})
 		})

@@ -18,11 +18,12 @@ func (c *strictCluster) addApartFrom(others ...*sim.Machine) *sim.Machine {
 	return m
 }
 
-// wantAdvice checks that a node names the command that ends its wait for strict limits.
-func (c *strictCluster) wantAdvice(m *sim.Machine, command string) {
+// wantAdvice checks that a node names the missing node, and the command that ends its wait for strict limits.
+func (c *strictCluster) wantAdvice(m, missing *sim.Machine, command string) {
 	c.t.Helper()
-	if got := m.Node.Cluster().StrictUnavailable; !strings.HasSuffix(got, "openclaw-edge "+command) {
-		c.t.Errorf("%s says %q; want the command %q", m.Name, got, command)
+	got := m.Node.Cluster().StrictUnavailable
+	if !strings.Contains(got, missing.Name) || !strings.HasSuffix(got, "openclaw-edge "+command) {
+		c.t.Errorf("%s says %q; want the node %s and the command %q", m.Name, got, missing.Name, command)
 	}
 }
 
@@ -43,7 +44,7 @@ func (c *strictCluster) replaceOnlyHolder(holder, wiped, lagging *sim.Machine) {
 	if slices.ContainsFunc(lagging.Node.Cluster().Members, func(m api.Member) bool { return m.Node == holder.Name && m.Voter }) {
 		c.t.Errorf("%s was not replaced", holder.Name)
 	}
-	c.wantAdvice(lagging, "forget "+holder.Name)
+	c.wantAdvice(lagging, holder, "forget NAME")
 }
 
 func TestAReplacedVoterWithTheOnlyCopyIsAwaited(t *testing.T) {

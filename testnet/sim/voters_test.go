@@ -297,7 +297,7 @@ func TestNewNodesWaitUntilEnoughHaveMet(t *testing.T) {
 		c.kill(second)
 		c.startWith(third, first)
 		c.sleep(30 * time.Second)
-		c.wantAdvice(first, "forget "+second.Name)
+		c.wantAdvice(first, second, "forget "+second.Name)
 		c.startWith(second, first)
 		c.recover()
 	})
