@@ -100,9 +100,9 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Until("it says who is refused", chromium.Says("#wrong", "per-user is denying requests for “"+hostile+"”"))
 	b.Do(chromedp.Evaluate[chromedp.Void](`clearInterval(self.flood)`))
 
-	b.Do(chromedp.Click("#pause"))
+	click(t, b, "#pause")
 	b.Until("it says what pausing does", `document.querySelector("#sure").open && `+chromium.Says("#sure", "stop refilling"))
-	b.Do(chromedp.Click("#sure .primary"))
+	click(t, b, "#sure .primary")
 	b.Until("the refill is paused", chromium.Says("#wrong", "Refill is paused on this node"))
 	if !w.State("eu-1").Cluster.RefillPaused {
 		t.Error("the page says that the refill is paused, and it is not")
@@ -124,7 +124,8 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Until("who opens it later sees since when", chromium.Says("#wrong", "Since")+" && !"+chromium.Says("#wrong", "or earlier"))
 	b.Do(chromedp.SendKeys("#token", token+"\r"))
 	b.Until("it says the same with the token", chromium.Says("#wrong", "No majority")+" && !"+chromium.Says("#wrong", "or earlier"))
-	b.Do(chromedp.Click(`[data-node="us-1"] button`), chromedp.Click("#sure .primary"))
+	click(t, b, `[data-node="us-1"] button`)
+	click(t, b, "#sure .primary")
 	b.Until("a minority forgets nobody without a warning", chromium.Says("#sure .bad", "both sides of the partition refill at the full rate")+" && "+chromium.Says("#sure .primary", "anyway"))
 	b.Do(chromedp.EmulateViewport(320, 640))
 	b.Until("nothing sticks out on a phone", `document.documentElement.scrollWidth <= 320 && [...document.querySelectorAll("main *")].every((e) => e.getBoundingClientRect().right <= 320.5)`)

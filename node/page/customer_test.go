@@ -77,7 +77,7 @@ func (d desk) lookUp(pairs ...string) {
 func (d desk) click(selector string) {
 	d.t.Helper()
 	d.Until("it offers "+selector, visible(selector))
-	d.Do(chromedp.Click(chromedp.CSS(selector)))
+	click(d.t, d.Person, selector)
 }
 
 func (d desk) confirm(receipt string) {
@@ -180,7 +180,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.inspect("read-only")
 
 	// The operator signs in, and finds a customer who is locked out.
-	d.click("#sign-out")
+	d.Do(chromedp.Click("#sign-out")) // reloads the page
 	d.Until("it asks for a token", visible("#token"))
 	d.Do(chromedp.SendKeys("#token", token+"\r"))
 	d.click("#close") // the customer was still open
