@@ -16,10 +16,12 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Three voters without a shared store are replaced over narrow links, each as soon as its successor is ready.
 func TestReplacingAllNodesOverSlowLinksLosesNothing(t *testing.T) {
+	tier.Integration(t)
 	seeds.Run(t, 6, func(t *testing.T, seed uint64) {
 		playLoading(t, seed, 3, nil, func(l *loading) {
 			link := memnet.Link{Delay: l.between(5*time.Millisecond, 75*time.Millisecond), StreamRate: 4000 + l.random.IntN(8000)}

@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 // Main runs a package's tests with settings that suit clusters in virtual time. Do not use it in a package whose tests have large heaps.
@@ -13,4 +15,13 @@ func Main(m *testing.M) {
 		runtime.GOMAXPROCS(1)
 	}
 	m.Run()
+}
+
+// LongStory moves a test that takes seconds of CPU time to the integration tier. Unlike tier.Integration, it has no effect with -short, so the race
+// detector still runs the test.
+func LongStory(t *testing.T) {
+	t.Helper()
+	if !testing.Short() {
+		tier.Integration(t)
+	}
 }

@@ -11,6 +11,7 @@ import (
 )
 
 func TestBusyQuotaIsCompactedWithoutLoss(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const capacity, restarts, customers = 100000, 36, 6
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100000, window: lifetime}]", func(_ *memnet.Network, nodes []*harness.Operator) {

@@ -112,6 +112,7 @@ var erasuresAfterEdit = []struct {
 }{{"user", "user=bob", true}, {"user", "org=bob", false}, {"X-Org", "X-Org=bob", false}}
 
 func TestANodeThatMissedAKeyEditErasesTheRightCustomer(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, k := range rekeyedLimits {
 		for _, c := range erasuresAfterEdit {
@@ -175,6 +176,7 @@ func TestAnErasureFollowsATopUpThroughAnEditOfTheKey(t *testing.T) {
 }
 
 func TestUsageThatReturnsUnderAnotherKeyKeepsItsCustomer(t *testing.T) {
+	harness.LongStory(t)
 	k := rekeyedLimits[0]
 	for _, c := range erasuresAfterEdit {
 		t.Run(c.erased, func(t *testing.T) {

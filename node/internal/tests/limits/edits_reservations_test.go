@@ -83,6 +83,7 @@ func TestAReservationThatEndsWhileItsLimitIsRemovedIsRefunded(t *testing.T) {
 }
 
 func TestARenewalLeavesAnEstimateThatIsSetAside(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const ann = "2001:db8::1"
 	for _, c := range []struct{ before, after string }{
@@ -145,6 +146,7 @@ func TestARenewalLeavesTheSharesOfAChainThatAreSetAside(t *testing.T) {
 }
 
 func TestARenewalMovesToTheNextDayOfItsTimeZone(t *testing.T) {
+	harness.LongStory(t)
 	harness.Story(t, 1, limitA("capacity: 1000, window: day, time_zone: Atlantic/Azores"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := &editor{Operator: nodes[0]}
 		id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=1h") // it is 23:00 in the limit's time zone

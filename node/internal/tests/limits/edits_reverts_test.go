@@ -110,6 +110,7 @@ func TestRenamingAKeyLeavesNoDebtFromAPlanOrOverride(t *testing.T) {
 }
 
 func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, mistake := range []string{"capacity: 0, window: month", "capacity: 5, refill_rate: 1/d", lowercase} {
 		t.Run(mistake, func(t *testing.T) {

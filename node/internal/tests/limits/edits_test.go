@@ -126,6 +126,7 @@ func TestARevertSetsTheInterimAsideAndWarnsOfItsTopUps(t *testing.T) {
 }
 
 func TestUsageIsSetAsideFor30DaysFromTheEdit(t *testing.T) {
+	harness.LongStory(t)
 	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
 		e.OK("POST /v1/take/a/ann?cost=90")
 		e.idle(40 * day)
@@ -146,6 +147,7 @@ func TestUsageIsSetAsideFor30DaysFromTheEdit(t *testing.T) {
 }
 
 func TestEndedWindowsAreNotSetAside(t *testing.T) {
+	harness.LongStory(t)
 	for _, next := range []string{"capacity: 200, window: hour", "removed"} {
 		withEdits(t, "capacity: 100, window: hour", func(e *editor) {
 			e.OK("POST /v1/take/a/ann?cost=90")
@@ -185,6 +187,7 @@ func TestARevertBringsBackThePreviousWindow(t *testing.T) {
 }
 
 func TestNoEditPutsATokenBucketInDebt(t *testing.T) {
+	harness.LongStory(t)
 	const small = "capacity: 100, refill_rate: 1/d"
 	for name, c := range map[string]struct {
 		before, between, after string

@@ -195,6 +195,7 @@ func TestOtherMemoryOfTheProcessChangesNoVerdict(t *testing.T) {
 }
 
 func TestTablesKnowTheirHeap(t *testing.T) {
+	harness.LongStory(t)
 	const count = 60_000
 	heap := func() float64 {
 		var stats runtime.MemStats

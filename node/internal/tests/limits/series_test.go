@@ -62,6 +62,7 @@ func TestALockedKeyNoticesTheEndOfItsOverride(t *testing.T) {
 }
 
 func TestRefillContinuesAfterAShortWindowIsShortened(t *testing.T) {
+	harness.LongStory(t)
 	for _, c := range [][2]string{{"", "window: second"}, {"", "refill_rate: 10"}, {"strict: true, ", "window: second"}} {
 		t.Run(c[0]+c[1], func(t *testing.T) {
 			withEdits(t, c[0]+"capacity: 10, window: 50s", func(e *editor) {
@@ -88,6 +89,7 @@ func TestRefillContinuesAfterAShortWindowIsShortened(t *testing.T) {
 // A bucket's generation number records only the minute in which its window starts. So the one-minute window that starts at 60 s and the 90s window that
 // starts at 90 s have the same number, but must not share usage.
 func TestAnEditBetweenAMinuteAnd90sMovesNoUsage(t *testing.T) {
+	harness.LongStory(t)
 	withEdits(t, "capacity: 100, window: minute", func(e *editor) {
 		sleepUntilInto(3*time.Minute, 61*time.Second)
 		e.OK("POST /v1/take/a/ann?cost=70")

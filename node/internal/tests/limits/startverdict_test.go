@@ -80,6 +80,7 @@ func TestLevel1StartsWithoutAPlanThatHasCustomers(t *testing.T) {
 }
 
 func TestANodeThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
+	harness.LongStory(t)
 	for name, start := range map[string]func(*billedCluster){
 		"with its peers": func(c *billedCluster) { c.nodes[2].Start() },
 		"on an empty disk": func(c *billedCluster) {
@@ -157,6 +158,7 @@ func TestAStartThatRemovesNoPlanIsNotDelayed(t *testing.T) {
 }
 
 func TestAVerdictWaitsForAMajority(t *testing.T) {
+	harness.LongStory(t)
 	raised := "compatibility_level: 2\ngossip: {voters: 3}\n" + strings.Replace(withUnusedPlan, "70000", "80000", 1)
 	for name, s := range map[string]struct {
 		meanwhile func(majority, cutOff *harness.Operator)
@@ -191,6 +193,7 @@ func TestAVerdictWaitsForAMajority(t *testing.T) {
 
 // The two nodes sync from each other, so a complete sync proves nothing.
 func TestAMinorityThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	harness.Story(t, 5, workingLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		c := &billedCluster{nodes: nodes}
@@ -222,6 +225,7 @@ func TestAMinorityThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 
 // A node with an empty disk and one that was down are a majority, but neither knows the subscriber. Strict limits wait for the third node.
 func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	strict := func(yaml string) string {
 		return strings.Replace(yaml, "counts: tokens", "counts: tokens, strict: true", 1)

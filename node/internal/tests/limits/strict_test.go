@@ -204,6 +204,7 @@ func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
 }
 
 func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, count := range []int{2, 3} {
 		strictStory(t, count, func(_ *memnet.Network, nodes []*harness.Operator) {

@@ -16,6 +16,7 @@ const perMinute, per90s = "capacity: 100, window: minute", "capacity: 100, windo
 func untilSecond(second time.Duration) { sleepUntilInto(3*time.Minute, second*time.Second) }
 
 func TestARefundFollowsItsEstimateIntoTheWindowThatTakesItOver(t *testing.T) {
+	harness.LongStory(t)
 	withEdits(t, perMinute, func(e *editor) {
 		untilSecond(61)
 		early, late := e.idOf("POST /v1/reserve/a/ann?cost=40&ttl=10m"), e.idOf("POST /v1/reserve/a/ann?cost=30&ttl=10m")
@@ -45,6 +46,7 @@ func TestARefundFollowsItsEstimateWithATopUp(t *testing.T) {
 }
 
 func TestAWindowThatTakesNothingOverGetsNoRefund(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, at := range []struct{ reserve, edit time.Duration }{{61, 65}, {95, 150}} {
 		withEdits(t, perMinute, func(e *editor) {
@@ -71,6 +73,7 @@ func TestARevertJustAfterTheEndOfAMinuteBringsBackTheUsageOf90s(t *testing.T) {
 }
 
 func TestARefundFindsItsWindowAmongTwoThatAreSetAside(t *testing.T) {
+	harness.LongStory(t)
 	withEdits(t, perMinute, func(e *editor) {
 		untilSecond(61)
 		e.OK("POST /v1/take/a/ann?cost=50")

@@ -45,6 +45,7 @@ func wantWarnings(n *harness.Operator, how, want string) {
 }
 
 func TestAnEditWarnsOnlyAboutExistingData(t *testing.T) {
+	harness.LongStory(t)
 	for _, c := range []struct{ name, request, want string }{
 		{"nothing", "GET /v1/usage?org=ann", ""},
 		{"quota", "POST /v1/take/quota/ann", "quota"},

@@ -58,6 +58,7 @@ type nonVoterStop struct {
 
 // In each case, a non-voter serves requests and stops at once. A new cluster must then find them in the store.
 func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for name, c := range map[string]nonVoterStop{
 		"a voter stays": {skips: true},

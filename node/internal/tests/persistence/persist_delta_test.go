@@ -73,6 +73,7 @@ func expectFull(o *harness.Operator) {
 
 // One delta has a debt, and a later one the credit that has let the bucket expire. The keys return through the same node or another one.
 func TestAKeyThatReturnsAfterItsEvictionIsRestoredExactly(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for returnsAt := range 2 {
 		harness.Story(t, 2, returningKeys, func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -150,6 +151,7 @@ func TestTheCopyOfAFormerOwnerAddsNoUsage(t *testing.T) {
 
 // A node sends its refilled buckets to a new member, and is then cut off while the customers get a slower plan. Its stored copies predate the refill.
 func TestAPeerSavesBucketsAgainAfterAChangeOfPlan(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const yaml = "limits: [{name: calls, key: org, capacity: 100, refill_rate: 1/s}]\nplans: {slow: {calls: {capacity: 100, refill_rate: 1/d}}}"
 	harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {

@@ -53,6 +53,7 @@ func TestASnapshotOnRequest(t *testing.T) {
 
 // Secrets appear nowhere that a user can see: not in the log of a node whose stores reject it, in its errors, or in its HTTP responses.
 func TestSecretsStayInside(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const token, password = "t0ken-that-nobody-may-see", "hunter2-and-more"
 	t.Setenv("TEST_KV_TOKEN", token)

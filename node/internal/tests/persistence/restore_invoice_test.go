@@ -11,6 +11,7 @@ import (
 )
 
 func TestARepeatedInvoiceDoesNotUndoTheResetInABackup(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: lifetime", func(old *harness.Operator, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
@@ -48,6 +49,7 @@ func TestARepeatedInvoiceDoesNotUndoTheResetInABackup(t *testing.T) {
 }
 
 func TestAResetInABackupAndItsRetryClearTheSameUsageOnce(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const limits = "limits: [{name: api, key: org, capacity: 1000, window: lifetime}]"
 	harness.Story(t, 3, limits, func(net *memnet.Network, nodes []*harness.Operator) {

@@ -50,6 +50,7 @@ func bucketOf(o *harness.Operator, key string) (b api.Bucket) {
 }
 
 func TestRestoreAddsTheQuotasOfAnotherCluster(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
@@ -91,6 +92,7 @@ func TestRestoreAddsTheQuotasOfAnotherCluster(t *testing.T) {
 }
 
 func TestRestoreAddsThePreviousWindow(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: day", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
@@ -107,6 +109,7 @@ func TestRestoreAddsThePreviousWindow(t *testing.T) {
 }
 
 func TestARestoredReservationIsRefundedOnce(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
@@ -124,6 +127,7 @@ func TestARestoredReservationIsRefundedOnce(t *testing.T) {
 }
 
 func TestRestoreMakesNoDebtInATokenBucket(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 100, refill_rate: 1", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
@@ -147,6 +151,7 @@ func TestRestoreMakesNoDebtInATokenBucket(t *testing.T) {
 }
 
 func TestRestoreKeepsLiveLockouts(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1, window: month, lockout: 10m", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
@@ -177,6 +182,7 @@ func TestRestoreKeepsLiveLockouts(t *testing.T) {
 }
 
 func TestARestoredReservationRefundsNothingAfterItsReset(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]

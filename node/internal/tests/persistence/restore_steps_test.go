@@ -9,6 +9,7 @@ import (
 )
 
 func TestRestoreKeepsTheStepsOfLockouts(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	move(t, "capacity: 1, refill_rate: 1, lockout: [2s, 3s, 4s, 5s]", func(old *harness.Operator, nodes []*harness.Operator) {
 		lockOut := func(o *harness.Operator, keys ...string) {

@@ -71,6 +71,7 @@ func playFailbacks(t *testing.T, limits string) {
 
 // A node that is cut off has settlements that it can neither divide nor apply.
 func TestRestoreCountsAnUnappliedSettlementOnce(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	limits := fmt.Sprintf(standbyLimits, 1000, true, true, true)
 	harness.Story(t, 3, limits, func(net *memnet.Network, primary []*harness.Operator) {

@@ -275,6 +275,7 @@ func TestValuesOfUnknownWritersStayUntilTheyAreForgotten(t *testing.T) {
 }
 
 func TestARunningClusterThatSharesAStoreCannotBeForgotten(t *testing.T) {
+	harness.LongStory(t)
 	for _, after := range []time.Duration{0, 4 * time.Minute} { // while production rereads KV, and afterwards
 		withSite(t, func(s *site) {
 			staging := s.start("staging")

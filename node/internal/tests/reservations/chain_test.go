@@ -44,6 +44,7 @@ var chainStories = map[string][]string{
 }
 
 func TestAChainIsSpentInOrder(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
 		for name, steps := range chainStories {
@@ -72,6 +73,7 @@ func TestAChainIsSpentInOrder(t *testing.T) {
 }
 
 func TestSpentListsQuotasThatHaveLeftTheChain(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
 		for _, then := range []string{"", "then: overage,"} {

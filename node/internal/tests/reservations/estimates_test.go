@@ -46,6 +46,7 @@ var estimateStories = map[string][][2]string{
 }
 
 func TestEstimatesDoNotDecideWhichQuotaPays(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
 		for name, steps := range estimateStories {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestARefundReportsOnlyWhatHasReturned(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	const limits = `limits:
 - {name: plan, key: org, capacity: 60, window: lifetime, then: overage}

@@ -13,6 +13,7 @@ import (
 
 // What does not fit into the overflow bucket of a chain's first quota is paid by the next quota, as it is for a key with its own bucket.
 func TestAChainSpendsPastAnOverflowBucket(t *testing.T) {
+	harness.LongStory(t)
 	const limits = `limits: [{name: a, key: org, capacity: 50, window: month, counts: usd, max_buckets: 1, then: b},
   {name: b, key: org, capacity: 1000, window: lifetime, counts: usd, strict: %v}]`
 	settle := func(estimate int) func(crowded, int) {

@@ -196,6 +196,7 @@ var overflowStories = map[string]func(c crowded){
 }
 
 func TestUnusedTokensReturnToTheOverflowBucket(t *testing.T) {
+	harness.LongStory(t)
 	for _, kind := range []string{"window: month", "refill_rate: 1/h", "window: 12h, sliding: true"} {
 		for name, story := range overflowStories {
 			t.Run(kind+"/"+name, func(t *testing.T) { withCrowded(t, kind, "", story) })
@@ -215,6 +216,7 @@ func (c crowded) chargeTwice(usd int, apart time.Duration, meanwhile func()) {
 }
 
 func TestDuplicateChargeReturnsToTheOverflowBucket(t *testing.T) {
+	harness.LongStory(t)
 	stories := map[string]func(c crowded, apart time.Duration){
 		"fits": func(c crowded, apart time.Duration) {
 			c.chargeTwice(20, apart, c.admit)

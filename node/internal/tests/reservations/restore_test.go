@@ -93,6 +93,7 @@ func TestALaterBackupReplacesAnEstimateByItsSettlement(t *testing.T) {
 }
 
 func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
+	harness.LongStory(t)
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		nodes, _ := harness.Operators(t, net, 1, exactLimits)

@@ -18,6 +18,7 @@ import (
 //
 // A seed determines the steps, but not the nodes' own random choices, such as the time of each snapshot. Use -count to repeat a seed that failed.
 func TestStoresRestoreWhatWholeSegmentsWould(t *testing.T) {
+	harness.LongStory(t)
 	seeds.Run(t, 100, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			s := newHistory(t, net, seed)
