@@ -200,6 +200,7 @@ func TestTablesKnowTheirHeap(t *testing.T) {
 	heap := func() float64 {
 		var stats runtime.MemStats
 		runtime.GC()
+		runtime.GC() // empties the pools, which can hold a megabyte from an earlier story
 		runtime.ReadMemStats(&stats)
 		return float64(stats.HeapAlloc)
 	}
