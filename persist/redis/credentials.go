@@ -21,8 +21,10 @@ type Credentials struct {
 // errCredentials is wrapped by the error of a connection whose certificate or password could not be read.
 var errCredentials = errors.New("cannot read the credentials")
 
-// apply adds the credentials to the options of a URL. c may be nil.
-func (c *Credentials) apply(o *goredis.UniversalOptions) error {
+// applyCredentials adds the credentials to the options of a URL. c may be nil.
+//
+// It is not a method, because the compiler would then generate wrappers for all types of go-redis in every package that uses a node's config.
+func applyCredentials(c *Credentials, o *goredis.UniversalOptions) error {
 	if c == nil {
 		return nil
 	}

@@ -64,7 +64,7 @@ const (
 func New(cfg Config) (*Store, error) {
 	opts, err := parseURL(cfg)
 	if err == nil {
-		err = cfg.Credentials.apply(opts)
+		err = applyCredentials(cfg.Credentials, opts)
 	}
 	if err != nil {
 		return nil, &persist.Error{Store: "redis", Op: "open", Kind: persist.Misconfigured, Err: err}
