@@ -25,9 +25,10 @@ const (
 	seventhRelease = "db8ef44"
 	eighthRelease  = "3b61665"
 	ninthRelease   = "5c23f0f"
+	tenthRelease   = "57bd7ac"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 

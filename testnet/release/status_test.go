@@ -10,7 +10,7 @@ import (
 )
 
 func TestStatusNamesAPeerThatCannotReport(t *testing.T) {
-	tier.Integration(t)
+	tier.Full(t) // it needs an earlier release than the last
 	const config = "version: 1\nlimits: [{name: api, capacity: 10, refill_rate: 1}]\n"
 	old := process.Start(t, process.Options{Node: "old", Binary: released.Binary(t, ninthRelease), Config: config})
 	n := process.Start(t, process.Options{Node: "new", Config: config, Join: []string{old.Gossip}})

@@ -105,6 +105,8 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	for _, store := range []string{"trio-records", "kv", "redis"} {
 		checks[ninthRelease+"/"+store] = func(t *testing.T) { checkNinthRelease(t, store) }
 	}
+	checks[tenthRelease+"/trio-minority"] = checkRestartInAMinority
+	checks[tenthRelease+"/solo-incomplete"] = checkIncompleteSnapshots
 	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
 	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
 	checks[thirdRelease+"/votes file"] = checkVotesFile

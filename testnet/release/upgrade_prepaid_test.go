@@ -29,6 +29,7 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	t.Run(seventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, seventhRelease, true) })
 	t.Run(eighthRelease, func(t *testing.T) { upgradePrepaidBalances(t, eighthRelease, true) })
 	t.Run(ninthRelease, func(t *testing.T) { upgradePrepaidBalances(t, ninthRelease, true) })
+	t.Run(tenthRelease, func(t *testing.T) { upgradePrepaidBalances(t, tenthRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {

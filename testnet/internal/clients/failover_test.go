@@ -243,7 +243,13 @@ func TestAClientThatIsCutOffWithItsNodeDecidesAsReleased(t *testing.T) {
 
 func TestClientsFailOverBetweenReleasedNodes(t *testing.T) {
 	t.Parallel()
-	nodes, _, _ := startOnNetwork(t, released.Binary(t, released.Last))
+	for _, release := range []string{"5c23f0f", released.Last} { // nodes of 5c23f0f lack the headers for readiness
+		t.Run(release, func(t *testing.T) { failOverBetweenNodesOf(t, release) })
+	}
+}
+
+func failOverBetweenNodesOf(t *testing.T, release string) {
+	nodes, _, _ := startOnNetwork(t, released.Binary(t, release))
 	all := newCustomers(t, drivers, nodes)
 	visitDuring(t, all, func() {
 		awaitVisits(t, all, 0, 3)

@@ -14,7 +14,7 @@ import (
 )
 
 // Last is the newest release. Tests that need an earlier one run only in the full tier.
-const Last = "5c23f0f"
+const Last = "57bd7ac"
 
 // building keeps parallel tests from building the same release twice.
 var building sync.Mutex
