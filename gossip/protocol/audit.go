@@ -2,12 +2,13 @@ package protocol
 
 import (
 	"log/slog"
+	"slices"
 	"time"
 )
 
 // auditState is the state of anti-entropy, rule 5 of the package comment. An audit finds and repairs differences that no other rule has prevented. A
-// node sends a peer the checksums of all ranges of its items. The peer replies with the ranges that differ and its items in those ranges, and the node
-// then sends its own items in them. The State excludes items that changed recently.
+// node sends a peer the checksums of all ranges of its items, from which the State excludes items that changed recently. The two then compare the
+// ranges that differ item by item (digests.go). With a peer from before digestsSince, they exchange all their items in up to 64 such ranges.
 type auditState struct {
 	next    time.Time
 	id      uint64         // ID of the audit whose answer this node awaits, or 0
@@ -35,6 +36,7 @@ func (n *Node) jitter(most time.Duration) time.Duration {
 
 // tickAudit starts an audit with a random peer when it is time.
 func (n *Node) tickAudit() {
+	n.answerEarlyAudits()
 	if n.now.Before(n.audit.next) || n.phase != Synced {
 		return
 	}
@@ -58,9 +60,25 @@ func (n *Node) tickAudit() {
 	n.sendStream(p, kindAuditSums, m.encodeSums(), nil, 0)
 }
 
+// answerEarlyAudits answers the peers whose checksums came after a silence, once they have had time to catch up.
+func (n *Node) answerEarlyAudits() {
+	for _, p := range n.peers {
+		if m := p.earlyAudit; m != nil && p.hears != nil {
+			p.earlyAudit = nil
+			n.compareSums(p, m)
+		}
+	}
+}
+
 // compareSums answers the checksums of p with the ranges in which our items differ.
 func (n *Node) compareSums(p *peer, m *auditMessage) {
-	if len(m.sums) != auditRanges || n.phase != Synced || p.hears == nil || n.audit.started[p.Node] >= maxAudits {
+	if len(m.sums) != auditRanges || n.phase != Synced || n.audit.started[p.Node] >= maxAudits {
+		return
+	}
+	if p.hears == nil { // a busy node can seem silent while it computes its checksums
+		if n.comparesItems(p) { // without digests, old checksums would only cause needless repairs
+			p.earlyAudit = &auditMessage{id: m.id, point: slices.Clone(m.point), sums: m.sums}
+		}
 		return
 	}
 	n.audit.started[p.Node]++
@@ -71,11 +89,16 @@ func (n *Node) compareSums(p *peer, m *auditMessage) {
 	}
 	diff := auditMessage{id: m.id, point: m.point}
 	for i := range sums {
-		if sums[i] != m.sums[i] && len(diff.ranges) < auditRepair {
+		if sums[i] != m.sums[i] {
 			diff.ranges = append(diff.ranges, uint64(i))
 		}
 	}
-	if len(diff.ranges) > 0 {
+	switch {
+	case len(diff.ranges) == 0:
+	case n.comparesItems(p):
+		n.sendDigests(p, &diff)
+	default:
+		diff.ranges = diff.ranges[:min(len(diff.ranges), auditRepair)]
 		diff.items = n.packRanges(p, &diff)
 		n.sendStream(p, kindAuditDiff, diff.encodeDiff(), nil, 0)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"hash/fnv"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -14,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // cluster runs nodes on a simulated network in steps of one millisecond, and records what they send each other.
@@ -360,6 +361,12 @@ func describe(b []byte) string {
 	if f.auditDiff != nil {
 		parts = append(parts, fmt.Sprintf("audit: differing ranges: %d, ours: %s", len(f.auditDiff.ranges), itemText(f.auditDiff.items)))
 	}
+	if f.auditDigests != nil {
+		parts = append(parts, fmt.Sprintf("audit: differing ranges: %d, digests: %d", len(f.auditDigests.ranges), len(f.auditDigests.digests)))
+	}
+	if f.auditWanted != nil {
+		parts = append(parts, fmt.Sprintf("audit: wanted: %d, ours: %s", len(f.auditWanted.digests), itemText(f.auditWanted.items)))
+	}
 	if f.auditReply != nil {
 		parts = append(parts, "audit: ours: "+itemText(f.auditReply))
 	}
@@ -498,9 +505,23 @@ func (s *items) AuditPoint(dst []byte) []byte {
 func (s *items) Audit(point []byte, sums []uint64, _ int) error {
 	ids, _ := s.AuditRange(point, 0, 1, nil, 0)
 	for _, id := range ids {
-		h := fnv.New64a()
-		h.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, s.keys[id]), s.values[id]))
-		sums[int(s.keys[id])%len(sums)] ^= h.Sum64()
+		sums[int(s.keys[id])%len(sums)] ^= s.hash(id)
+	}
+	return nil
+}
+
+func (s *items) hash(id uint32) uint64 {
+	return xxhash.Sum64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, s.keys[id]), s.values[id]))
+}
+
+func (s *items) AuditItems(point []byte, _ int, each func(id uint32, name, state uint64)) error {
+	at := time.Unix(0, int64(binary.BigEndian.Uint64(point)))
+	for id, key := range s.keys {
+		var state uint64
+		if s.touched[id].Before(at) {
+			state = s.hash(uint32(id))
+		}
+		each(uint32(id), uint64(key), state)
 	}
 	return nil
 }

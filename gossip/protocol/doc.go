@@ -38,7 +38,8 @@
 //	reader, acks, roster, sections, frame   what travels
 //	inflight, window, peer, serve           what a peer lacks, and what is on its way
 //	send, relay, heartbeat, flush           frames to peers: rules 1 to 3
-//	audit, sync, members, nonvoter          rules 4 and 5, and which nodes are members
+//	digests, audit, sync                    rules 4 and 5
+//	members, nonvoter                       which nodes are members
 //	load, progress                          what a node without data waits for
 //	receive, view, node                     frames from peers, and time
 package protocol

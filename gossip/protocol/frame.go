@@ -52,6 +52,8 @@ const (
 	kindAuditDiff
 	kindAuditReply
 	kindReport
+	kindAuditDigests
+	kindAuditWanted
 )
 
 // head is a frame without its sections.
@@ -72,14 +74,16 @@ type head struct {
 // frame is a decoded frame. Its slices point into the buffer that it was decoded from.
 type frame struct {
 	head
-	roster      []Entry
-	syncRequest uint64 // ID of the sync that the sender requests, or 0
-	syncDone    uint64 // ID of the sync that the sender has finished serving, or 0
-	items       [][]byte
-	auditSums   *auditMessage
-	auditDiff   *auditMessage
-	auditReply  []byte // nil if the frame has no such section
-	report      *report
+	roster       []Entry
+	syncRequest  uint64 // ID of the sync that the sender requests, or 0
+	syncDone     uint64 // ID of the sync that the sender has finished serving, or 0
+	items        [][]byte
+	auditSums    *auditMessage
+	auditDiff    *auditMessage
+	auditReply   []byte // nil if the frame has no such section
+	report       *report
+	auditDigests *auditMessage
+	auditWanted  *auditMessage
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -180,6 +184,10 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditReply = r.rest()
 	case kindReport:
 		f.report = r.report()
+	case kindAuditDigests:
+		f.auditDigests = r.auditDigests()
+	case kindAuditWanted:
+		f.auditWanted = r.auditDigests()
 	default: // skip a section that a later version has added
 		r.b = nil
 	}

@@ -56,6 +56,12 @@ func encode(f *frame) []byte {
 	if f.report != nil {
 		b = appendSection(b, kindReport, f.report.encode())
 	}
+	if f.auditDigests != nil {
+		b = appendSection(b, kindAuditDigests, f.auditDigests.encodeDigests())
+	}
+	if f.auditWanted != nil {
+		b = appendSection(b, kindAuditWanted, f.auditWanted.encodeDigests())
+	}
 	return appendChecksum(b)
 }
 
@@ -114,6 +120,8 @@ func FuzzDecodeFrame(f *testing.F) {
 	f.Add(bare[:len(bare)-crcSize])
 	reporting := encode(&frame{head: sample().head, report: &report{holdsOwn, 1, 2, 3, 300}})
 	f.Add(reporting[:len(reporting)-crcSize])
+	auditing := encode(&frame{head: sample().head, auditDigests: sampleDigests(), auditWanted: sampleDigests()})
+	f.Add(auditing[:len(auditing)-crcSize])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeFrame(b)
 		sealed := appendChecksum(bytes.Clone(b))
@@ -123,7 +131,7 @@ func FuzzDecodeFrame(f *testing.F) {
 		}
 		again := encode(got)
 		rest, ok := bytes.CutPrefix(b, again[:len(again)-crcSize])
-		if !ok || len(rest) > 0 && kind(rest[0]) <= kindReport { // sections of a later version are skipped
+		if !ok || len(rest) > 0 && kind(rest[0]) <= kindAuditWanted { // sections of a later version are skipped
 			t.Errorf("took  %x\nwrote %x", sealed, again)
 		}
 	})
@@ -133,7 +141,7 @@ func FuzzDecodeFrame(f *testing.F) {
 func TestSectionsOfALaterVersionAreSkipped(t *testing.T) {
 	h := head{cluster: 1, node: "a", writer: 1}
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))
-	b = appendSection(b, kindReport+1, []byte("something new"))
+	b = appendSection(b, kindAuditWanted+1, []byte("something new"))
 	f, err := decodeFrame(appendChecksum(b))
 	if err != nil || len(f.items) != 1 {
 		t.Errorf("%+v, %v", f, err)

@@ -36,6 +36,8 @@ type peer struct {
 	syncDue      bool           // see syncFromAll
 	missedSync   bool           // the peer was unreachable when our sync ended, and has been since
 	refusedItems bool           // since our last audit, the peer has sent items that we could not accept yet
+	earlyAudit   *auditMessage  // its checksums, if they came before hears was known
+	auditID      uint64         // ID of its audit whose digests we have sent, or 0
 	report       report         // from its newest packet
 	holdsSince   time.Time      // when report.holds last changed
 	fetched      fetched

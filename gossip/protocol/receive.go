@@ -122,6 +122,12 @@ func (n *Node) receiveSections(p *peer, f *frame) {
 	if f.auditDiff != nil {
 		n.answerDiff(p, f.auditDiff)
 	}
+	if f.auditDigests != nil {
+		n.compareDigests(p, f.auditDigests)
+	}
+	if f.auditWanted != nil {
+		n.answerWanted(p, f.auditWanted)
+	}
 	if f.auditReply != nil {
 		n.repair(p, f.auditReply)
 	}

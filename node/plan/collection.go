@@ -241,7 +241,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 	return row
 }
 
-// Sums passes hashes of the name and the state of every record to the callback, so that nodes can compare their records. It skips records that have
+// Sums passes hashes of the name and the state of every record to the callback, so that nodes can compare their records. The state is 0 for records that have
 // changed within Config.Quiet, because gossip may still be delivering those.
 func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
 	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // skip records that expire soon, which some nodes may have dropped
@@ -249,9 +249,6 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 	var p ledger.Packer
 	var encoded []byte
 	r.c.each(0, func(item uint32, e entry) bool {
-		if now-e.changed < int64(r.c.Quiet) {
-			return true
-		}
 		var name uint64
 		var stays bool
 		switch record := e.Record.(type) {
@@ -266,7 +263,8 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		case *ledger.Erasure:
 			name, stays = xxhash.Sum64(record.Who[:]), record.At > expired
 		}
-		if !stays {
+		if !stays || now-e.changed < int64(r.c.Quiet) {
+			each(item, name, 0)
 			return true
 		}
 		p.Add(e.Record, 0)

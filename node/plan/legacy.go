@@ -54,15 +54,17 @@ func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 	})
 }
 
-// Sums passes hashes of the name and the state of every customer to the callback, so that nodes can compare their customers. It skips customers that
+// Sums passes hashes of the name and the state of every customer to the callback, so that nodes can compare their customers. The state is 0 for customers that
 // have changed within Config.Quiet, because gossip may still be delivering those.
 func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
 	now := v.c.Local()
 	v.Walk(func(row uint32, e *customer) {
+		name := xxhash.Sum64String(e.Name)
+		var state uint64
 		if e.At != 0 && now-e.changed >= int64(v.c.Quiet) {
-			name := xxhash.Sum64String(e.Name)
-			each(row, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.legacy().Blocked))))
+			state = crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.legacy().Blocked)))
 		}
+		each(row, name, state)
 	})
 }
 

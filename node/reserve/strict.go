@@ -165,7 +165,11 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 // StrictSums calls the function each for every reservation that may affect a strict limit. It passes the reservation's index in the table, a hash of its ID
 // and a hash of its state.
 func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
-	c.r.sums(place.isUsed, c.r.mayBeStrict, each)
+	c.r.sums(place.isUsed, c.r.mayBeStrict, func(id uint32, name, state uint64) {
+		if state != 0 {
+			each(id, name, state)
+		}
+	})
 }
 
 // StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it keeps them even if the table is full.

@@ -41,4 +41,5 @@ const (
 	RecentCellsSince = 12 // asks for the whole bucket of a sliding window if it cannot use a single slot
 
 	// Version 13 stores reservations with their buckets. It has no constant, because the nodes with the highest version own all segments anyway.
+	// Version 14 only changes the audits of package gossip.
 )

@@ -244,7 +244,7 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 	return ids, next
 }
 
-// Sums computes the checksums by which nodes compare their buckets. It covers only buckets that have been idle for so long that all nodes should have the
+// Sums computes the checksums by which nodes compare their buckets. The state is 0 unless a bucket has been idle for so long that all nodes should have the
 // same copy. It hashes the takes but not the refill: each node applies a new rate at a slightly different time, so the refill can differ permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
@@ -261,10 +261,12 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 		}
 		r := at[l.Policy]
 		isIdle := here.Mark <= r && r-here.Touched >= crdt.Instant(s.cfg.Quiet)
+		name := crdt.HashKey(l.Name, here.key())
+		var state uint64
 		if isIdle && (withWindows || l.IsPresent()) && !s.resolveForPeer(here, l).Expired(&here.Bucket, r) {
-			name := crdt.HashKey(l.Name, here.key())
-			each(here.id(), name, sumOf(&here.Bucket, name)+here.LastingCellsHash(&l.Definition, auditMargin))
+			state = sumOf(&here.Bucket, name) + here.LastingCellsHash(&l.Definition, auditMargin)
 		}
+		each(here.id(), name, state)
 	})
 }
 

@@ -180,7 +180,6 @@ func TestSequentialRequestsAreExactBesideABusySmallLimit(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, capacity := range []int{5, 100} {
 		inOneRegion(t, capacity, func(nodes []*harness.Operator) {
-			time.Sleep(4 * nodes[0].Config.Lease) // anti-entropy can follow the start, and would spend frames: D82 in gossip/DESIGN.md
 			keys := 0
 			takeOthers(nodes, "other", &keys, time.Second) // uses up the frames that the nodes have saved
 			expectExact(nodes, capacity, func() { takeOthers(nodes, "other", &keys, 5*time.Millisecond) })
