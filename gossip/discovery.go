@@ -163,7 +163,7 @@ func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 func (r *runner) ping(ctx context.Context, name string, a netip.AddrPort) bool {
 	answered := make(chan bool, 1)
 	go func() {
-		_, err := r.ml.Load().Ping(name, net.UDPAddrFromAddrPort(a))
+		_, err := r.ml.Load().list.Ping(name, net.UDPAddrFromAddrPort(a))
 		answered <- err == nil
 	}()
 	select {

@@ -30,7 +30,7 @@ const (
 
 // endpoint is a memberlist and the address that it advertises. memberlist cannot change that address, so moveTo replaces both.
 type endpoint struct {
-	*memberlist.Memberlist
+	list   *memberlist.Memberlist // not embedded, or every package that reaches runner.ml would compile wrappers for its methods
 	addr   string
 	hidden bool // it sends and answers pings, but knows no node, not even itself, and so announces none
 }
@@ -127,7 +127,7 @@ func (r *runner) moveTo(a netip.AddrPort, hidden bool) error {
 	if err := r.startMemberlist(c, hidden); err != nil {
 		return err
 	}
-	return old.Shutdown()
+	return old.list.Shutdown()
 }
 
 // NodeMeta implements memberlist.Delegate. It announces our version.
