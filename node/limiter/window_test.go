@@ -255,17 +255,28 @@ func TestARefusalByAPartitionIsShort(t *testing.T) {
 	}
 }
 
-// A refused request has asked one bucket twice, and midnight was in between: what is undone is of two windows.
+// A refused request has asked one key twice, and midnight was in between: what is undone is of two windows.
 func TestAWindowTurnsInsideARequest(t *testing.T) {
 	q, peer := newQuotas(t, crdt.Quorum), newQuotas(t, crdt.Quorum)
 	q.pass(12*time.Hour - time.Millisecond)
+	q.take(70, true, 30)
 	asks := []Ask{ask(q.Limiter, "bench", "alice", 10)}
 	q.pass(2 * time.Millisecond)
 	peer.pass(12*time.Hour + time.Millisecond)
-	if q.TakeTogether(append(asks, ask(q.Limiter, "bench", "alice", 20), ask(q.Limiter, "bench", "bob", 101))) {
+	asks = append(asks, ask(q.Limiter, "bench", "alice", 20), ask(q.Limiter, "bench", "bob", 101))
+	if q.TakeTogether(asks) {
 		t.Error("101 of 100 were allowed")
+	}
+	if before, after := asks[0].Level, asks[1].Level; before != 30*crdt.Token || after != 100*crdt.Token {
+		t.Errorf("the response has %d left before midnight and %d after it, want 30 and 100", before/crdt.Token, after/crdt.Token)
 	}
 	ids, _ := q.Buckets().Scan(0, nil, 100)
 	batch, _ := q.Buckets().Pack(nil, ids, 1<<20)
 	learn(t, peer.Buckets(), batch)
+	for _, n := range []*quotas{q, peer} {
+		n.take(1, true, 99)
+		if used := n.LookAt(n.Find("bench").Previous(), "alice").Used; used != 70*crdt.Token {
+			t.Errorf("%d were used before midnight, want 70", used/crdt.Token)
+		}
+	}
 }
