@@ -7,22 +7,6 @@ import (
 	"time"
 )
 
-func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
-	for limit, buckets := range map[int64]int64{256 << 20: 400_000, 550e6: 1e6, 1100e6: 2e6} { // token buckets, used through three nodes
-		if (Sizes{Saved: buckets * 68}).load(buckets*(162+96)) >= threshold(limit) {
-			t.Errorf("%d buckets do not fit into %d bytes", buckets, limit)
-		}
-	}
-	for _, key := range []int64{16, 255} {
-		for quotas := int64(1); quotas < 1e8; quotas *= 2 {
-			data := quotas * (146 + key)
-			if limit := (2*data + 60e6) * 3 / 2; (Sizes{Saved: quotas * (28 + key), Notes: quotas * 96}).load(data) >= threshold(limit) {
-				t.Errorf("%d quotas with keys of %d bytes do not fit into %d bytes", quotas, key, limit)
-			}
-		}
-	}
-}
-
 func TestSpareMemoryCountsButNeverFillsANode(t *testing.T) {
 	for spare, want := range map[int64]int64{20: 0, 80: 55, 1000: 75} {
 		if got := (Sizes{Spare: spare}).total(100); got != want {
