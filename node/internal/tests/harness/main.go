@@ -3,6 +3,7 @@ package harness
 import (
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"testing"
 
 	"github.com/openclaw/edge/testnet/tier"
@@ -17,11 +18,16 @@ func Main(m *testing.M) {
 	m.Run()
 }
 
-// LongStory moves a test that takes seconds of CPU time to the integration tier. Unlike tier.Integration, it has no effect with -short, so the race
-// detector still runs the test.
+// LongStory moves a test that takes seconds of CPU time to the integration tier, and out of -short. The race detector always runs it.
 func LongStory(t *testing.T) {
 	t.Helper()
-	if !testing.Short() {
+	if !HasRaceDetector() {
 		tier.Integration(t)
 	}
+}
+
+// HasRaceDetector reports whether the test was built with -race.
+func HasRaceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }

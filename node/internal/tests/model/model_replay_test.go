@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
 func TestSeedFixesTheShardsAndSnapshotsOfANode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race stage uses -short, and shuffles goroutines, whose order no seed fixes")
+	if harness.HasRaceDetector() {
+		t.Skip("the race detector shuffles goroutines, whose order no seed fixes")
 	}
 	play := func(seed uint64) (order string, saved time.Time) {
 		history{nodes: 1, seed: seed}.playFound(t, []model.Limit{quota("a", 5, "day", "")}, func(s scenario) {
