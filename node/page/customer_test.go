@@ -76,7 +76,6 @@ func (d desk) lookUp(pairs ...string) {
 
 func (d desk) click(selector string) {
 	d.t.Helper()
-	d.Until("it offers "+selector, visible(selector))
 	click(d.t, d.Person, selector)
 }
 

@@ -8,6 +8,7 @@
 //	bans.js     who is banned or locked out
 //	customer.js the customer page, verdict.js its first lines, actions.js the changes that it offers
 //	confirm.js  the dialog that confirms a change
+//	pointer.js  keeps the button under the pointer in place
 //	api.js      the token and requests, format.js numbers and times
 //	look.css    the look, dom.js how elements are made: the testnet's page has them, too
 //
@@ -30,7 +31,7 @@ var assets embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// unsent matches the comments and the indentation of a script. Leaving them out keeps the page small and its line numbers right.
+// unsent matches indentation, and the comments of a script. Leaving them out keeps the page small and its line numbers right.
 var unsent = regexp.MustCompile(`(?m)^[ \t]*(?:// .*|/\*\* .* \*/$)?|([;{,]) // .*`)
 
 // Serve answers with a file. If there is none of this name, it tells false, and writes nothing.
@@ -39,9 +40,7 @@ func Serve(w http.ResponseWriter, file string) bool {
 	if err != nil {
 		return false
 	}
-	if path.Ext(file) == ".js" {
-		body = unsent.ReplaceAll(body, []byte("$1"))
-	}
+	body = unsent.ReplaceAll(body, []byte("$1"))
 	h := w.Header()
 	h.Set("Content-Type", mime.TypeByExtension(path.Ext(file)))
 	h.Set("Content-Security-Policy", policy)

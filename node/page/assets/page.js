@@ -6,6 +6,7 @@ import { confirm } from "./confirm.js";
 import * as customer from "./customer.js";
 import { coverage, denialTable, gaps, noDenials, readDenials, setClock, urgency } from "./denials.js";
 import { attribute, h, number, prose, text } from "./dom.js";
+import "./pointer.js";
 import { wrong } from "./wrong.js";
 import { each, keys, limits, members, span, stores } from "./views.js";
 
