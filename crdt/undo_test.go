@@ -29,6 +29,22 @@ func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 	}
 }
 
+func TestUndoCreditsNoTakeOfAnEndedWindow(t *testing.T) {
+	d, id := terms(10*Token, Rate{}), SlotID{1, 1}
+	d.Window, d.Count = Day, 64
+	var b Bucket
+	for _, d.First = range []uint32{64, 128} {
+		if !took(&b, d, second, 3*Token, id) {
+			t.Fatalf("the take in generation %d is denied", d.First)
+		}
+	}
+	b.Undo(3*Token, 0)
+	b.Undo(3*Token, 0)
+	if b.sum != 0 || len(b.Slots()) != 0 {
+		t.Errorf("the new window is not empty: %+v", b)
+	}
+}
+
 func TestAChargeRefillsTheBucketFirst(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)
