@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,12 @@ func testnet(t *testing.T, c local.Config) *local.Testnet {
 			t.Error(err)
 		}
 	})
+	hasNoAddress := func(m local.Machine) bool { return m.HTTP == "" } // a node can be ready before it listens
+	for end := time.Now().Add(time.Minute); slices.ContainsFunc(w.Machines(), hasNoAddress); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("a node does not listen: %+v; error: %v", w.Machines(), w.Failed())
+		}
+	}
 	return w
 }
 
