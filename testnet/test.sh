@@ -7,6 +7,7 @@
 #   bash testnet/test.sh STAGE   one stage of full
 #
 #   bash testnet/test.sh explore [MINUTES [PATTERN]]   the randomized tests on new seeds; it needs only Go
+#   bash testnet/test.sh stress [BASE [PATTERN]]       the Go tests that changed since BASE, many times under load; it needs only Go
 #
 # Package testnet/tier decides which Go tests belong to which command. A test that lacks a tool or root is skipped, and listed at the end.
 # With TESTNET_NO_SKIPS=1, it fails. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
@@ -16,8 +17,8 @@ cd "$(dirname "$0")/.."
 stages='packages|processes|simulator|race|lint|caddy'
 command=${1:-default}
 known="^(default|check|full|all|$stages)\$"
-if [[ $command != explore ]] && { (($# > 1)) || ! [[ $command =~ $known ]]; }; then
-	echo "usage: bash testnet/test.sh [check | full | explore MINUTES], or with one stage of full: [$stages]" >&2
+if [[ $command != explore && $command != stress ]] && { (($# > 1)) || ! [[ $command =~ $known ]]; }; then
+	echo "usage: bash testnet/test.sh [check | full | explore MINUTES | stress BASE], or with one stage of full: [$stages]" >&2
 	exit 2
 fi
 if [[ $command == all || ($command == default && -n ${OPENCLAW_LONG-}) ]]; then command=full; fi
@@ -35,9 +36,9 @@ log=$(mktemp -d)
 trap 'wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
 failed=
 
-if [[ $command == explore ]]; then
-	go build -o "$log/explore" ./testnet/internal/explore
-	"$log/explore" "${@:2}"
+if [[ $command == explore || $command == stress ]]; then
+	go build -o "$log/$command" "./testnet/internal/$command"
+	"$log/$command" "${@:2}"
 	exit
 fi
 
