@@ -63,6 +63,23 @@ jobs:
           git config --global --add safe.directory "$PWD"
           .ci/run ${{ matrix.stage }}
 
+  stress:
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # for the merge base
+          persist-credentials: false
+      - name: Repeat the changed tests under load
+        run: |
+          git config --global --add safe.directory "$PWD"
+          bash testnet/test.sh stress "origin/$GITHUB_BASE_REF"
+
   vet-macos:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
