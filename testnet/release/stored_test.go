@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/redis"
@@ -114,10 +115,11 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	runConcurrently(t, checks)
 }
 
-// runConcurrently runs subtests that mostly wait, four at a time. With t.Parallel, a machine with two cores would run only two.
+// runConcurrently runs subtests that mostly wait for elections and snapshots, eight at a time. With t.Parallel, a machine with two cores would
+// run only two. Each has up to three processes, so many more at once would starve each other on a busy machine.
 func runConcurrently(t *testing.T, subtests map[string]func(*testing.T)) {
 	var running sync.WaitGroup
-	slots := make(chan struct{}, 4)
+	slots := make(chan struct{}, 8)
 	for _, name := range slices.Sorted(maps.Keys(subtests)) {
 		slots <- struct{}{}
 		running.Go(func() {
@@ -128,14 +130,32 @@ func runConcurrently(t *testing.T, subtests map[string]func(*testing.T)) {
 	running.Wait()
 }
 
-// open starts nodes on a store, and waits until they have restored it and saved it again.
+// open starts nodes on a store, and waits until they have restored it, saved it again, and reach each other.
 func (f fixture) open(t *testing.T, store string) []*process.Node {
 	nodes := stores[store](f, t)
 	for _, n := range nodes {
 		n.Ready(patience)
 	}
-	time.Sleep(4 * time.Second) // wait for two snapshots, which must not lose what was restored
+	for range 2 { // snapshots must not lose what was restored
+		awaitSnapshots(nodes)
+	}
+	for _, n := range nodes { // in a partition, a node reports only its share of some limits
+		n.Eventually(patience, "reaches its peers", func() bool { return n.Metric(`openclaw_cluster_members{state="alive"}`) == float64(len(nodes)) })
+	}
 	return nodes
+}
+
+// awaitSnapshots waits until each node has begun and completed a periodic snapshot.
+func awaitSnapshots(nodes []*process.Node) {
+	now := time.Now()
+	poll := time.Tick(250 * time.Millisecond) // the pace of Eventually would keep a core busy
+	for _, n := range nodes {
+		n.Eventually(patience, "saves a snapshot", func() bool {
+			<-poll
+			var cluster api.Cluster
+			return n.Get("/v1/cluster", &cluster) && cluster.Store.LastSnapshot != nil && cluster.Store.LastSnapshot.After(now)
+		})
+	}
 }
 
 func (f fixture) path(file string) string {
