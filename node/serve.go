@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
 	"github.com/openclaw/edge/node/lane"
@@ -89,10 +90,10 @@ func (s *server) shown() api.Stats {
 // metrics, gRPC, signals and systemd to its program.
 //
 //	goroutine        owns                  leaves
-//	api, metrics     a listener each       on Shutdown, each within stopTimeout, one after the other
+//	api, metrics     a listener each       after a drain of api and Shutdown, each within stopTimeout, one after the other
 //	socket           a listener            with api; absent without --http-socket
 //	stop             the two shutdowns     when they are done
-//	redis            a listener            when it has answered what had come; absent without --redis
+//	redis            a listener            after a drain, when it has answered what had come; absent without --redis
 //	grpc             a listener            on GracefulStop, at most grpcStopAfter after ctx, plus the deadline of strict limits
 //	grpc watch       health, that stop     when it is done
 //	watch            the file, SIGHUP      with ctx
@@ -201,13 +202,15 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		g.Go(grpc.serve)
 		g.Go(func() error { grpc.watch(ctx); return nil })
 	}
-	servers := []*http.Server{s.httpServer(s), s.httpServer(s.metrics.handler())}
-	listeners := map[net.Listener]*http.Server{s.fastPath(api, s.certs): servers[0]}
+	var callers drain.Drain
+	handler := callers.Handler(s.API)
+	servers := []*http.Server{s.httpServer(handler), s.httpServer(s.metrics.handler())}
+	listeners := map[net.Listener]*http.Server{s.fastPath(api, handler, s.certs): servers[0]}
 	if metrics != nil {
 		listeners[s.certs.listener(metrics)] = servers[1]
 	}
 	if socket != nil {
-		listeners[s.fastPath(socket, nil)] = servers[0]
+		listeners[s.fastPath(socket, handler, nil)] = servers[0]
 	}
 	for l, srv := range listeners {
 		g.Go(func() error {
@@ -225,9 +228,10 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		}
 		s.node.notifySystemd(daemon.SdNotifyStopping)
 		forget()
-		for _, srv := range servers {
-			shutdown(srv)
-		}
+		end := time.Now().Add(stopTimeout)
+		callers.Run(api, socket)
+		shutdown(servers[0], end)
+		shutdown(servers[1], time.Now().Add(stopTimeout))
 		return nil
 	})
 	s.log.Log(ctx, s.startLevel(), "listening", "http", bound.HTTP, "grpc", bound.GRPC, "metrics", bound.Metrics, "gossip", bound.Gossip, "redis", bound.Redis)
@@ -244,11 +248,11 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 }
 
 // fastPath serves simple requests for decisions itself, unless the config turns that off. It returns the other connections for net/http.
-func (s *server) fastPath(l net.Listener, certs *certificates) net.Listener {
+func (s *server) fastPath(l net.Listener, h http.Handler, certs *certificates) net.Listener {
 	if s.node.cfg.NoFastPath {
 		return certs.listener(l)
 	}
-	return lane.Listen(lane.Config{Listener: l, Handler: s, Paths: httpapi.FastPaths(), State: listen.NoteIdle,
+	return lane.Listen(lane.Config{Listener: l, Handler: h, Paths: httpapi.FastPaths(), State: listen.NoteIdle,
 		Timeout: callTimeout, Idle: idleTimeout, Log: s.log, TLS: certs.server()})
 }
 
@@ -257,7 +261,14 @@ func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 		Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log,
 		Metrics: s.metrics.registry, Panics: s.metrics.panics.WithLabelValues("redis"), Audit: s.node.audit,
 	}
-	if err := srv.Serve(ctx, s.certs.listener(l)); err != nil {
+	var callers drain.Drain
+	serving, stop := context.WithCancel(callers.Context(context.WithoutCancel(ctx)))
+	defer stop()
+	defer context.AfterFunc(ctx, func() {
+		callers.Run(l)
+		stop()
+	})()
+	if err := srv.Serve(serving, s.certs.listener(l)); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}
 	return nil
@@ -281,9 +292,9 @@ func connContext(ctx context.Context, c net.Conn) context.Context {
 	return startup.WithConn(listen.ConnContext(ctx, c), c)
 }
 
-// shutdown lets calls under way finish, and cuts off those that do not.
-func shutdown(srv *http.Server) {
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+// shutdown lets calls under way finish, and cuts off those that have not by end.
+func shutdown(srv *http.Server, end time.Time) {
+	ctx, cancel := context.WithDeadline(context.Background(), end)
 	defer cancel()
 	if srv.Shutdown(ctx) != nil {
 		srv.Close()

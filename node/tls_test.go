@@ -234,7 +234,7 @@ func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := (&server{node: n.Node}).fastPath(tcp, nil)
+		l := (&server{node: n.Node}).fastPath(tcp, nil, nil)
 		l.Close()
 		if _, isLane := l.(*lane.Listener); isLane != wantLane {
 			t.Errorf("%q: the listener is a %T", setting, l)

@@ -65,6 +65,7 @@ var layers = map[string][]string{
 	"node/internal/strict":              {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/support/private", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile", "node/internal/peerapi"},
 	"node/internal/support/private":     {"node/internal/support/memory", "node/internal/diagnostics/rejections", "crdt/...", "node/internal/ratingcsv", "node/api", "node/internal/delta", "node/internal/diagnostics/denials", "node/internal/support/startup", "node/internal/store", "node/internal/settings/compat"},
 	"node/internal/support/delay":       {},
+	"node/internal/support/drain":       {},
 	"node/internal/support/startup":     {},
 	"node/internal/diagnostics/denials": {"gossip", "node/api", "node/internal/request/key", "node/internal/request/match", "node/limit", "node/internal/peerapi"},
 	"node/internal/strict/raftlog":      {"crdt/...", "node/internal/durable/numbered", "persist/datafile", "node/internal/support/delay"},

@@ -6,7 +6,8 @@
 // other kind, such as one that is malformed, or has Connection: close, Transfer-Encoding or Expect.
 //
 // A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
-// when the handler returns. A panic with http.ErrAbortHandler closes the connection instead.
+// when the handler returns. A panic with http.ErrAbortHandler closes the connection instead. Connection: close in a response ends the
+// connection, but is left out while pipelined requests are waiting.
 //
 //	lane.go      the listener
 //	session.go   one connection, with or without TLS

@@ -214,8 +214,8 @@ func TestCloseAnswersAWaitingRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		go l.Close()
-		if out, err := io.ReadAll(client); err != nil || strings.Count(string(out), "200 OK") != 1 {
-			t.Errorf("got %q, %v; want one response", out, err)
+		if out, err := io.ReadAll(client); err != nil || strings.Count(string(out), "200 OK") != 1 || !strings.Contains(string(out), "Connection: close") {
+			t.Errorf("got %q, %v; want one response that ends the connection", out, err)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/textproto"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -63,6 +64,11 @@ func (w *answer) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	w.body = append(w.body, b...)
 	return len(b), nil
+}
+
+// asksToClose reports whether the handler has set Connection: close.
+func (w *answer) asksToClose() bool {
+	return len(w.header) > 0 && slices.Contains(w.header["Connection"], "close")
 }
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")

@@ -99,17 +99,27 @@ func (s *session) take(n int, err error) bool {
 		case whole:
 			s.deadline.begun = false
 			s.Handler.ServeHTTP(s.out, &s.in.Request)
-			// A handler may have waited beyond the time that Close allows for writing. Then the rest of a pipeline is dropped, as in net/http.
-			late := s.isEnding() && time.Since(s.endedAt) > closeGrace/2
-			if late {
-				_ = s.conn.SetWriteDeadline(time.Now().Add(closeGrace))
-			}
-			if _, err := s.stream.Write(s.out.finish(now)); err != nil || late {
+			isLast := (s.out.asksToClose() || s.isEnding()) && s.prepareToClose()
+			if _, err := s.stream.Write(s.out.finish(now)); err != nil || isLast {
 				return false
 			}
 			s.in.next()
 		}
 	}
+}
+
+// prepareToClose reports whether the current response is the last, and sets Connection: close only if so. Unlike net/http, the fast path first answers
+// the rest of a pipeline, unless a handler has waited beyond the time that Close allows for writing.
+func (s *session) prepareToClose() (isLast bool) {
+	isLate := s.isEnding() && time.Since(s.endedAt) > closeGrace/2
+	if isLate {
+		_ = s.conn.SetWriteDeadline(time.Now().Add(closeGrace))
+	} else if len(s.in.buf) > s.in.size {
+		s.out.header.Del("Connection")
+		return false
+	}
+	s.out.header.Set("Connection", "close")
+	return true
 }
 
 // now returns the current time at half the cost of time.Now. It reads the wall clock once a second, and otherwise only the monotonic clock.

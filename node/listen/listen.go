@@ -3,6 +3,7 @@ package listen
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -64,6 +65,11 @@ type listener struct {
 	log     *slog.Logger
 	warned  map[string]time.Time // time of the last warning, by reason; used only by Accept
 
+	stopped    atomic.Bool   // StopAccepting has been called
+	accepted   chan struct{} // tells StopAccepting that Accept has returned its last connection
+	closed     chan struct{}
+	markClosed func()
+
 	mu   sync.Mutex // guards what follows
 	open map[*conn]struct{}
 	from map[netip.Addr]int // number of open connections per address
@@ -88,7 +94,9 @@ func NewRefused() *prometheus.CounterVec {
 
 // On listens on a TCP address, with the connection limit given by share. refused must come from NewRefused.
 func On(address string, share Share, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // Linux does not support the socket filter of emptyBacklog with it
+	l, err := config.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", share.listener, err)
 	}
@@ -96,10 +104,12 @@ func On(address string, share Share, refused *prometheus.CounterVec, log *slog.L
 }
 
 func newListener(l net.Listener, share Share, refused *prometheus.CounterVec, log *slog.Logger) *listener {
+	closed := make(chan struct{})
 	return &listener{
 		Listener: l, name: share.listener, most: min(openFiles()/share.part, share.most),
 		refused: refused, log: log, warned: make(map[string]time.Time), open: make(map[*conn]struct{}), from: make(map[netip.Addr]int),
 		heldFrom: make(map[netip.Addr]int),
+		accepted: make(chan struct{}, 1), closed: closed, markClosed: sync.OnceFunc(func() { close(closed) }),
 	}
 }
 
@@ -110,11 +120,13 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			if !errors.Is(err, net.ErrClosed) {
 				l.refuse("error", "cannot accept connections; if the process is out of file descriptors, raise the limit (ulimit -n, LimitNOFILE)", "err", err)
+			} else if l.stopped.Load() {
+				l.awaitClose()
 			}
 			return nil, err
 		}
 		address := sourceOf(c.RemoteAddr())
-		held := &conn{stream: c.(stream), of: l, address: address, quiet: l.name == GRPC.listener || l.name == Redis.listener}
+		held := &conn{stream: c.(stream), of: l, address: address, opened: int64(time.Since(began)), quiet: l.name == GRPC.listener || l.name == Redis.listener}
 		reason := l.admit(held)
 		if isFull := reason == "total" || reason != "" && l.Addr().Network() == "unix"; isFull && l.closeIdle() {
 			reason = l.admit(held)
@@ -194,6 +206,8 @@ type conn struct {
 	of      *listener
 	address netip.Addr   // the address under which it is counted
 	idle    atomic.Int64 // when it became idle, in nanoseconds since the process started; 0 while it is busy
+	opened  int64        // when it was accepted, in the same unit
+	isHTTP2 atomic.Bool  // known from its first request on
 	holds   int          // see Hold; guarded by of.mu
 	quiet   bool         // its server does not call NoteIdle, so it counts as idle since its last read
 }
@@ -210,10 +224,12 @@ func (c *conn) Read(b []byte) (int, error) {
 func NoteIdle(c net.Conn, state http.ConnState) {
 	b, ok := c.(*conn)
 	if !ok {
-		if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps { // a TLS connection, or one that package lane has handed over
-			NoteIdle(outer.NetConn(), state)
+		if b = unwrap(c); b == nil {
+			return
 		}
-		return
+		if secure, ok := c.(*tls.Conn); ok && state == http.StateActive && !b.isHTTP2.Load() {
+			b.isHTTP2.Store(secure.ConnectionState().NegotiatedProtocol == "h2")
+		}
 	}
 	switch state {
 	case http.StateNew, http.StateIdle:
@@ -221,6 +237,15 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 	case http.StateActive:
 		b.idle.Store(0)
 	}
+}
+
+// unwrap returns the accepted connection below a TLS connection, or below one that package lane has handed over. It returns nil if there is none.
+func unwrap(c net.Conn) *conn {
+	if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps {
+		return unwrap(outer.NetConn())
+	}
+	accepted, _ := c.(*conn)
+	return accepted
 }
 
 // Close closes the connection, and frees its slot in the listener. It may be called more than once.

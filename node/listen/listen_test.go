@@ -16,7 +16,9 @@ import (
 )
 
 func boundedOf(most int) *listener {
-	return &listener{most: most, open: make(map[*conn]struct{}), from: make(map[netip.Addr]int)}
+	l := newListener(nil, API, nil, nil)
+	l.most = most
+	return l
 }
 
 // connect creates a fake connection from address, and passes it to admit.

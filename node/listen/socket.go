@@ -68,6 +68,12 @@ func (l socketListener) Accept() (net.Conn, error) {
 	return socketConn{withFewerWakeups(c)}, nil
 }
 
+// unlink removes the socket's file before Close, so that nobody can connect any more.
+func (l socketListener) unlink() {
+	l.SetUnlinkOnClose(false)
+	_ = os.Remove(l.Addr().String()) // the next start replaces a file that is left
+}
+
 // socketConn hides the name of the peer's socket, which the peer chooses and which could look like any IP address.
 type socketConn struct{ stream }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
@@ -45,6 +46,7 @@ var clockOrigin = time.Now()
 // serve answers commands until the connection ends. Commands that arrive together are answered with one write.
 func (t *session) serve(ctx context.Context) {
 	r := &reader{src: t.conn}
+	stop := drain.Of(ctx)
 	for !t.quit {
 		words, err := r.next()
 		switch {
@@ -54,6 +56,9 @@ func (t *session) serve(ctx context.Context) {
 				t.flush()
 			}
 		case err == nil:
+			// The protocol cannot announce a close. Right behind a reply, a client is most likely to see it before it sends another command.
+			isDone := len(t.out) > 0 && !r.waiting() && !t.tx.open
+			t.quit = isDone && stop.HasBegun()
 			t.flush()
 			if !t.quit {
 				err = t.receive(ctx, r)
