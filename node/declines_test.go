@@ -134,7 +134,7 @@ func TestLoadingNodeDeclinesOnEveryListener(t *testing.T) {
 		n.expect(c[0], c[1], c[2])
 	}
 	for commands, want := range map[string]string{
-		"PING\nTAKE api a\n":        "+PONG\r\n",
+		"ECHO a\nTAKE api a\n":      "$1\r\na\r\n",
 		"MULTI\nTAKE api a\nEXEC\n": "+OK\r\n+QUEUED\r\n",
 	} {
 		if got, _ := io.ReadAll(n.send("tcp", n.at.Redis, commands+"QUIT\n")); string(got) != want {

@@ -13,7 +13,7 @@ import (
 // Libraries also probe with SENTINEL, CLUSTER and SUBSCRIBE, and accept an error for those.
 var connectionCommands = []command{
 	{name: "PING", run: (*session).replyPing},
-	{name: "ECHO", minArgs: 1, run: (*session).replyPing},
+	{name: "ECHO", minArgs: 1, run: (*session).replyEcho},
 	{name: "HELLO", run: (*session).replyHello},
 	{name: "AUTH", minArgs: 1, run: (*session).replyAuth},
 	{name: "SELECT", minArgs: 1, run: (*session).replySelect},
@@ -28,13 +28,19 @@ var connectionCommands = []command{
 // redisVersion is reported to clients, which choose their handshake by it.
 const redisVersion = "7.0.0"
 
+// replyPing fails on a loading node, in the words of Redis, so that health checks keep callers away from it.
 func (t *session) replyPing(args [][]byte) {
-	if len(args) == 0 {
+	switch {
+	case t.gate().IsLoading():
+		t.failWith("LOADING", "Redis is loading the dataset in memory")
+	case len(args) == 0:
 		t.say("PONG")
-		return
+	default:
+		t.replyEcho(args)
 	}
-	t.text(view(args[0]))
 }
+
+func (t *session) replyEcho(args [][]byte) { t.text(view(args[0])) }
 
 // replyHello handles HELLO [VERSION [AUTH USER TOKEN] [SETNAME NAME]]. The protocol changes only if the command succeeds.
 func (t *session) replyHello(args [][]byte) {
@@ -126,8 +132,12 @@ func (t *session) replyClient(args [][]byte) {
 
 // replyInfo returns all sections, whichever were requested.
 func (t *session) replyInfo([][]byte) {
+	loading := "0"
+	if t.gate().IsLoading() {
+		loading = "1"
+	}
 	t.verbatim("# Server\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\n\r\n" +
-		"# Persistence\r\nloading:0\r\n\r\n" +
+		"# Persistence\r\nloading:" + loading + "\r\n\r\n" +
 		"# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n" +
 		"# Cluster\r\ncluster_enabled:0\r\n")
 }

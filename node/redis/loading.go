@@ -8,12 +8,16 @@ import (
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
-// awaitData reports whether the node may decide a command or a transaction. Commands that arrive together share one wait.
-func (t *session) awaitData() bool {
+func (t *session) gate() *startup.Gate {
 	if t.start == nil {
 		t.start = decision.GateOf(t.Limiter)
 	}
-	if t.start.IsLoading() {
+	return t.start
+}
+
+// awaitData reports whether the node may decide a command or a transaction. Commands that arrive together share one wait.
+func (t *session) awaitData() bool {
+	if t.gate().IsLoading() {
 		waited := time.Since(clockOrigin) - t.began
 		if !t.start.AwaitData(context.Background(), t.conn, startup.MaxWait-waited) {
 			return false

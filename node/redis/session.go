@@ -27,7 +27,7 @@ type session struct {
 	quit       bool       // the connection ends after the current command
 	tx         transaction
 
-	start    *startup.Gate // set by the first awaitData
+	start    *startup.Gate // see gate
 	declines bool          // the current command must not be applied; see decline
 
 	out    []byte // replies that have not been sent
