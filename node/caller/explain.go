@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/match"
-	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -46,7 +45,7 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 	tokens := jwt.New(slog.New(slog.DiscardHandler))
 	tokens.Configure(cfg.JWT)
 	r = new(*r)
-	subject := match.Request{Attributes: Subject(r, Proxies(netset.Merge(cfg.TrustedProxies)), tokens)}
+	subject := match.Request{Attributes: Subject(r, cfg.TrustedProxies, tokens)}
 	aboutToken := sync.OnceValue(r.explainToken)
 	for i := range set.Limits {
 		d := &set.Limits[i]

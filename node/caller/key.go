@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Spec is a limit's key setting: where a request carries each part of the key.
@@ -104,9 +103,10 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 }
 
 // Extract appends r's value for each part of a key, without normalizing it, to the slice room. It is for use within this module; other programs use Spec.
-// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError. trusted is as in Subject.
+// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
-	return r.extract(spec, netset.Set(trusted).Contains, room, buf)
+	trusts := func(a netip.Addr) bool { return r.merged.Contains(a) || trusted.Trust(a) }
+	return r.extract(spec, trusts, room, buf)
 }
 
 func (r *Request) extract(spec key.Spec, trusts func(netip.Addr) bool, room []string, buf *key.Buffer) ([]string, error) {

@@ -22,7 +22,8 @@ type Request struct {
 	client    netip.Addr // the client's address according to the application; if zero, it is derived from the peer
 
 	// State for evaluating conditions and claims. Subject initializes it.
-	trusted    netset.Set
+	trusted    Proxies
+	merged     netset.Set // more trusted proxies; see subject.TrustAlso
 	tokens     *jwt.Verifier
 	verified   jwt.Token
 	isVerified bool

@@ -11,9 +11,10 @@ import (
 )
 
 // Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *jwt.Verifier, or nil. Subject is
-// for use within this module, and trusted must come from netset.Merge.
+// for use within this module.
 func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
-	r.trusted, r.isVerified = netset.Set(trusted), false
+	r.trusted, r.merged = trusted, nil
+	r.isVerified = false
 	r.tokens, _ = tokens.(*jwt.Verifier)
 	return subject{r}
 }
@@ -23,10 +24,15 @@ type subject struct{ *Request }
 
 var _ interface {
 	forwarded.Chained
+	netset.Truster
 	match.Client
 	match.Claims
 	match.Rewritten
 } = subject{}
+
+// TrustAlso implements netset.Truster. A node passes its proxies this way, because a list in any order would have to be searched from end to end.
+// They also apply to Extract.
+func (s subject) TrustAlso(proxies netset.Set) { s.merged = proxies }
 
 // Client implements match.Client.
 func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
@@ -39,7 +45,7 @@ func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
 		return netip.Addr{}, false
 	}
 	hops, _ := s.Header("X-Forwarded-For")
-	return forwarded.Trace(peer, hops, s.trusted.Contains)
+	return forwarded.Trace(peer, hops, s.trusts)
 }
 
 // Chain returns the addresses through which the request has come.
@@ -110,9 +116,11 @@ func (r *Request) token() jwt.Token {
 }
 
 func (r *Request) clientAddress() netip.Addr {
-	address, _ := r.address(r.trusted.Contains)
+	address, _ := r.address(r.trusts)
 	return address
 }
+
+func (r *Request) trusts(a netip.Addr) bool { return r.merged.Contains(a) || r.trusted.Trust(a) }
 
 // claim returns the value of a claim for a key.
 func (r *Request) claim(name string) (string, error) {

@@ -23,7 +23,6 @@ import (
 // Source is a decision.KeySource. It may be reused for the next request, which saves its allocations.
 type Source struct {
 	request    caller.Request
-	trusted    caller.Proxies
 	name       string     // the limit or group
 	defaultKey string     // for limits without a key setting
 	keys       key.Buffer // all keys of this request
@@ -38,8 +37,9 @@ type Trust struct {
 // Bind makes req evaluate its conditions on r. If ownKeys is set, req also reads its keys from r, and req.Key is used only for limits without a key
 // setting. req.Name must already be set.
 func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownKeys bool) {
-	*s = Source{request: r, trusted: caller.Proxies(trust.Proxies), name: req.Name, keys: s.keys[:0]}
-	req.Attributes, req.Client = caller.Subject(&s.request, s.trusted, trust.Tokens), s
+	*s = Source{request: r, name: req.Name, keys: s.keys[:0]}
+	req.Attributes, req.Client = caller.Subject(&s.request, nil, trust.Tokens), s
+	req.Attributes.(netset.Truster).TrustAlso(trust.Proxies)
 	if ownKeys {
 		req.Source = s
 		s.defaultKey = req.Key
@@ -61,12 +61,12 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 		values = append(values, s.defaultKey)
 	case l.Key == "" && s.request.AutoKeys():
 		var k key.Key
-		if values, err = caller.Extract(byAddress, &s.request, s.trusted, values, &s.keys); err == nil {
+		if values, err = caller.Extract(byAddress, &s.request, nil, values, &s.keys); err == nil {
 			k, err = key.FromValues(byAddress, values, &s.keys)
 			values[0] = k.Bucket
 		}
 	default:
-		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, values, &s.keys)
+		values, err = caller.Extract(l.KeySpec, &s.request, nil, values, &s.keys)
 	}
 	var k key.Key
 	switch several, ok := errors.AsType[*key.SeveralError](err); {
@@ -97,7 +97,7 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 
 // ClientAddress implements denials.Client.
 func (s *Source) ClientAddress() string {
-	values, err := caller.Extract(byAddress, &s.request, s.trusted, make([]string, 0, 1), &s.keys)
+	values, err := caller.Extract(byAddress, &s.request, nil, make([]string, 0, 1), &s.keys)
 	if err != nil {
 		return ""
 	}

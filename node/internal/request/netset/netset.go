@@ -11,6 +11,9 @@ import (
 // Set is a sorted list of disjoint networks, as Merge returns it.
 type Set []netip.Prefix
 
+// Truster is a request that can look for its trusted proxies in a Set.
+type Truster interface{ TrustAlso(proxies Set) }
+
 // Merge returns the shortest list of networks that has the same addresses as list, which it does not modify.
 func Merge(list []netip.Prefix) Set {
 	var merged Set
