@@ -33,20 +33,17 @@ func (c *lifeCycle) firstTicks(ctx context.Context) {
 
 // refillLoop calls tick periodically until ctx ends.
 func (c *lifeCycle) refillLoop(ctx context.Context) {
-	n := c.node
 	step := c.step()
 	tick := time.NewTicker(step)
 	defer tick.Stop()
-	var windowStarts <-chan time.Time // fires when a short window starts, which must not wait for the next tick
+	windows := windowOpener{node: c.node}
+	defer windows.release()
 	for {
 		select {
-		case <-windowStarts:
+		case <-windows.afterTick(step):
 			c.tick(time.Now())
 		case <-tick.C:
 			c.tick(time.Now())
-			if wait := n.UntilStep(); wait > 0 && wait <= step {
-				windowStarts = time.After(wait)
-			}
 			if now := c.step(); now != step {
 				step = now
 				tick.Reset(step)

@@ -142,6 +142,7 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 			return nil, err
 		}
 	}
+	e.start.AwaitWindow()
 	set := e.Limiter.InForce()
 	parts, takes := e.match(set, q), make([]decision.Result, len(q.Descriptors))
 	var tokens *tokenState

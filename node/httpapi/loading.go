@@ -60,6 +60,7 @@ func (s *API) serveWithData(at *route, m *method, w http.ResponseWriter, r *http
 	case m.use == changesData:
 		s.start.Use()
 	}
+	s.start.AwaitWindow()
 	return m.handle(w, r, rest)
 }
 

@@ -30,6 +30,11 @@ func (n internals) SetProxies(proxies []netip.Prefix) { n.proxies = netset.Merge
 
 func (n internals) TimeOfDay() time.Time { return n.clock.Now() }
 
+func (n internals) PreciseTime() time.Time {
+	now, _ := n.clock.Precise()
+	return now
+}
+
 func (n internals) Charge(l *Limit, key string, tokens int64) (fitted int64, overflowed bool) {
 	return n.adjustAt(l, key, tokens)
 }

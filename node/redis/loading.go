@@ -23,6 +23,7 @@ func (t *session) awaitData() bool {
 			return false
 		}
 	}
+	t.start.AwaitWindow()
 	t.start.Use()
 	return true
 }

@@ -56,6 +56,8 @@ type Limiter interface {
 	SetProxies(proxies []netip.Prefix)
 	// TimeOfDay returns the cluster's agreed time, by which windows end.
 	TimeOfDay() time.Time
+	// PreciseTime is like TimeOfDay, but reads the system clock instead of returning the time of the last tick.
+	PreciseTime() time.Time
 	// ResumeShares lets a node that was away only briefly spend what its previous run could. The map is from limit.ShareOf, and must not change.
 	ResumeShares(shares map[string]float64)
 

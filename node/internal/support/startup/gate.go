@@ -1,4 +1,4 @@
-// Package startup makes decisions wait for a node that is starting.
+// Package startup makes decisions wait for a node that is starting, and for a window that is starting.
 package startup
 
 import (
@@ -17,13 +17,21 @@ const (
 	startWithin = 5 * time.Second
 )
 
+// The reasons for which a Gate holds calls. They share one word, so that a take pays for one atomic load.
+const (
+	forStart uint32 = 1 << iota
+	forWindow
+)
+
 // Gate holds calls until a node has started: those from the network in AwaitData, and Go calls in Wait.
 // Each of the two timeouts of Wait is shared by all calls, so a node that does not start delays its program only
 // once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
 type Gate struct {
-	holds atomic.Bool // false while the gate is open, so that Wait can return without locking
+	holds atomic.Uint32 // zero while the gate is open, so that Wait can return without locking
 	data  atomic.Pointer[published]
 	used  atomic.Bool
+
+	window atomic.Pointer[window] // the argument of the last ExpectWindow
 
 	waiting  atomic.Int32 // calls in AwaitData
 	stopping atomic.Bool
@@ -32,13 +40,13 @@ type Gate struct {
 	log      *slog.Logger // nil unless Close was called
 	running  bool
 	deadline time.Time     // zero until the first call waits or Run is called
-	changed  chan struct{} // closed and replaced when holds or deadline changes
+	changed  chan struct{} // closed and replaced when forStart or deadline changes
 }
 
 // Close makes the gate hold calls. It must be called before any other method.
 func (g *Gate) Close(log *slog.Logger) {
 	g.log, g.changed = log, make(chan struct{})
-	g.holds.Store(true)
+	g.holds.Store(forStart)
 }
 
 // Starting records that Run has been called. The gate holds calls again if it had given up waiting for that.
@@ -53,7 +61,7 @@ func (g *Gate) Starting() {
 
 // Open releases all calls.
 func (g *Gate) Open() {
-	if g.holds.Load() {
+	if g.holdsFor(forStart) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.setHolds(false)
@@ -66,20 +74,29 @@ func (g *Gate) Wait() {
 	g.Use()
 }
 
-// WaitToRead returns when the gate is open. On an open gate, it costs one atomic load.
+// WaitToRead returns when the gate is open, and no window is due. Usually, it costs one atomic load.
 func (g *Gate) WaitToRead() {
-	if g.holds.Load() {
+	if g.holds.Load() != 0 {
 		g.wait()
 	}
 }
 
+func (g *Gate) holdsFor(reason uint32) bool { return g.holds.Load()&reason != 0 }
+
 func (g *Gate) wait() {
+	if g.holdsFor(forStart) {
+		g.awaitOpen()
+	}
+	g.AwaitWindow()
+}
+
+func (g *Gate) awaitOpen() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.deadline.IsZero() {
 		g.deadline = time.Now().Add(runWithin)
 	}
-	for g.holds.Load() {
+	for g.holdsFor(forStart) {
 		left, changed := time.Until(g.deadline), g.changed
 		if left <= 0 {
 			g.giveUp()
@@ -106,7 +123,11 @@ func (g *Gate) giveUp() {
 
 // setHolds opens or closes the gate, and wakes the waiting calls. Caller holds mu.
 func (g *Gate) setHolds(holds bool) {
-	g.holds.Store(holds)
+	if holds {
+		g.holds.Or(forStart)
+	} else {
+		g.holds.And(^forStart)
+	}
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
