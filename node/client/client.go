@@ -328,7 +328,7 @@ type call struct {
 
 	// Of a call by middleware: the value of api.HeaderRequest, and where to note what a node needs in it.
 	description string
-	needs       *atomic.Pointer[[]string]
+	needs       *atomic.Pointer[needs]
 }
 
 // ask makes a call whose response is a T. valid tells whether a node can have given it.

@@ -32,7 +32,7 @@ func clientInOutage(t *testing.T, onFailure client.Fallback) (*client.Client, *c
 }
 
 // clientThatLearns returns a client whose node asks for attributes once, and then fails.
-func clientThatLearns(t *testing.T, needs string) *client.Client {
+func clientThatLearns(t *testing.T, needs string, keyNeeds *string) *client.Client {
 	var asked atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if asked.Swap(true) {
@@ -40,6 +40,9 @@ func clientThatLearns(t *testing.T, needs string) *client.Client {
 			return
 		}
 		w.Header().Set(api.HeaderNeeds, needs)
+		if keyNeeds != nil {
+			w.Header().Set("X-RateLimit-Key-Needs", *keyNeeds)
+		}
 		problem := api.Problem{Status: http.StatusPreconditionRequired, Detail: "more attributes"}
 		problem.Write(w)
 	}))
@@ -99,6 +102,8 @@ func TestFallbackDecisions(t *testing.T) {
 			Name  string
 			Needs string // what a node asks for just before the outage
 			Steps []fallbackStep
+
+			KeyNeeds *string `json:"key_needs"` // nil: the node is too old to say
 		}
 	}
 	if err := json.Unmarshal(file, &table); err != nil {
@@ -107,7 +112,7 @@ func TestFallbackDecisions(t *testing.T) {
 	for _, scenario := range table.Decisions {
 		c, _ := clientInOutage(t, client.FailOpenOnOutage)
 		if scenario.Needs != "" {
-			c = clientThatLearns(t, scenario.Needs)
+			c = clientThatLearns(t, scenario.Needs, scenario.KeyNeeds)
 		}
 		for i, step := range scenario.Steps {
 			for _, want := range step.Want {

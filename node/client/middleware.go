@@ -51,7 +51,7 @@ func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Con
 	g := &guard{client: c, Guard: c.guard.With(c.withDefaults(cfg)), refundable: true}
 	use := limitUse{limit, cfg.ConfiguredKeys, cfg.Key != nil || cfg.Keys != nil}
 	cached, _ := c.needs.Load(use)
-	known, _ := cached.(*[]string)
+	known, _ := cached.(*needs)
 	g.needs.Store(known)
 	d := guarded.Of[middleware.Decision](g.Guard).DecideRequest(r, g.take)
 	if learned := g.needs.Load(); learned != known {
@@ -66,12 +66,18 @@ type limitUse struct {
 	configuredKeys, ownKeys bool
 }
 
+// needs lists attributes of requests.
+type needs struct {
+	all  []string
+	keys []string // those that the keys read; all, if the node is too old to say
+}
+
 // guard takes for a middleware.Guard from a node.
 type guard struct {
 	*middleware.Guard
 	client     *Client
-	needs      atomic.Pointer[[]string] // the attributes that a node last asked for
-	refundable bool                     // the application may refund a take, even without Count
+	needs      atomic.Pointer[needs] // what a node last asked for
+	refundable bool                  // the application may refund a take, even without Count
 }
 
 func (c *Client) newGuard(cfg middleware.Config) *guard {
@@ -89,7 +95,7 @@ func (c *Client) withDefaults(cfg middleware.Config) middleware.Config {
 
 func (g *guard) knownNeeds() []string {
 	if known := g.needs.Load(); known != nil {
-		return *known
+		return known.all
 	}
 	return nil
 }
@@ -124,7 +130,9 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 			return out, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
 		}
 	}
-	out.Needs = g.knownNeeds()
+	if known := g.needs.Load(); known != nil {
+		out.Needs = known.keys
+	}
 	if no := (*CallError)(nil); errors.As(err, &no) {
 		return out, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
 	}
@@ -266,9 +274,16 @@ func (g *guard) refund(ctx context.Context, take call, taken time.Time) error {
 
 // noteNeeds remembers the attributes that a response to a described call asks for.
 func (c call) noteNeeds(resp *http.Response) {
-	if list := resp.Header.Get(api.HeaderNeeds); resp.StatusCode == http.StatusPreconditionRequired && list != "" && c.needs != nil {
-		c.needs.Store(new(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })))
+	list := resp.Header.Get(api.HeaderNeeds)
+	if resp.StatusCode != http.StatusPreconditionRequired || list == "" || c.needs == nil {
+		return
 	}
+	split := func(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+	asked := needs{all: split(list), keys: split(list)}
+	if keys := resp.Header.Values(forwarded.HeaderKeyNeeds); len(keys) > 0 {
+		asked.keys = split(keys[0])
+	}
+	c.needs.Store(&asked)
 }
 
 // setHeader spells the names as the draft does, not as Go would (Ratelimit).

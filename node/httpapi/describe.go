@@ -33,6 +33,7 @@ func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 	ownKeys := s.readsOwnKeys(c)
 	if needs := s.trust().Needs(described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
+		w.Header()[forwarded.HeaderKeyNeeds] = []string{strings.Join(s.trust().KeyNeeds(limits, ownKeys), ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
 	}

@@ -739,7 +739,7 @@ paths:
             content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "428":
             description: The description lacks attributes, or the timeout is too short, and nothing was consumed. Correct that and retry.
-            headers: {X-RateLimit-Needs: {description: "All attributes that the limits need, separated by commas.", schema: {type: string}}, X-RateLimit-Timeout: {description: The timeout to use., schema: *integer}}
+            headers: {X-RateLimit-Needs: {description: "All attributes that the limits need, separated by commas.", schema: {type: string}}, X-RateLimit-Key-Needs: {description: Those that the keys read., schema: {type: string}}, X-RateLimit-Timeout: {description: The timeout to use., schema: *integer}}
             content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "429": &denied {$ref: "#/components/responses/Denied"}
           default: &error {$ref: "#/components/responses/Error"}

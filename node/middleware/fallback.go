@@ -101,7 +101,7 @@ func (g *Guard) hidesVisitors(r *http.Request, client netip.Addr, needs []string
 
 var addressNeeds = []string{api.AttrPeer, api.AttrHeader + "x-forwarded-for", forwarded.AttrKeyed}
 
-// countsByAddress reports whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for.
+// countsByAddress reports whether the nodes tell requests apart by their address alone, judging by the attributes that their keys read.
 func (g *Guard) countsByAddress(needs []string) bool {
 	for _, name := range needs {
 		if !slices.Contains(addressNeeds, name) {

@@ -30,6 +30,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
     const sized = capacity !== undefined && refillRate !== undefined;
     const decideLocally = fallback === null ? undefined : (0, fallback_js_1.localDecider)(fallback, { client, limit, trust, configured });
     const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+    const keysSubject = `read by ${subject}`;
     async function take({ who, price, incoming, preflight }) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
         for (let attempt = 1;; attempt++) {
@@ -45,7 +46,9 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                     throw tooLarge();
                 if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts)
                     throw error;
-                learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
+                const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys = all } = error.headers;
+                learned.set(subject, all?.split(/[, ]+/).filter(Boolean));
+                learned.set(keysSubject, ofKeys?.split(/[, ]+/).filter(Boolean));
             }
         }
     }
@@ -91,7 +94,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                 return unidentified();
             const keylessPreflight = preflight && (incomplete || !custom);
             if (result.degraded && decideLocally && !keylessPreflight) {
-                const local = decideLocally(custom && who, incoming, learned.get(subject) ?? []);
+                const local = decideLocally(custom && who, incoming, learned.get(keysSubject) ?? []);
                 return { ...verdictOf(local.result), refund: local.refund };
             }
             if (!custom && !result.degraded)

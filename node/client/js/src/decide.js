@@ -36,7 +36,7 @@ import { detectProxy } from "./unlisted.js";
  * @typedef {number | string} Rate
  * @typedef {import("./result.js").Result} Result
  * @typedef {{who: import("./request.js").Key, price: import("./request.js").Cost, incoming: import("./describe.js").Incoming, preflight: boolean}} Take
- * @typedef {Map<string, string[] | undefined>} Learned  The attributes that nodes have asked for, by limit and source of the key.
+ * @typedef {Map<string, string[] | undefined>} Learned  The attributes that nodes have asked for, and those that keys read, by limit and source of the key.
  *
  * @typedef {object} Verdict
  * @property {Record<string, string>} headers
@@ -75,6 +75,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   const sized = capacity !== undefined && refillRate !== undefined;
   const decideLocally = fallback === null ? undefined : localDecider(fallback, { client, limit, trust, configured });
   const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+  const keysSubject = `read by ${subject}`;
 
   /** @param {Take} request */
   async function take({ who, price, incoming, preflight }) {
@@ -88,7 +89,9 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       } catch (error) {
         if (description.length > maxDescription && isProxyRejection(error)) throw tooLarge();
         if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
-        learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
+        const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys = all } = error.headers; // older nodes do not tell them apart
+        learned.set(subject, all?.split(/[, ]+/).filter(Boolean));
+        learned.set(keysSubject, ofKeys?.split(/[, ]+/).filter(Boolean));
       }
     }
   }
@@ -137,7 +140,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
       const keylessPreflight = preflight && (incomplete || !custom);
       if (result.degraded && decideLocally && !keylessPreflight) {
-        const local = decideLocally(custom && who, incoming, learned.get(subject) ?? []);
+        const local = decideLocally(custom && who, incoming, learned.get(keysSubject) ?? []);
         return { ...verdictOf(local.result), refund: local.refund };
       }
       if (!custom && !result.degraded) checkAddress(incoming, result, !configured && !needs);

@@ -96,7 +96,7 @@ export function localDecider(option, { client, limit, trust, configured }) {
 const addressNeeds = new Set(["peer", "header.x-forwarded-for", "idempotency_key"]);
 
 /**
- * Reports whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for.
+ * Reports whether the nodes tell requests apart by their address alone, judging by the attributes that their keys read.
  * @param {string[]} needs @param {boolean} configured  The key is "config".
  */
 const countsByAddress = (needs, configured) => needs.every((name) => addressNeeds.has(name)) && (!configured || needs.includes("peer"));

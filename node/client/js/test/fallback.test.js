@@ -21,11 +21,11 @@ function clientInOutage() {
 }
 
 /** Returns a client whose node asks for attributes once, and then fails. */
-async function clientThatLearns(t, needs) {
+async function clientThatLearns(t, needs, keyNeeds) {
   let calls = 0;
   const node = await fakeNode(t, (_, res) => {
     if (calls++ > 0) res.writeHead(502).end();
-    else res.writeHead(428, { "X-RateLimit-Needs": needs }).end('{"detail": "more attributes"}');
+    else res.writeHead(428, { "X-RateLimit-Needs": needs, ...(keyNeeds !== undefined && { "X-RateLimit-Key-Needs": keyNeeds }) }).end('{"detail": "more attributes"}');
   });
   const client = new Client({ nodes: [node], onFailure: "open", timeout: 60_000 });
   t.after(() => client.close());
@@ -44,10 +44,10 @@ function decide(client, { peer, hops = "", limit = "api", key, keys, cost, prefl
   });
 }
 
-for (const { name, needs, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ want: [true, true, true] }] }]) {
+for (const { name, needs, key_needs: keyNeeds, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ want: [true, true, true] }] }]) {
   test(name, async (t) => {
     t.mock.method(console, "warn", () => {});
-    const client = needs ? await clientThatLearns(t, needs) : clientInOutage();
+    const client = needs ? await clientThatLearns(t, needs, keyNeeds) : clientInOutage();
     for (const step of steps) {
       for (const want of step.want) {
         const { denial, result, refund } = await decide(client, step);

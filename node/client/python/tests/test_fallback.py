@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from openclaw_edge import WSGIMiddleware, _fallback
+from openclaw_edge._failover import Response
 from openclaw_edge._fallback import Buckets, Size, parse_size
 from openclaw_edge.testing import FakeAsyncClient, FakeClient
 
@@ -38,8 +39,9 @@ def test_decisions(fake, scenario):
     run = asyncio.run if fake is FakeAsyncClient else lambda value: value
     client = fake()
     client.fail()
-    for key in ("config", "None"):
-        client._cluster.needs["api", key, True] = scenario.get("needs", "").replace(",", " ").split()
+    asked = {f"x-ratelimit-{name.replace('_', '-')}": scenario[name] for name in ("needs", "key_needs") if name in scenario}
+    pending, respond = [Response(428, asked, {"detail": "more attributes"})] if asked else [], client._respond
+    client._respond = lambda send: pending.pop() if pending else respond(send)
     for step in scenario["steps"]:
         for want in step["want"]:
             decision = run(decide(client, **step))

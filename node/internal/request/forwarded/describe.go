@@ -18,6 +18,9 @@ const (
 	AttrKeyed = "idempotency_key"
 )
 
+// HeaderKeyNeeds accompanies api.HeaderNeeds. It lists the attributes that the keys read, without those of conditions, and may be empty.
+const HeaderKeyNeeds = "X-RateLimit-Key-Needs"
+
 // ClientAuthorization is the header to which a proxy copies its client's Authorization, if the check needs that header for the API token.
 const ClientAuthorization = "X-Client-Authorization"
 

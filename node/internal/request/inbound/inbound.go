@@ -187,6 +187,24 @@ func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (al
 	return slices.Compact(all)
 }
 
+// KeyNeeds returns the attributes by which the limits tell requests apart. ownKeys is as in Bind.
+func (t Trust) KeyNeeds(limits []*limit.Limit, ownKeys bool) (all []string) {
+	if !ownKeys {
+		return nil
+	}
+	for _, l := range limits {
+		if l.Key == "" {
+			all = append(all, api.AttrPeer)
+		}
+		all = append(all, specs.Of(l).Needs()...)
+		if key.HasClaim(l.KeySpec) {
+			all = append(all, t.Tokens.Needs()...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // ForMiddleware converts an error about a missing or repeated key into a Refusal with status 422, and returns other errors unchanged. Middleware
 // rejects a request on 422, whereas it may fail open on other errors.
 func ForMiddleware(err error) error {

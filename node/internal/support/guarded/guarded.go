@@ -12,7 +12,7 @@ type Outcome struct {
 	DeniedBy string           // the limit that denied the request, or ""
 	Refund   func() error     // nil: there is nothing to refund
 	Observe  func(status int) // counts the response if its status counts, without blocking; nil: no status does
-	Needs    []string         // with an error: the attributes that a node last asked for
+	Needs    []string         // with an error: the attributes that the keys read, as a node last reported them
 }
 
 // Guard is the internal API of a *middleware.Guard. D is middleware.Decision, which this package cannot import. As an any, it would be allocated.

@@ -282,6 +282,16 @@ func TestClientDescribesOnlyWhatTheLimitsNeed(t *testing.T) {
 	}
 }
 
+func TestNeedsOfKeysLeaveOutConditions(t *testing.T) {
+	f := startFrontEnds(t, siteLimits)
+	for limit, want := range map[string]string{"login": "header.x-forwarded-for, peer", "members": "header.x-user-id"} {
+		a := f.Call(t, "POST", "/v1/take/"+limit, "", api.HeaderRequest, "keys=auto")
+		if got := a.Header.Get(forwarded.HeaderKeyNeeds); got != want {
+			t.Errorf("%s: the keys need %q, want %q", limit, got, want)
+		}
+	}
+}
+
 func TestTakeWithADescription(t *testing.T) {
 	f := startFrontEnds(t, siteLimits)
 	for _, c := range []struct {

@@ -236,6 +236,7 @@ class Cluster:
         self.backlog = Backlog(self.complain)
         self.observer = Observer(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
+        self.key_needs: dict[object, list[str]] = {}  # those that the keys read
         self.warned: set[str] = set()
         self.suspects = Suspects()
         self.fallback = Buckets()

@@ -89,8 +89,8 @@ class Guard:
 
     @property
     def _counts_by_address(self) -> bool:
-        """Whether the nodes tell requests apart by their address alone, judging by the attributes that they have asked for."""
-        needs = self._cluster.needs.get(self._subject, [])
+        """Whether the nodes tell requests apart by their address alone, judging by the attributes that their keys read."""
+        needs = self._cluster.key_needs.get(self._subject, [])
         return ADDRESS_NEEDS.issuperset(needs) and (self._rule.key != "config" or "peer" in needs)
 
     def check(self, request: Request, argument: object) -> Steps[Pass | Problem]:
@@ -188,7 +188,10 @@ class Guard:
                 return call, Response(431, {}, {})
             if response.status != 428:
                 break
-            needs = self._cluster.needs[self._subject] = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
+            asked = response.headers.get("x-ratelimit-needs", "")
+            of_keys = response.headers.get("x-ratelimit-key-needs", asked)  # older nodes do not tell them apart
+            needs = self._cluster.needs[self._subject] = asked.replace(",", " ").split()
+            self._cluster.key_needs[self._subject] = of_keys.replace(",", " ").split()
         return call, response
 
     def observe(self, passed: Pass, status: int, headers: Iterable[tuple[str, str]] = ()) -> None:
