@@ -30,7 +30,8 @@ test("Next.js", async (t) => {
     "app/eager/page.js": links(""),
     "app/lazy/page.js": links("prefetch={false}"),
     "app/[page]/route.js": 'export const GET = () => new Response("hello");',
-    "proxy.js": `import { Client } from "openclaw-edge";\nconst client = new Client(${JSON.stringify(config)});\n${recipe("integrations/javascript", "Next.js")}`,
+    "app/upload/route.js": "export const POST = async (request) => Response.json((await request.arrayBuffer()).byteLength);",
+    "proxy.js": `import { Client } from "openclaw-edge";\nconst client = new Client(${JSON.stringify(config)});\n${recipe("integrations/javascript", "Next.js", 13)}`,
   };
   for (const [name, text] of Object.entries(files)) {
     fs.mkdirSync(path.dirname(path.join(dir, name)), { recursive: true });
@@ -58,6 +59,17 @@ test("Next.js", async (t) => {
       const visitor = `203.0.113.${100 + i}`;
       const load = async () => assert.equal((await request(url, `/_next/image?w=64&q=75&url=%2Fphoto${i}.png`, { "x-forwarded-for": visitor })).status, 200);
       assert.equal(await costOf("127.0.0.1", async () => assert.equal(await costOf(visitor, load), 1)), 0);
+    }
+  });
+
+  await t.test("an upload arrives whole, or is rejected", async () => {
+    let visitors = 200;
+    for (const [size, want] of [[10_000_000, "200 10000000"], [15_000_000, "413 the body is too large"]]) {
+      const file = new Blob([Buffer.alloc(size)]);
+      for (const body of [file, file.stream()]) { // with and without Content-Length
+        const response = await fetch(`${url}/upload`, { method: "POST", body, duplex: "half", headers: { "x-forwarded-for": `203.0.113.${visitors++}` } });
+        assert.equal(`${response.status} ${await response.text()}`, want);
+      }
     }
   });
 
