@@ -25,6 +25,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -96,7 +97,7 @@ type Config struct {
 	// Token is the API token. The default is the first value of OPENCLAW_API_TOKEN.
 	Token string
 
-	// Timeout is the time that each node has to respond. The default is 250 ms, or as long as a strict limit needs.
+	// Timeout is the time that each node has to respond. The default is 250 ms, or as long as a distant node or a strict limit needs.
 	// A longer timeout tolerates slow responses, but delays requests for longer when a node hangs.
 	Timeout time.Duration
 
@@ -191,8 +192,12 @@ func New(cfg Config) (*Client, error) {
 	gated := maxGated
 	if cfg.Transport == nil {
 		gated = min(gated, max(1, cfg.MaxConns/2))
+		// net/http continues to connect after a call has given up, and that counts towards MaxConns.
+		connecting := max(cfg.Timeout, connectWithin)
 		cfg.Transport = &http.Transport{ // no proxy of the environment: it is for the world, not for a neighbour
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
+			DialContext: (&net.Dialer{Timeout: connecting}).DialContext, TLSHandshakeTimeout: connecting,
+			ForceAttemptHTTP2: cfg.TLS == nil, // as without DialContext
 		}
 	}
 	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
@@ -312,6 +317,7 @@ type call struct {
 	newRoute   bool // older nodes lack the route, so their 404 moves the call to the next node
 
 	replayOnly bool // see api.HeaderReplay
+	check      bool // of a node's health, in the background
 
 	takenAt time.Time // of the take that a refund undoes, if known
 
@@ -340,7 +346,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 	var out *T // the latest valid response
 	attempt := func(n *node) error {
 		base := n.base
-		resp, body, err := c.sendInTime(ctx, base, call)
+		resp, body, err := c.sendInTime(ctx, n, call)
 		if err == nil {
 			c.noteReadiness(n, resp)
 			call.noteNeeds(resp)
@@ -395,8 +401,14 @@ func unexpected(base string, resp *http.Response) error {
 }
 
 // send makes a call to one node. The response's body is read and closed. announced is the value of api.HeaderTimeout, or 0.
-func (c *Client) send(ctx context.Context, base string, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
-	ctx, cancel := withRunningTimeout(ctx, timeout)
+func (c *Client) send(ctx context.Context, n *node, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
+	base := n.base
+	steps := &steps{began: time.Now(), onConnect: func(elapsed time.Duration) { c.noteConnect(n, elapsed) }}
+	var extra *atomic.Int64
+	if c.adaptive {
+		extra = &steps.completed
+	}
+	ctx, cancel := withRunningTimeout(steps.trace(ctx), c.timeoutFor(n, call, timeout), extra)
 	defer cancel()
 	if call.once || call.key != "" || call.operation() == "renew" {
 		var finish func()
@@ -443,9 +455,13 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 		} else if failed, ok := errors.AsType[*url.Error](err); ok {
 			failed.URL = base // the path and the query may have a secret key
 		}
+		if steps.connecting.Load() {
+			err = unconnectedError{err}
+		}
 		return nil, nil, fmt.Errorf("client: %s: %w", base, err)
 	}
 	defer resp.Body.Close()
+	n.noteResponse(call, steps.sinceSent())
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply))
 	if err != nil {
 		return nil, nil, fmt.Errorf("client: %s: %w", base, err)

@@ -1,5 +1,17 @@
 package client
 
-import "time"
+import (
+	"testing"
+	"time"
+)
+
+var realDefaultTimeout = defaultTimeout
 
 func init() { defaultTimeout = 10 * time.Second } // the machine may be busy
+
+// UseRealDefaultTimeout is for tests in virtual time, which must not be parallel.
+func UseRealDefaultTimeout(t *testing.T) {
+	usual := defaultTimeout
+	defaultTimeout = realDefaultTimeout
+	t.Cleanup(func() { defaultTimeout = usual })
+}

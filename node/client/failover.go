@@ -39,6 +39,13 @@ type node struct {
 	trialAt time.Time     // when the next call may do that
 	skip    time.Duration // between such calls
 
+	failedAt   time.Time
+	failedFast bool // the latest failure was not a timeout
+	doubted    bool // that failure may be outdated, so the node is a call's last resort
+
+	roundTrip   time.Duration // the shortest since the latest check
+	respondedAt time.Time
+
 	hungUntil    time.Time // until this time, such a call would only wait
 	unreadyUntil time.Time
 	monitorUntil time.Time
@@ -64,8 +71,9 @@ func parseNodes(cfg Config) ([]*node, error) {
 		if err != nil || at.Host == "" || at.Scheme != "http" && at.Scheme != "https" {
 			return nil, fmt.Errorf("client: invalid %s %q: expected the URL of a node's HTTP API, such as http://HOST:PORT", field, addr)
 		}
-		nodes = append(nodes, &node{base: strings.TrimSuffix(addr, "/"), https: at.Scheme == "https"})
+		nodes = append(nodes, &node{base: strings.TrimSuffix(addr, "/"), https: at.Scheme == "https", roundTrip: farthest})
 	}
+	nodes[0].roundTrip = 0
 	return nodes, nil
 }
 
@@ -74,15 +82,16 @@ func parseNodes(cfg Config) ([]*node, error) {
 func (n *node) begin(mayProbe bool) (probe bool, failure error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failure == nil || !mayProbe || n.probing || n.checking {
+	busy := n.probing || n.checking
+	if n.failure == nil || !mayProbe || busy || time.Now().Before(n.hungUntil) {
 		return false, n.failure
 	}
 	n.probing = true
 	return true, nil
 }
 
-// end records the outcome of a call.
-func (c *Client) end(n *node, probe bool, began time.Time, err error) {
+// end records the outcome of a call, and reports whether n was up until now, and has failed.
+func (c *Client) end(n *node, probe bool, began time.Time, err error) (wentDown bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if probe {
@@ -90,6 +99,7 @@ func (c *Client) end(n *node, probe bool, began time.Time, err error) {
 	}
 	switch {
 	case errors.Is(err, errAbandoned):
+	case errors.As(err, new(unconnectedError)) && n.respondedAt.After(began): // it serves the connections that it has
 	case responded(err):
 		// A 503 with a node's own error body also counts as a response. It may concern only one key, and marking the node as failed would turn off
 		// the limits for all other keys.
@@ -98,8 +108,10 @@ func (c *Client) end(n *node, probe bool, began time.Time, err error) {
 		if probe && c.wasSlow(began) {
 			n.skip = min(2*n.skip, longestSkip)
 		}
+		wentDown = n.failure == nil
 		c.fail(n, err, began)
 	}
+	return wentDown
 }
 
 func responded(err error) bool {
@@ -143,12 +155,12 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 	var reached []*node   // the nodes that may have applied the call
 	var misdirected error // stands unless another node serves the call
 	unconfirmed := 0
+	started := time.Now()
 	for n, turn := range c.candidates(ctx, call, &reached) {
 		err := turn.failure
 		if err == nil {
-			began, lastResort := time.Now(), c.hasLastResort(n)
-			err = c.watch(n, attempt)
-			c.end(n, turn.probe, began, err)
+			lastResort := c.hasLastResort(n)
+			err = c.tryNode(n, turn.probe, started, attempt)
 			if lastResort && isMisdirected(err) {
 				misdirected = err
 				continue
@@ -179,6 +191,16 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 		return misdirected
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
+}
+
+// tryNode makes one attempt of a call that began at started, and records its outcome.
+func (c *Client) tryNode(n *node, probe bool, started time.Time, attempt func(*node) error) error {
+	began := time.Now()
+	err := c.watch(n, attempt)
+	if c.end(n, probe, began, err) {
+		c.doubtEarlierFailures(started)
+	}
+	return err
 }
 
 // noteSilent records the nodes that may have applied the call. The first is its home.
@@ -221,20 +243,30 @@ func (c *Client) candidates(ctx context.Context, call call, reached *[]*node) it
 		}
 		return n.rank()
 	}
+	mustEnd := func() bool { return ctx.Err() != nil || call.once && call.inDoubt && !c.mayRetry(call) }
 	return func(yield func(*node, admission) bool) {
 		trial := trialNode(nodes)
+		var skipped []*node
 		for n, requireReady := range c.inOrder(nodes, rank) {
-			if ctx.Err() != nil || call.once && call.inDoubt && !c.mayRetry(call) {
+			if mustEnd() {
 				return
 			}
 			call.requireReady = requireReady && !call.followsUp()
 			probe, failure := n.begin(n == trial)
+			if failure != nil {
+				skipped = append(skipped, n)
+			}
 			if !yield(n, admission{probe, failure}) {
 				return
 			}
 		}
+		call.requireReady = false
+		for _, n := range skipped {
+			if n.mayBeUp() && (mustEnd() || !yield(n, admission{})) {
+				return
+			}
+		}
 		if ctx.Err() == nil && len(*reached) == 1 && c.mayRetry(call) {
-			call.requireReady = false
 			yield((*reached)[0], admission{})
 		}
 	}

@@ -38,8 +38,8 @@ func (c *Client) startCheck(n *node) {
 	n.checking, n.unanswered = true, 0
 	go func() {
 		began := time.Now()
-		check := call{method: http.MethodGet, path: "/healthz", failover: true, progress: new(progress)}
-		resp, _, err := c.send(context.Background(), n.base, check, c.cfg.Timeout, 0)
+		check := call{method: http.MethodGet, path: "/healthz", check: true, failover: true, progress: new(progress)}
+		resp, _, err := c.send(context.Background(), n, check, c.cfg.Timeout, 0)
 		if err == nil && resp.StatusCode >= http.StatusInternalServerError {
 			err = fmt.Errorf("%s: %s", n.base, resp.Status)
 		}
@@ -64,6 +64,9 @@ func (n *node) latestFailure() error {
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.doubted {
+		return nil
+	}
 	if errors.Is(n.failure, errUnhealthy) && time.Now().Before(n.trialAt) || errors.Is(n.failure, gobreaker.ErrOpenState) && time.Now().Before(n.hungUntil) {
 		return n.failure
 	}

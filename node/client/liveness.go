@@ -88,7 +88,7 @@ func probeUntilSilent(ctx context.Context, responds func(context.Context) bool, 
 // responds reports whether n sends any response. It uses the connection pool that has no size limit, so that waiting for a free connection is not mistaken
 // for a silent node.
 func (c *Client) responds(ctx context.Context, n *node) bool {
-	ctx, cancel := withRunningTimeout(ctx, probeEvery)
+	ctx, cancel := withRunningTimeout(ctx, probeEvery, nil)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.base+"/healthz", http.NoBody)
 	if err != nil {

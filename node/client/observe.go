@@ -87,7 +87,7 @@ func (c *Client) sendObservation(observation call) error {
 			break
 		}
 	}
-	resp, body, err := c.send(ctx, n.base, observation, observeWithin, 0)
+	resp, body, err := c.send(ctx, n, observation, observeWithin, 0)
 	if err != nil || resp.StatusCode == http.StatusOK {
 		return err
 	}

@@ -210,7 +210,7 @@ func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*
 	if call.takes() {
 		timeout, call.once = call.wait+answerWithin, true // call.once forbids a retry by net/http, which would send an outdated wait time
 	}
-	resp, body, err := c.send(ctx, n.base, call, timeout, 0)
+	resp, body, err := c.send(ctx, n, call, timeout, 0)
 	if err == nil {
 		c.noteReadiness(n, resp)
 		err = cmp.Or(refusal(resp, body), gatewayRefusal(resp))

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
@@ -15,7 +16,7 @@ const (
 	skipFor      = 2 * time.Second // how long a failure or a decline is believed without further evidence
 	longestSkip  = 30 * time.Second
 	monitorEvery = time.Second
-	monitorFor   = 10 * time.Minute // after the latest call, so that an abandoned client can be collected
+	monitorFor   = 5 * time.Second // after the latest call or failure, so that a client that was dropped falls silent
 )
 
 // fail records the failure of an attempt that started at began. Caller holds n.mu.
@@ -24,6 +25,9 @@ func (c *Client) fail(n *node, err error, began time.Time) {
 		n.skip = skipFor
 	}
 	n.failure = err
+	n.failedAt = time.Now()
+	n.failedFast = !errors.As(err, new(timeoutError))
+	n.doubted = false
 	n.trialAt = time.Now().Add(n.skip)
 	n.hungUntil = time.Time{}
 	if c.wasSlow(began) {
@@ -65,11 +69,45 @@ func (n *node) trialTime() (due time.Time, failed bool) {
 func (c *Client) keepMonitoring() {
 	for _, n := range c.nodes {
 		n.mu.Lock()
-		if n.monitored || n.failure != nil {
+		now := time.Now()
+		if n.monitored || n.failure != nil || n.hungUntil.After(n.monitorUntil) {
+			if now.After(n.monitorUntil) {
+				c.resume(n, now)
+			}
 			c.monitor(n)
 		}
 		n.mu.Unlock()
 	}
+}
+
+// resume prepares for the first call since checks have ended. The node may be back, but if it hung until then, the next check finds that out, so
+// that no call waits for it needlessly. Caller holds n.mu.
+func (c *Client) resume(n *node, now time.Time) {
+	n.doubted = true
+	if n.hungUntil.After(n.monitorUntil) {
+		n.hungUntil = now.Add(c.cfg.Timeout + skipFor)
+		if n.avoidUntil.After(n.monitorUntil) {
+			n.avoidUntil = now.Add(avoidFor)
+		}
+	}
+}
+
+// doubtEarlierFailures is called when a further node has failed. In a rolling restart, those that failed before are back by then.
+func (c *Client) doubtEarlierFailures(before time.Time) {
+	for _, n := range c.nodes {
+		n.mu.Lock()
+		if n.failedFast && n.failedAt.Before(before) {
+			n.doubted = true
+		}
+		n.mu.Unlock()
+	}
+}
+
+// mayBeUp reports whether a call that has skipped n should try it before it gives up.
+func (n *node) mayBeUp() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.failure == nil || n.doubted
 }
 
 func (n *node) stopMonitoring() {
@@ -107,8 +145,8 @@ func (n *node) needsCheck() bool {
 
 func (c *Client) checkReadiness(n *node) {
 	began := time.Now()
-	check := call{method: http.MethodGet, path: "/readyz", failover: true, progress: new(progress)}
-	resp, body, err := c.send(context.Background(), n.base, check, c.cfg.Timeout, 0)
+	check := call{method: http.MethodGet, path: "/readyz", check: true, failover: true, progress: new(progress)}
+	resp, body, err := c.send(context.Background(), n, check, c.cfg.Timeout, 0)
 	var got struct{ Status, State any }
 	_ = json.Unmarshal(body, &got) // any other body is not a node's
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -55,9 +56,9 @@ func (c call) takes() bool { return c.operation() == "take" || c.operation() == 
 // sendInTime sends a call with the timeout that its limit needs. The call announces the client's timeout in a header. If a strict limit needs a longer
 // one, the node responds with 428 without applying the call, which is then repeated. That response is also how the client learns that a limit is strict,
 // so a take announces the short probeTimeout even if Config.Timeout is set.
-func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
+func (c *Client) sendInTime(ctx context.Context, n *node, call call) (*http.Response, []byte, error) {
 	if !c.adaptive && !call.takes() {
-		return c.send(ctx, base, call, c.cfg.Timeout, 0)
+		return c.send(ctx, n, call, c.cfg.Timeout, 0)
 	}
 	subject := call.subject()
 	c.slow.mu.RLock()
@@ -67,7 +68,7 @@ func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.
 	if ok && time.Now().Before(known.until) {
 		timeout = known.timeout
 	}
-	resp, body, err := c.sendAsAsked(ctx, base, call, timeout)
+	resp, body, err := c.sendAsAsked(ctx, n, call, timeout)
 	if err != nil || resp.StatusCode != http.StatusPreconditionRequired {
 		return resp, body, err
 	}
@@ -78,15 +79,15 @@ func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.
 	c.slow.mu.Lock()
 	c.slow.calls[subject] = slowCall{timeout, time.Now().Add(slowFor)}
 	c.slow.mu.Unlock()
-	return c.sendAsAsked(ctx, base, call, timeout)
+	return c.sendAsAsked(ctx, n, call, timeout)
 }
 
 // sendAsAsked sends a call. The parameter asked is the timeout that a node has requested for it, or 0 if none has.
-func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked time.Duration) (*http.Response, []byte, error) {
+func (c *Client) sendAsAsked(ctx context.Context, n *node, call call, asked time.Duration) (*http.Response, []byte, error) {
 	if asked == 0 && c.adaptive {
-		return c.send(ctx, base, call, c.cfg.Timeout, c.cfg.Timeout)
+		return c.send(ctx, n, call, c.cfg.Timeout, c.cfg.Timeout)
 	} else if asked == 0 {
-		return c.send(ctx, base, call, c.cfg.Timeout, probeTimeout)
+		return c.send(ctx, n, call, c.cfg.Timeout, probeTimeout)
 	}
 	if call.takes() {
 		call.strict = true
@@ -95,30 +96,39 @@ func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked 
 		}
 	}
 	if !c.adaptive {
-		return c.send(ctx, base, call, c.cfg.Timeout, 0)
+		return c.send(ctx, n, call, c.cfg.Timeout, 0)
 	}
-	return c.send(ctx, base, call, asked, asked)
+	return c.send(ctx, n, call, asked, asked)
 }
+
+// timeoutError says that a node has not responded within this time.
+type timeoutError time.Duration
+
+func (e timeoutError) Error() string { return fmt.Sprintf("no response within %v", time.Duration(e)) }
 
 // timeoutSlices is the number of consecutive timers that make up one timeout. See withRunningTimeout.
 const timeoutSlices = 5
 
 // withRunningTimeout is like context.WithTimeout, but mostly ignores time in which this process is paused, as when its container is throttled. A
-// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards.
-func withRunningTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards. Nanoseconds that are added
+// to extra, which may be nil, extend the timeout.
+func withRunningTimeout(parent context.Context, timeout time.Duration, extra *atomic.Int64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	var wait func(left int) *time.Timer
-	wait = func(left int) *time.Timer {
-		return time.AfterFunc(timeout/timeoutSlices, func() {
+	slice := timeout / timeoutSlices
+	var wait func(length time.Duration, left int) *time.Timer
+	wait = func(length time.Duration, left int) *time.Timer {
+		return time.AfterFunc(length, func() {
 			switch {
 			case ctx.Err() != nil:
 			case left > 1:
-				wait(left - 1)
+				wait(slice, left-1)
+			case extra != nil && extra.Load() > 0:
+				wait(time.Duration(extra.Swap(0)), 1)
 			default:
-				cancel(fmt.Errorf("no response within %v", timeout))
+				cancel(timeoutError(timeout))
 			}
 		})
 	}
-	first := wait(timeoutSlices)
+	first := wait(slice, timeoutSlices)
 	return ctx, func() { first.Stop(); cancel(nil) }
 }

@@ -22,7 +22,7 @@ class Cluster {
     #nodes;
     #slow = new Map();
     constructor(urls, options, connectTo = _transport_1.connect) {
-        this.#nodes = urls.map((url) => new nodes_js_1.Node(url.href, connectTo(url, options), options.timeout));
+        this.#nodes = urls.map((url, i) => new nodes_js_1.Node(url.href, connectTo(url, { ...options, nearest: i === 0 }), options.timeout));
         this.#liveness = this.#nodes.map(({ transport }) => new liveness_js_1.Liveness(transport));
         this.#adaptive = options.adaptive;
     }
@@ -54,6 +54,7 @@ class Cluster {
         if (call.only?.length)
             nodes = nodes.filter(({ name }) => call.only?.includes(name));
         const trial = (0, nodes_js_1.trialNode)(nodes);
+        const skipped = [];
         for (const [node, requireReady] of (0, nodes_js_1.inOrder)(nodes, (node) => (node === home ? nodes_js_1.ranks.home : node.rank))) {
             if (call.once && call.inDoubt && !mayRetry())
                 return;
@@ -61,9 +62,17 @@ class Cluster {
             if (!node.failed || (node === trial && node.trialTime <= Date.now()))
                 yield node;
             else
-                failures.push(`${node.name} failed recently`);
+                skipped.push(node);
         }
         call.requireReady = false;
+        for (const node of skipped) {
+            if (call.once && call.inDoubt && !mayRetry())
+                return;
+            if (!node.failed || node.doubted)
+                yield node;
+            else
+                failures.push(`${node.name} failed recently`);
+        }
         if (reached.length === 1 && mayRetry())
             yield reached[0];
     }
@@ -79,6 +88,7 @@ class Cluster {
     async #ask(call, valid) {
         const failures = [];
         const reached = [];
+        const started = Date.now();
         let unconfirmed;
         let misdirected;
         for (const node of this.#candidates(call, { reached, failures })) {
@@ -100,9 +110,10 @@ class Cluster {
                 reply = await this.#send(transport, call);
             }
             catch (cause) {
-                const { message, unsent } = (cause);
-                end(false);
-                fail(message, unsent);
+                const error = (cause);
+                if (end(false, error))
+                    this.#doubtFailuresBefore(started);
+                fail(error.message, error.unsent);
                 continue;
             }
             const { status, headers } = reply;
@@ -112,7 +123,8 @@ class Cluster {
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-            end(served || rejected || explained);
+            if (end(served || rejected || explained))
+                this.#doubtFailuresBefore(started);
             node.noteReadiness(reply);
             if (served && status === 200) {
                 call.granter = this.#nodes.indexOf(node);
@@ -196,6 +208,10 @@ class Cluster {
         if (call.key)
             return this.#homes.get(call.key);
         return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
+    }
+    #doubtFailuresBefore(time) {
+        for (const node of this.#nodes)
+            node.doubtFailureBefore(time);
     }
     #hasLastResort(node) {
         return !node.unready && this.#nodes.some((other) => other.unready);

@@ -8,11 +8,16 @@ const skipFor = 2_000;
 const longestSkip = 30_000;
 const avoidFor = 30_000;
 const monitorEvery = 1_000;
-const monitorFor = 10 * 60_000;
+const monitorFor = 5_000;
+const surelySlow = 900;
 const maxHomes = 10_000;
 exports.ranks = { home: 0, ready: 1, unready: 2, avoided: 3 };
 class Node {
     failed = false;
+    doubted = false;
+    #failedAt = 0;
+    #failedFast = false;
+    #responses = 0;
     #skip = skipFor;
     #trialAt = 0;
     #hungUntil = 0;
@@ -43,19 +48,33 @@ class Node {
         const trial = this.failed && began >= this.trialTime;
         if (trial)
             this.#trialAt = began + this.#timeout + this.#skip;
-        return (responded) => {
-            if (!this.failed)
+        const responses = this.#responses;
+        return (responded, error) => {
+            if (error?.unsent && this.#responses > responses)
+                return false;
+            const wasUp = !this.failed;
+            if (wasUp)
                 this.#skip = skipFor;
             this.failed = !responded;
-            if (responded)
-                return;
+            if (responded) {
+                this.#responses++;
+                return false;
+            }
+            this.doubted = false;
+            this.#failedAt = Date.now();
+            this.#failedFast = !isTimeout(error);
             const slow = this.#wasSlow(began);
             if (trial && slow)
                 this.#skip = Math.min(2 * this.#skip, longestSkip);
             this.#trialAt = Date.now() + this.#skip;
             this.#hungUntil = slow && this.transport.background ? Date.now() + this.#timeout + skipFor : 0;
             this.#monitor();
+            return wasUp;
         };
+    }
+    doubtFailureBefore(time) {
+        if (this.#failedFast && this.#failedAt < time)
+            this.doubted = true;
     }
     noteReadiness({ status, headers }) {
         if (status !== 503 || !headers["x-ratelimit-not-ready"])
@@ -69,15 +88,26 @@ class Node {
             this.#monitor();
     }
     keepMonitoring() {
-        if (this.#monitored || this.failed)
-            this.#monitor();
+        if (!this.#monitored && !this.failed && this.#hungUntil <= this.#monitorUntil)
+            return;
+        if (Date.now() > this.#monitorUntil)
+            this.#resume();
+        this.#monitor();
+    }
+    #resume() {
+        this.doubted = true;
+        if (this.#hungUntil <= this.#monitorUntil)
+            return;
+        this.#hungUntil = Date.now() + this.#timeout + skipFor;
+        if (this.#avoidUntil > this.#monitorUntil)
+            this.#avoidUntil = Date.now() + avoidFor;
     }
     close() {
         this.#monitorUntil = 0;
         this.transport.close();
     }
     #wasSlow(began) {
-        return Date.now() - began >= this.#timeout / 5;
+        return Date.now() - began >= Math.min(this.#timeout / 5, surelySlow);
     }
     #monitor() {
         this.#monitorUntil = Date.now() + monitorFor;
@@ -110,6 +140,7 @@ class Node {
     }
 }
 exports.Node = Node;
+const isTimeout = (error) => (error?.cause ?? error)?.name === "TimeoutError";
 function* inOrder(nodes, rank) {
     const declined = [];
     for (const node of nodes)

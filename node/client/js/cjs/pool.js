@@ -7,6 +7,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.connect = void 0;
 const node_net_1 = __importDefault(require("node:net"));
 const node_tls_1 = __importDefault(require("node:tls"));
+const distance_js_1 = require("./distance.js");
 const response_js_1 = require("./response.js");
 const sleep_js_1 = require("./sleep.js");
 const maxPipeline = 32;
@@ -18,6 +19,8 @@ const strictTimeout = 3_000;
 const slices = 10;
 const recent = 1_000;
 const handshakeTimeout = 2_000;
+const checkConnectTimeout = 1_000;
+const addressTimeout = 400;
 const keepAliveDelay = 5_000;
 const connect = (url, options) => new Pool(url, options);
 exports.connect = connect;
@@ -31,10 +34,9 @@ class Pool {
     #blocked = [];
     #prefix;
     #head;
-    #adaptive;
-    constructor(url, { token, timeout, adaptive }) {
+    constructor(url, { token, timeout, adaptive, nearest }) {
         this.url = url;
-        this.#adaptive = adaptive;
+        this.distance = adaptive ? new distance_js_1.Distance(nearest) : undefined;
         this.timeout = timeout;
         this.closed = false;
         this.#prefix = url.pathname.replace(/\/$/, "");
@@ -81,12 +83,15 @@ class Pool {
         for (const { reject } of this.#blocked.splice(0).flat())
             reject(Object.assign(new Error(cause.message, { cause }), { unsent: true }));
     }
+    timeoutOf({ timeout = this.timeout, background }) {
+        return Math.max(timeout, this.distance?.perStep(background) ?? 0);
+    }
     idleFor(call) {
         return call.waiting && call.key ? this.idleWaits : this.idle;
     }
     format({ method, path, description, announced, headers, waiting, requireReady, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-        let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+        let waits = !waiting && (this.distance || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
         for (const name in waiting)
             waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
         let extra = requireReady ? "X-RateLimit-Require-Ready: 1\r\n" : "";
@@ -98,6 +103,8 @@ class Pool {
         this.closed = true;
         for (const connection of [...this.idle, ...this.idleWaits])
             connection.drop();
+        for (const connection of this.#busy)
+            connection.abortCheck();
     }
 }
 class Connection {
@@ -108,6 +115,7 @@ class Connection {
     #used = false;
     #timeout = 0;
     #slicesLeft = 0;
+    #sentAt = 0;
     #pool;
     #idle;
     #socket;
@@ -118,14 +126,15 @@ class Connection {
         const port = Number(pool.url.port || (secure ? 443 : 80));
         this.#pool = pool;
         this.#idle = idle;
-        this.#socket = secure ? node_tls_1.default.connect({ host, port, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect({ host, port });
+        const to = { host, port, autoSelectFamilyAttemptTimeout: pool.distance && addressTimeout };
+        this.#socket = secure ? node_tls_1.default.connect({ ...to, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect(to);
         this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
         this.#socket.on(secure ? "secureConnect" : "connect", () => {
             this.#connected = true;
-            const call = this.#jobs[0]?.call;
-            if (call?.waiting)
-                this.#setTimeout(call.timeout);
+            this.#sentAt = performance.now();
         });
+        for (const step of ["lookup", "connect", "secureConnect"])
+            this.#socket.on(step, () => this.#endStep());
         this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
         this.#socket.on("end", () => this.#read("", true));
         this.#socket.on("error", (error) => this.#fail(error, this.#used));
@@ -134,11 +143,29 @@ class Connection {
     start(jobs) {
         this.#jobs = jobs;
         this.#pool.occupy(this, jobs[0].call);
-        const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
-        if (waiting)
+        if (jobs[0].call.waiting)
             this.#watch(jobs[0]);
-        this.#setTimeout(waiting && !this.#connected ? Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout)) : timeout);
+        this.#setTimeout(this.#timeoutOf(jobs[0].call));
+        this.#sentAt = performance.now();
         this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+    }
+    #timeoutOf(call) {
+        const timeout = this.#pool.timeoutOf(call);
+        if (call.waiting && !this.#connected)
+            return Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout));
+        return call.background && this.#socket.connecting ? Math.min(timeout, checkConnectTimeout) : timeout;
+    }
+    #endStep() {
+        const call = this.#jobs[0]?.call;
+        if (!call)
+            return;
+        const restarts = call.waiting ? this.#connected : this.#pool.distance || call.background;
+        if (restarts)
+            this.#setTimeout(this.#timeoutOf(call));
+    }
+    abortCheck() {
+        if (this.#jobs[0]?.call.background)
+            this.#fail(new Error("the client is closed"), false);
     }
     #watch(job) {
         const { call: { signal }, resolve, reject } = job;
@@ -153,7 +180,7 @@ class Connection {
         job.resolve = (reply) => (forget?.(), resolve(reply));
         job.reject = (error) => (forget?.(), reject(error));
     }
-    #setTimeout(timeout = this.#pool.timeout) {
+    #setTimeout(timeout) {
         if (timeout !== this.#timeout) {
             clearTimeout(this.#timer);
             this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
@@ -180,6 +207,7 @@ class Connection {
                 if (reply.status < 200)
                     continue;
                 this.#used = true;
+                this.#pool.distance?.note(performance.now() - this.#sentAt, this.#jobs[0].call.background);
                 this.#jobs.shift()?.resolve(reply);
                 if (reply.close)
                     return this.#fail(new Error("the node closed the connection"), true);
@@ -219,7 +247,10 @@ class Connection {
             return;
         if (--this.#slicesLeft > 0)
             return void this.#timer?.refresh();
-        setImmediate(() => this.#slicesLeft === 0 && this.#jobs.length > 0 && this.#fail(new Error(`no response within ${this.#timeout} ms`), false));
+        setImmediate(() => {
+            if (this.#slicesLeft === 0 && this.#jobs.length > 0)
+                this.#fail(new DOMException(`no response within ${this.#timeout} ms`, "TimeoutError"), false);
+        });
     }
     #fail(cause, stale) {
         const jobs = this.drop();

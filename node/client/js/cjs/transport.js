@@ -1,9 +1,21 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.connect = connect;
+const distance_js_1 = require("./distance.js");
 const protocol_js_1 = require("./protocol.js");
-function connect(url, { token, timeout: usual, adaptive }) {
+function connect(url, { token, timeout: usual, adaptive, nearest }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
+    const distance = adaptive ? new distance_js_1.Distance(nearest) : undefined;
+    let measuredAt = -Infinity;
+    function measure() {
+        if (!distance || distance.inTotal() === distance.inTotal(true) || Date.now() - measuredAt < distance.inTotal(true))
+            return;
+        const began = (measuredAt = Date.now());
+        fetch(`${base}/readyz`, { redirect: "manual", signal: AbortSignal.timeout(distance.inTotal(true)) }).then(({ body }) => {
+            distance.note(Date.now() - began, true);
+            return body?.cancel();
+        }).catch(() => { });
+    }
     return {
         async send({ method, path, description, announced, headers: extra, body, waiting, signal, requireReady, timeout = usual }) {
             const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
@@ -20,8 +32,15 @@ function connect(url, { token, timeout: usual, adaptive }) {
                 headers.set("X-RateLimit-Request", description);
                 headers.set("X-RateLimit-Amounts", "optional");
             }
-            const expiry = AbortSignal.timeout(timeout);
-            const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: signal ? AbortSignal.any([signal, expiry]) : expiry });
+            const began = Date.now();
+            const expiry = AbortSignal.timeout(Math.max(timeout, distance?.inTotal() ?? 0));
+            const either = signal ? AbortSignal.any([signal, expiry]) : expiry;
+            const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: either }).catch((error) => {
+                if (expiry.aborted)
+                    measure();
+                throw error;
+            });
+            distance?.note(Date.now() - began);
             const fields = [...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name));
             return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
         },

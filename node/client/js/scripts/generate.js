@@ -10,9 +10,9 @@ process.chdir(path.join(import.meta.dirname, ".."));
 const read = (name) => fs.readFileSync(name, "utf8");
 
 function worker() {
-  const shared = read("src/protocol.js").replace(/^export /gm, "");
+  const inline = (_, name) => read(`src/${name}`).replace(/^export /gm, "");
   const header = "// Generated from node/client/js/src by `npm run generate`.\n\n";
-  return header + read("src/worker.js").replace(/^import .* from "\.\/protocol\.js";\n/m, () => shared);
+  return header + read("src/worker.js").replace(/^import .* from "\.\/(\w+\.js)";\n/gm, inline);
 }
 
 /** Runs tsc with further options, and returns the name and the text of each file that it writes. */
@@ -30,7 +30,7 @@ function compile(...options) {
 const commonJS = '{ "type": "commonjs" }\n';
 
 function declarations() {
-  const internal = ["address", "backlog", "fallback", "gate", "heap", "idempotency", "incoming", "lease", "liveness", "nodes", "options", "platform", "pool", "protocol", "queue", "readahead", "release", "response", "scheduler", "sleep", "stack", "stream", "trust", "unlisted", "waiting"];
+  const internal = ["address", "backlog", "distance", "fallback", "gate", "heap", "idempotency", "incoming", "lease", "liveness", "nodes", "options", "platform", "pool", "protocol", "queue", "readahead", "release", "response", "scheduler", "sleep", "stack", "stream", "trust", "unlisted", "waiting"];
   return compile()
     .filter(([name]) => !internal.includes(path.basename(name, ".d.ts")))
     .map(([name, text]) => [`types/${name}`, text.replace(/^ +#private;\n/gm, "")]); // an error with TypeScript 5's default target

@@ -29,11 +29,11 @@ export class Cluster {
 
   /**
    * @param {URL[]} urls
-   * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, nodes may ask for a longer timeout.
-   * @param {(url: URL, options: {token?: string, timeout: number}) => import("./transport.js").Transport} [connectTo]
+   * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, distant nodes and strict limits get longer.
+   * @param {(url: URL, options: {token?: string, timeout: number, nearest?: boolean}) => import("./transport.js").Transport} [connectTo]
    */
   constructor(urls, options, connectTo = connect) {
-    this.#nodes = urls.map((url) => new Node(url.href, connectTo(url, options), options.timeout));
+    this.#nodes = urls.map((url, i) => new Node(url.href, connectTo(url, { ...options, nearest: i === 0 }), options.timeout));
     this.#liveness = this.#nodes.map(({ transport }) => new Liveness(transport));
     this.#adaptive = options.adaptive;
   }
@@ -75,13 +75,19 @@ export class Cluster {
     let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
     if (call.only?.length) nodes = nodes.filter(({ name }) => call.only?.includes(name));
     const trial = trialNode(nodes);
+    const skipped = [];
     for (const [node, requireReady] of inOrder(nodes, (node) => (node === home ? ranks.home : node.rank))) {
       if (call.once && call.inDoubt && !mayRetry()) return;
       call.requireReady = requireReady && !followsUp(call);
       if (!node.failed || (node === trial && node.trialTime <= Date.now())) yield node;
-      else failures.push(`${node.name} failed recently`);
+      else skipped.push(node);
     }
     call.requireReady = false;
+    for (const node of skipped) {
+      if (call.once && call.inDoubt && !mayRetry()) return;
+      if (!node.failed || node.doubted) yield node;
+      else failures.push(`${node.name} failed recently`);
+    }
     if (reached.length === 1 && mayRetry()) yield reached[0];
   }
 
@@ -111,6 +117,7 @@ export class Cluster {
     const failures = [];
     /** @type {Node[]} The nodes that may have applied the call. */
     const reached = [];
+    const started = Date.now();
     let unconfirmed;
     let misdirected; // stands unless another node serves the call
     for (const node of this.#candidates(call, { reached, failures })) {
@@ -129,9 +136,9 @@ export class Cluster {
       try {
         reply = await this.#send(transport, call);
       } catch (cause) {
-        const { message, unsent } = /** @type {Error & {unsent?: boolean}} */ (cause);
-        end(false);
-        fail(message, unsent);
+        const error = /** @type {Error & {unsent?: boolean}} */ (cause);
+        if (end(false, error)) this.#doubtFailuresBefore(started);
+        fail(error.message, error.unsent);
         continue;
       }
 
@@ -143,7 +150,7 @@ export class Cluster {
       const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-      end(served || rejected || explained);
+      if (end(served || rejected || explained)) this.#doubtFailuresBefore(started);
       node.noteReadiness(reply);
       if (served && status === 200) {
         call.granter = this.#nodes.indexOf(node);
@@ -230,6 +237,11 @@ export class Cluster {
   #homeOf(call) {
     if (call.key) return this.#homes.get(call.key);
     return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
+  }
+
+  /** @param {number} time */
+  #doubtFailuresBefore(time) {
+    for (const node of this.#nodes) node.doubtFailureBefore(time);
   }
 
   /** Reports whether an unready node could still serve a call after this one. @param {Node} node */

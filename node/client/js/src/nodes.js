@@ -4,7 +4,8 @@ const skipFor = 2_000; // ms for which a failure or a decline is believed withou
 const longestSkip = 30_000; // ms
 const avoidFor = 30_000; // ms for which a node that cannot serve waits is asked last
 const monitorEvery = 1_000; // ms
-const monitorFor = 10 * 60_000; // ms after the latest call, so that an abandoned client can be collected
+const monitorFor = 5_000; // ms after the latest call or failure, so that checks do not keep the process alive
+const surelySlow = 900; // ms; less than a check has to connect
 const maxHomes = 10_000; // in each generation
 
 /** A call asks the lowest first. Its home is the node that has its record. */
@@ -13,6 +14,11 @@ export const ranks = { home: 0, ready: 1, unready: 2, avoided: 3 };
 /** It holds no promises, so the requests of a Worker can share it. */
 export class Node {
   failed = false;
+  /** The failure may be outdated, so the node is a call's last resort. */
+  doubted = false;
+  #failedAt = 0;
+  #failedFast = false; // the latest failure was not a timeout
+  #responses = 0;
   #skip = skipFor;
   #trialAt = 0;
   #hungUntil = 0;
@@ -46,21 +52,39 @@ export class Node {
     return (this.failed && Date.now() < this.trialTime) || Date.now() < this.#avoidUntil ? ranks.avoided : this.rank;
   }
 
-  /** Starts an attempt, and returns the function that records whether the node responded. Other calls skip a failed node meanwhile. */
+  /**
+   * Starts an attempt. Other calls skip a failed node meanwhile.
+   * @returns {(responded: boolean, error?: Error & {unsent?: boolean}) => boolean}  Records the outcome, and reports whether the node has just gone down.
+   */
   begin() {
     const began = Date.now();
     const trial = this.failed && began >= this.trialTime;
     if (trial) this.#trialAt = began + this.#timeout + this.#skip;
-    return (/** @type {boolean} */ responded) => {
-      if (!this.failed) this.#skip = skipFor;
+    const responses = this.#responses;
+    return (responded, error) => {
+      if (error?.unsent && this.#responses > responses) return false; // it serves the connections that it has
+      const wasUp = !this.failed;
+      if (wasUp) this.#skip = skipFor;
       this.failed = !responded;
-      if (responded) return;
+      if (responded) {
+        this.#responses++;
+        return false;
+      }
+      this.doubted = false;
+      this.#failedAt = Date.now();
+      this.#failedFast = !isTimeout(error);
       const slow = this.#wasSlow(began);
       if (trial && slow) this.#skip = Math.min(2 * this.#skip, longestSkip);
       this.#trialAt = Date.now() + this.#skip;
       this.#hungUntil = slow && this.transport.background ? Date.now() + this.#timeout + skipFor : 0;
       this.#monitor();
+      return wasUp;
     };
+  }
+
+  /** Notes that a further node has failed. In a rolling restart, those that failed before are back by then. @param {number} time */
+  doubtFailureBefore(time) {
+    if (this.#failedFast && this.#failedAt < time) this.doubted = true;
   }
 
   /** @param {import("./transport.js").Reply} reply */
@@ -78,7 +102,17 @@ export class Node {
 
   /** Notes that the client is in use. */
   keepMonitoring() {
-    if (this.#monitored || this.failed) this.#monitor();
+    if (!this.#monitored && !this.failed && this.#hungUntil <= this.#monitorUntil) return;
+    if (Date.now() > this.#monitorUntil) this.#resume();
+    this.#monitor();
+  }
+
+  /** Checks have ended, so the node may be back. If it hung until then, the next check finds that out, and no call waits for it needlessly. */
+  #resume() {
+    this.doubted = true;
+    if (this.#hungUntil <= this.#monitorUntil) return;
+    this.#hungUntil = Date.now() + this.#timeout + skipFor;
+    if (this.#avoidUntil > this.#monitorUntil) this.#avoidUntil = Date.now() + avoidFor;
   }
 
   close() {
@@ -88,7 +122,7 @@ export class Node {
 
   /** @param {number} began */
   #wasSlow(began) {
-    return Date.now() - began >= this.#timeout / 5;
+    return Date.now() - began >= Math.min(this.#timeout / 5, surelySlow);
   }
 
   /** Checks the node in the background until it is ready. */
@@ -119,6 +153,9 @@ export class Node {
     }
   }
 }
+
+/** @param {any} error  Of a transport. */
+const isTimeout = (error) => (error?.cause ?? error)?.name === "TimeoutError";
 
 /**
  * Yields nodes by rank, and whether the call must require readiness. A node that turns out to be unready is yielded again, without that.

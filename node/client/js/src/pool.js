@@ -5,6 +5,7 @@
 
 import net from "node:net";
 import tls from "node:tls";
+import { Distance } from "./distance.js";
 import { maxResponse, parseResponse } from "./response.js";
 import { onAbort } from "./sleep.js";
 
@@ -26,12 +27,14 @@ const recent = 1_000;
 
 // A queued call may last minutes, but needs only this many milliseconds to connect, or to end after it is canceled.
 const handshakeTimeout = 2_000;
+const checkConnectTimeout = 1_000; // ms at most, because a pending connect keeps the process alive despite unref
+const addressTimeout = 400; // ms; Node.js would abandon each address of a name after 250, before a distant node has accepted
 const keepAliveDelay = 5_000; // ms; TCP probes then reveal a host that disappears during a wait
 
 /** @typedef {import("./transport.js").Call} Call */
 /** @typedef {{call: Call, resolve: (reply: import("./transport.js").Reply) => void, reject: (error: Error) => void}} Job */
 
-/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {import("./transport.js").Transport} */
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options @returns {import("./transport.js").Transport} */
 export const connect = (url, options) => new Pool(url, options);
 
 /** Reports whether a call can be sent again unchanged. A queued call states the time that it has left. @param {Call} call */
@@ -51,12 +54,11 @@ class Pool {
   #blocked = [];
   #prefix;
   #head;
-  #adaptive;
 
-  /** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options */
-  constructor(url, { token, timeout, adaptive }) {
+  /** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options */
+  constructor(url, { token, timeout, adaptive, nearest }) {
     this.url = url;
-    this.#adaptive = adaptive;
+    this.distance = adaptive ? new Distance(nearest) : undefined;
     this.timeout = timeout;
     this.closed = false;
     this.#prefix = url.pathname.replace(/\/$/, "");
@@ -106,6 +108,11 @@ class Pool {
     for (const { reject } of this.#blocked.splice(0).flat()) reject(Object.assign(new Error(cause.message, { cause }), { unsent: true }));
   }
 
+  /** @param {Call} call */
+  timeoutOf({ timeout = this.timeout, background }) {
+    return Math.max(timeout, this.distance?.perStep(background) ?? 0);
+  }
+
   /** Of the calls to /v1/wait, only waits have a key. @param {Call} call */
   idleFor(call) {
     return call.waiting && call.key ? this.idleWaits : this.idle;
@@ -114,7 +121,7 @@ class Pool {
   /** @param {Call} call */
   format({ method, path, description, announced, headers, waiting, requireReady, body = "", timeout = this.timeout }) {
     const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-    let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+    let waits = !waiting && (this.distance || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
     for (const name in waiting) waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
     let extra = requireReady ? "X-RateLimit-Require-Ready: 1\r\n" : "";
     for (const name in headers) extra += `${name}: ${headers[name]}\r\n`;
@@ -124,6 +131,7 @@ class Pool {
   close() {
     this.closed = true;
     for (const connection of [...this.idle, ...this.idleWaits]) connection.drop();
+    for (const connection of this.#busy) connection.abortCheck();
   }
 }
 
@@ -136,6 +144,7 @@ class Connection {
   #used = false; // it has delivered a response
   #timeout = 0; // of the jobs
   #slicesLeft = 0; // of the oldest job's timeout
+  #sentAt = 0; // of the jobs
   #pool;
   #idle;
   #socket;
@@ -149,13 +158,14 @@ class Connection {
     const port = Number(pool.url.port || (secure ? 443 : 80));
     this.#pool = pool;
     this.#idle = idle;
-    this.#socket = secure ? tls.connect({ host, port, servername: net.isIP(host) ? undefined : host }) : net.connect({ host, port });
+    const to = { host, port, autoSelectFamilyAttemptTimeout: pool.distance && addressTimeout };
+    this.#socket = secure ? tls.connect({ ...to, servername: net.isIP(host) ? undefined : host }) : net.connect(to);
     this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
     this.#socket.on(secure ? "secureConnect" : "connect", () => {
       this.#connected = true;
-      const call = this.#jobs[0]?.call;
-      if (call?.waiting) this.#setTimeout(call.timeout);
+      this.#sentAt = performance.now();
     });
+    for (const step of ["lookup", "connect", "secureConnect"]) this.#socket.on(step, () => this.#endStep());
     this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
     this.#socket.on("end", () => this.#read("", true));
     this.#socket.on("error", (error) => this.#fail(error, this.#used));
@@ -166,10 +176,29 @@ class Connection {
   start(jobs) {
     this.#jobs = jobs;
     this.#pool.occupy(this, jobs[0].call);
-    const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
-    if (waiting) this.#watch(jobs[0]);
-    this.#setTimeout(waiting && !this.#connected ? Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout)) : timeout);
+    if (jobs[0].call.waiting) this.#watch(jobs[0]);
+    this.#setTimeout(this.#timeoutOf(jobs[0].call));
+    this.#sentAt = performance.now();
     this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+  }
+
+  /** Returns the timeout of a call in the current state of the connection. @param {Call} call */
+  #timeoutOf(call) {
+    const timeout = this.#pool.timeoutOf(call);
+    if (call.waiting && !this.#connected) return Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout));
+    return call.background && this.#socket.connecting ? Math.min(timeout, checkConnectTimeout) : timeout;
+  }
+
+  /** Restarts the timeout after a step of connecting, unless the user has set it as the bound of the whole attempt. */
+  #endStep() {
+    const call = this.#jobs[0]?.call;
+    if (!call) return;
+    const restarts = call.waiting ? this.#connected : this.#pool.distance || call.background;
+    if (restarts) this.#setTimeout(this.#timeoutOf(call));
+  }
+
+  abortCheck() {
+    if (this.#jobs[0]?.call.background) this.#fail(new Error("the client is closed"), false);
   }
 
   /** Cancellation closes only the sending side, so that a grant that is already on its way is read, and can be undone. @param {Job} job */
@@ -186,7 +215,8 @@ class Connection {
     job.reject = (error) => (forget?.(), reject(error));
   }
 
-  #setTimeout(timeout = this.#pool.timeout) {
+  /** @param {number} timeout */
+  #setTimeout(timeout) {
     if (timeout !== this.#timeout) {
       clearTimeout(this.#timer);
       this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
@@ -214,6 +244,7 @@ class Connection {
         this.#data = this.#data.slice(reply.size);
         if (reply.status < 200) continue;
         this.#used = true;
+        this.#pool.distance?.note(performance.now() - this.#sentAt, this.#jobs[0].call.background);
         this.#jobs.shift()?.resolve(reply);
         if (reply.close) return this.#fail(new Error("the node closed the connection"), true);
       }
@@ -247,7 +278,9 @@ class Connection {
     if (this.#jobs.length === 0) return;
     if (--this.#slicesLeft > 0) return void this.#timer?.refresh();
     // Timers run before I/O. If this process was busy, the response may have arrived long ago, so read it first.
-    setImmediate(() => this.#slicesLeft === 0 && this.#jobs.length > 0 && this.#fail(new Error(`no response within ${this.#timeout} ms`), false));
+    setImmediate(() => {
+      if (this.#slicesLeft === 0 && this.#jobs.length > 0) this.#fail(new DOMException(`no response within ${this.#timeout} ms`, "TimeoutError"), false);
+    });
   }
 
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */

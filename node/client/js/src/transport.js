@@ -1,5 +1,6 @@
 // The transport for runtimes other than Node.js. The package's "#transport" import selects it or pool.js.
 
+import { Distance } from "./distance.js";
 import { isRateLimitHeader } from "./protocol.js";
 
 /**
@@ -19,7 +20,7 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
  * @property {number} [granter]  The position of the node that has applied the call.
  * @property {boolean} [requireReady]  An unready node must decline the current attempt.
- * @property {boolean} [background]  The call does not keep the process alive.
+ * @property {boolean} [background]  The call is a check of readiness, which does not keep the process alive.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {Record<string, string>} [headers]
@@ -38,9 +39,22 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {() => void} close
  */
 
-/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {Transport} */
-export function connect(url, { token, timeout: usual, adaptive }) {
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options @returns {Transport} */
+export function connect(url, { token, timeout: usual, adaptive, nearest }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
+  const distance = adaptive ? new Distance(nearest) : undefined;
+  let measuredAt = -Infinity;
+
+  /** Finds out whether a node that has timed out is only distant. A Worker cancels this when its request ends. */
+  function measure() {
+    if (!distance || distance.inTotal() === distance.inTotal(true) || Date.now() - measuredAt < distance.inTotal(true)) return;
+    const began = (measuredAt = Date.now());
+    fetch(`${base}/readyz`, { redirect: "manual", signal: AbortSignal.timeout(distance.inTotal(true)) }).then(({ body }) => {
+      distance.note(Date.now() - began, true);
+      return body?.cancel();
+    }).catch(() => {});
+  }
+
   return {
     async send({ method, path, description, announced, headers: extra, body, waiting, signal, requireReady, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
@@ -52,9 +66,15 @@ export function connect(url, { token, timeout: usual, adaptive }) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");
       }
-      const expiry = AbortSignal.timeout(timeout);
+      const began = Date.now();
+      const expiry = AbortSignal.timeout(Math.max(timeout, distance?.inTotal() ?? 0));
+      const either = signal ? AbortSignal.any([signal, expiry]) : expiry;
       // Redirects are not followed, so the token never goes to another host.
-      const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: signal ? AbortSignal.any([signal, expiry]) : expiry });
+      const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: either }).catch((error) => {
+        if (expiry.aborted) measure();
+        throw error;
+      });
+      distance?.note(Date.now() - began);
       const fields = [...response.headers].filter(([name]) => isRateLimitHeader(name));
       return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
     },

@@ -37,5 +37,5 @@ test("without background checks, a call tries one hung node, at a growing interv
     await client.take("l", "k");
     calls.push(asked.splice(0).join(""));
   }
-  assert.deepEqual(calls, ["ab", "a", "b", "a", "b", "", "a", "b"]);
+  assert.deepEqual(calls, ["ab", "a", "b", "a", "b", "", "a", "ba"]); // after an idle time, no failure is taken for an outage
 });

@@ -17,7 +17,7 @@ export type Config = {
      */
     token?: string;
     /**
-     * Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
+     * Milliseconds for each node's attempt. Default: 250, or what a distant node or a strict limit needs
      */
     timeout?: number;
     /**
@@ -52,7 +52,7 @@ export type Bucket = {
  * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
  * @property {"open" | "closed"} onFailure  Whether to allow or deny requests when no node answers.
  * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
- * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
+ * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a distant node or a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
  *   settlements. Default: console.warn, at most every 10 seconds
  * @property {number} [maxWaits]  The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96

@@ -13,8 +13,8 @@ export declare class Cluster {
     honorsKeys: boolean | undefined;
     /**
      * @param {URL[]} urls
-     * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, nodes may ask for a longer timeout.
-     * @param {(url: URL, options: {token?: string, timeout: number}) => import("./transport.js").Transport} [connectTo]
+     * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, distant nodes and strict limits get longer.
+     * @param {(url: URL, options: {token?: string, timeout: number, nearest?: boolean}) => import("./transport.js").Transport} [connectTo]
      */
     constructor(urls: URL[], options: {
         token?: string;
@@ -23,6 +23,7 @@ export declare class Cluster {
     }, connectTo?: (url: URL, options: {
         token?: string;
         timeout: number;
+        nearest?: boolean;
     }) => import("./transport.js").Transport);
     /**
      * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict`, `inDoubt` and `granter`.

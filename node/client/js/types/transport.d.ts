@@ -57,7 +57,7 @@ export type Call = {
      */
     requireReady?: boolean;
     /**
-     * The call does not keep the process alive.
+     * The call is a check of readiness, which does not keep the process alive.
      */
     background?: boolean;
     /**
@@ -118,7 +118,7 @@ export type Transport = {
  * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
  * @property {number} [granter]  The position of the node that has applied the call.
  * @property {boolean} [requireReady]  An unready node must decline the current attempt.
- * @property {boolean} [background]  The call does not keep the process alive.
+ * @property {boolean} [background]  The call is a check of readiness, which does not keep the process alive.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {Record<string, string>} [headers]
@@ -136,9 +136,10 @@ export type Transport = {
  * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close
  */
-/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {Transport} */
-export declare function connect(url: URL, { token, timeout: usual, adaptive }: {
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options @returns {Transport} */
+export declare function connect(url: URL, { token, timeout: usual, adaptive, nearest }: {
     token?: string;
     timeout: number;
     adaptive?: boolean;
+    nearest?: boolean;
 }): Transport;

@@ -3,22 +3,26 @@
 import asyncio
 import os
 import ssl
+import time
+import weakref
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager, closing, nullcontext
+from contextlib import asynccontextmanager, closing, nullcontext, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, Literal, Self
+from typing import Any, Literal, NamedTuple, Self
 
 import aiohttp
 from yarl import URL
 
 from . import _calls, _queue, _ratings
 from ._decision import AsyncDecision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import DEFAULT_TIMEOUT, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
+from ._nodes import stop_monitoring
 from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
@@ -31,11 +35,19 @@ TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request need
 NO_TIMEOUT = aiohttp.ClientTimeout()  # the timeouts of aiohttp 3.8 swallow a cancellation that is due at the same time
 
 
+class _Timer(NamedTuple):
+    stop: Callable[[], object]
+    restart: Callable[[], object]
+
+
+_NO_TIMER = _Timer(bool, bool)
+
+
 @asynccontextmanager
-async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) -> AsyncIterator[Callable[[], None]]:
+async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) -> AsyncIterator[_Timer]:
     """Like asyncio.timeout, but made of consecutive timers. Blocking code uses up only one, so it does not count against a healthy node.
 
-    If `extend` returns true when the time is up, it starts again. It yields a function that stops the timer.
+    If `extend` returns true when the time is up, it starts again.
     """
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
@@ -49,10 +61,15 @@ async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) ->
         else:
             scope.reschedule(loop.time())
 
+    def restart() -> None:
+        if not timer.cancelled():
+            timer.cancel()
+            wait(TIMEOUT_SLICES)
+
     async with asyncio.timeout(None) as scope:
         timer = loop.call_later(seconds / TIMEOUT_SLICES, wait, TIMEOUT_SLICES - 1)
         try:
-            yield lambda: timer.cancel()  # the timer is replaced after each slice
+            yield _Timer(lambda: timer.cancel(), restart)  # the timer is replaced after each slice
         finally:
             timer.cancel()
 
@@ -63,12 +80,40 @@ class Progress:
 
     connected: bool = False
     reused: bool = False
-    on_connect: Callable[[], object] = bool
+    connected_at: float = 0
+    connecting: _Timer = _NO_TIMER  # stops with the connection
+    step: _Timer = _NO_TIMER  # restarts after each step of connecting
+
+
+_progress: ContextVar[Progress] = ContextVar("progress")
+
+
+class SteppingConnector(aiohttp.TCPConnector):
+    """Reports the end of the TCP handshake, for which aiohttp has no trace. asyncio creates the protocol then, before the TLS handshake."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        create = getattr(self, "_factory", None)  # private, so without it the two handshakes share a timeout
+
+        def create_protocol() -> Any:
+            if progress := _progress.get(None):
+                progress.step.restart()
+            return create and create()
+
+        vars(self)["_factory"] = create_protocol
+
+
+async def _on_resolve(_session: object, context: SimpleNamespace, _params: object) -> None:
+    context.trace_request_ctx.step.restart()
 
 
 async def _on_connect(_session: object, context: SimpleNamespace, _params: object) -> None:
-    context.trace_request_ctx.connected = True
-    context.trace_request_ctx.on_connect()
+    progress: Progress = context.trace_request_ctx
+    progress.connected = True
+    progress.connected_at = time.monotonic()
+    progress.connecting.stop()
+    if not progress.reused:
+        progress.step.restart()
 
 
 async def _on_reuse(_session: object, context: SimpleNamespace, _params: object) -> None:
@@ -95,6 +140,7 @@ class LoopPool:
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         trace: Any = aiohttp.TraceConfig()  # the types of its signals differ between versions
+        trace.on_dns_resolvehost_end.append(_on_resolve)
         trace.on_connection_create_end.append(_on_connect)
         trace.on_connection_reuseconn.append(_on_reuse)
 
@@ -102,7 +148,7 @@ class LoopPool:
             if tls:
                 options["ssl"] = tls
             # With a limit, waiting for a free connection would count as a timeout of the node.
-            connector = aiohttp.TCPConnector(limit=0, **options)
+            connector = SteppingConnector(limit=0, **options)
             jar = aiohttp.DummyCookieJar()
             return aiohttp.ClientSession(connector=connector, cookie_jar=jar, trace_configs=[trace], request_class=CorkedRequest)
 
@@ -135,19 +181,19 @@ class LoopPool:
         pooled = self._waits if send.waits else self._pooled
         session, url = self._fresh if send.fresh else pooled, URL(send.origin + send.target, encoded=True)
         options["timeout"] = NO_TIMEOUT
-        connecting: Any = _running_timeout(send.timeout) if send.hold else nullcontext(bool)
+        connecting: Any = _running_timeout(send.timeout) if send.hold else nullcontext(_NO_TIMER)
         watch = send.liveness.watch_task() if send.liveness else nullcontext()
+        token = _progress.set(progress)
         try:
-            async with (
-                watch,
-                _running_timeout(send.hold or send.timeout),
-                connecting as progress.on_connect,
-                session.request(send.method, url, **options) as response,
-            ):
-                content = b""
-                while len(content) < MAX_BODY and (chunk := await response.content.readany()):
-                    content += chunk
-                return Response.parse(response.status, {name.lower(): value for name, value in response.headers.items()}, content)
+            async with watch, _running_timeout(send.hold or send.timeout) as timer, connecting as progress.connecting:
+                if send.stepwise:
+                    progress.step = timer
+                async with session.request(send.method, url, **options) as response:
+                    content = b""
+                    while len(content) < MAX_BODY and (chunk := await response.content.readany()):
+                        content += chunk
+                    fields = {name.lower(): value for name, value in response.headers.items()}
+                    return Response.parse(response.status, fields, content, time.monotonic() - progress.connected_at)
         except SilentError:
             return SILENT
         except TimeoutError:
@@ -155,6 +201,9 @@ class LoopPool:
         except (OSError, aiohttp.ClientError) as error:
             stale = progress.reused and isinstance(error, ConnectionError | aiohttp.ClientConnectionError)
             return Failure(str(error) or type(error).__name__, progress.connected, stale)
+        finally:
+            with suppress(ValueError):  # the garbage collector closes an abandoned call in another context
+                _progress.reset(token)
 
 
 class AsyncClient:
@@ -166,11 +215,12 @@ class AsyncClient:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = 0.25,
+        timeout: float = DEFAULT_TIMEOUT,
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
+        weakref.finalize(self, stop_monitoring, self._cluster.nodes)
         self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}

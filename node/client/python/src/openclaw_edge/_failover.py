@@ -7,7 +7,8 @@ import os
 import re
 import secrets
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeVar
@@ -17,7 +18,7 @@ from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._fallback import Buckets
 from ._liveness import Liveness
 from ._local import Locals
-from ._nodes import Homes, Node, Rank, Readiness, in_order, trial_node
+from ._nodes import FAR_TIMEOUT, Homes, Node, Rank, Readiness, in_order, stop_monitoring, trial_node
 from ._observe import Observer
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._suspects import Suspects
@@ -26,7 +27,12 @@ from ._wakeup import Hold
 
 log = logging.getLogger("openclaw_edge")
 
-DEFAULT_TIMEOUT = 0.25
+
+class _Default(float):
+    """Tells a default from the same number that the user has set."""
+
+
+DEFAULT_TIMEOUT: float = _Default(0.25)
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
@@ -141,6 +147,7 @@ class Send:
     hold: float = 0  # if set, the seconds that the response may take; `timeout` then limits only connecting
     liveness: Liveness | None = None  # ends the attempt if the node stops responding
     waits: bool = False  # it waits in a queue, so it has a connection pool of its own
+    stepwise: bool = False  # `timeout` starts again after each step of connecting
 
 
 @dataclass(frozen=True)
@@ -148,14 +155,15 @@ class Response:
     status: int
     headers: Mapping[str, str]  # by lower-case name
     body: dict[str, Any]
+    elapsed: float = field(default=math.inf, compare=False)  # seconds since the request had its connection
 
     @classmethod
-    def parse(cls, status: int, headers: Mapping[str, str], content: bytes) -> "Response":
+    def parse(cls, status: int, headers: Mapping[str, str], content: bytes, elapsed: float = math.inf) -> "Response":
         try:
             body = json.loads(content)
         except ValueError:
             body = None
-        return cls(status, headers, body if isinstance(body, dict) else {})
+        return cls(status, headers, body if isinstance(body, dict) else {}, elapsed)
 
     @property
     def detail(self) -> str:
@@ -211,10 +219,12 @@ class Cluster:
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self._headers: dict[str, str] = {}
-        check = partial(_readiness, send_blocking, self._headers)
+        self._stepwise = timeout is DEFAULT_TIMEOUT
+        check = partial(_readiness, send_blocking, self._headers, self._stepwise)
         self.nodes = [Node(url.strip(), timeout, check) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
+        self.nodes[0].round_trip = 0
         if on_failure not in ("open", "closed"):
             raise ValueError('on_failure must be "open" or "closed"')
         if not 0 < timeout < math.inf:
@@ -270,26 +280,40 @@ class Cluster:
         return (yield from gate.run(self._send(call)))
 
     def stop_monitoring(self) -> None:
-        for node in self.nodes:
-            node.stop_monitoring()
+        stop_monitoring(self.nodes)
 
-    def _candidates(self, call: Call) -> Iterator[tuple[Node | None, bool]]:
-        """Yields each node and whether the call may try it even if it is down, and then None. It sets the call's `require_ready`."""
+    def _candidates(self, call: Call, causes: list[str]) -> Generator[Node | None, None, None]:
+        """Yields the nodes to try, and then None. It sets the call's `require_ready`."""
         home = call.first or self._homes.get(call.key)
         if call.operation == "refund" and not (home or call.key):
             home = next(filter(None, map(self._takes.get, call.take_records)), None)
         nodes = sorted(call.only or self.nodes, key=lambda node: node is not home)
         trial = trial_node(nodes)
+        skipped = []
         for node, require_ready in in_order(nodes, lambda node: Rank.HOME if node is home else node.rank()):
             call.require_ready = require_ready and not call.follows_up
-            yield node, node is trial and node.trial_time() <= time.monotonic()
+            if not node.down:
+                yield node
+            elif node is trial and node.trial_time() <= time.monotonic() and node.trial.acquire():
+                try:
+                    yield node
+                finally:
+                    node.trial.release()
+            else:
+                skipped.append(node)
         call.require_ready = False
-        yield None, False
+        for node in skipped:
+            if not node.down or node.doubted:
+                yield node
+            else:
+                causes.append(f"{node.origin}: skipped after a failure")
+        yield None
 
     def _headers_for(self, call: Call) -> dict[str, str]:
         return {**self._headers, "X-RateLimit-Require-Ready": "1"} if call.require_ready else self._headers
 
     def _note(self, node: Node, call: Call, response: Response) -> None:
+        node.round_trip = min(node.round_trip, response.elapsed)  # only a check raises it, because a call may have been held
         if response.status == 200:
             call.granter = node
             self._homes.set(call.key, node)
@@ -304,26 +328,27 @@ class Cluster:
         return not node.unready() and any(other.unready() for other in self.nodes)
 
     def _send(self, call: Call) -> Steps[Response]:
-        causes = []
+        causes: list[str] = []
+        with closing(self._candidates(call, causes)) as candidates:  # ends a trial
+            return (yield from self._try(candidates, call, causes))
+
+    def _try(self, candidates: Iterable[Node | None], call: Call, causes: list[str]) -> Steps[Response]:
+        started = time.monotonic()
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
         misdirected = None  # stands unless another node serves the call
-        for listed, due in self._candidates(call):
+        for listed in candidates:
             # A take needs a decision, so it does not wait for proof.
             may_retry = call.idempotent or (call.key and (not call.once if self.honors_keys is None else self.honors_keys))
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
                 break
             node = listed or reached[0]
             last_resort = self._has_last_resort(node)
-            probing = listed and node.down
-            if probing and not (due and node.trial.acquire()):
-                causes.append(f"{node.origin}: skipped after a failure")
-                continue
-            try:
-                outcome = yield from self._attempt(node, call)
-            finally:
-                if probing:
-                    node.trial.release()
+            was_up = not node.down
+            outcome = yield from self._attempt(node, call)
+            if was_up and node.down:
+                for other in self.nodes:
+                    other.doubt_failure_before(started)
             if isinstance(outcome, Response):
                 if (outcome.foreign or outcome.lacks_route) and last_resort:
                     misdirected = outcome
@@ -386,11 +411,12 @@ class Cluster:
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation in ("buckets", "ranking") else "POST"
         route = call.operation if call.reads_ratings else f"{call.operation}/"
-        request = (node.origin, method, f"{node.prefix}/v1/{route}{path}", headers, self._timeout or timeout)
+        timeout = max(timeout, node.step_timeout()) if self._stepwise else self._timeout or timeout
+        send = Send(node.origin, method, f"{node.prefix}/v1/{route}{path}", headers, timeout, False, body, stepwise=self._stepwise)
         before, call.in_doubt = call.in_doubt, True  # in case the caller is canceled
-        outcome: Response | Failure = yield Send(*request, fresh=False, body=body)
+        outcome: Response | Failure = yield send
         if isinstance(outcome, Failure) and outcome.stale and not call.once:
-            outcome = yield Send(*request, fresh=True, body=body)
+            outcome = yield replace(send, fresh=True)
         else:
             call.in_doubt = before
         return outcome
@@ -410,7 +436,8 @@ class Cluster:
         began = time.monotonic()
         outcome = yield from self._exchange_in_time(node, call)
         if isinstance(outcome, Failure):
-            if not outcome.stale:
+            serves_others = not outcome.sent and node.responded_at > began  # only new connections are slow
+            if not (outcome.stale or serves_others):
                 node.failed(outcome.cause, began)
             return outcome
         self._note(node, call, outcome)
@@ -462,10 +489,12 @@ def _responds(run_blocking: Callable[[Steps[None]], None], node: Node, timeout: 
     return isinstance(outcome, Response)
 
 
-def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Mapping[str, str], node: Node) -> Readiness:
-    outcome = send_blocking(Send(node.origin, "GET", f"{node.prefix}/readyz", headers, node.timeout, fresh=False))
+def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Mapping[str, str], stepwise: bool, node: Node) -> Readiness:
+    timeout = FAR_TIMEOUT if stepwise else node.timeout
+    outcome = send_blocking(Send(node.origin, "GET", f"{node.prefix}/readyz", headers, timeout, fresh=False, stepwise=stepwise))
     if isinstance(outcome, Failure):
         return "failed"
+    node.round_trip = outcome.elapsed
     if outcome.body.get("status") == "ready":
         return "ready"
     if outcome.status == 503 and "state" in outcome.body:

@@ -6,7 +6,9 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from enum import IntEnum
+from queue import Empty, SimpleQueue
 from typing import Literal
 from urllib.parse import urlsplit
 
@@ -16,7 +18,9 @@ SKIP_SECONDS = 2.0  # for which a failure or a decline is believed without furth
 MAX_SKIP_SECONDS = 30.0
 AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
 CHECK_SECONDS = 1.0  # between two checks of a node
-MONITOR_SECONDS = 600.0  # after the latest call, so that the threads of an abandoned client end
+MONITOR_SECONDS = 5.0  # after the latest call or failure, so that an idle client has no threads
+FARTHEST = 0.3  # the round trip that is assumed of all nodes but the first, until they respond
+FAR_TIMEOUT = 2 * FARTHEST
 MAX_HOMES = 10_000  # in each generation
 
 Readiness = Literal["ready", "unready", "failed", "unknown"]
@@ -56,6 +60,11 @@ class Node:
         self.prefix = parts.path.rstrip("/")
         self.timeout = timeout
         self.down = False
+        self.doubted = False  # its failure may be outdated, so it is a call's last resort
+        self.round_trip = FARTHEST  # the shortest since the latest check
+        self.responded_at = -math.inf
+        self._failed_fast_at = math.inf  # of the latest failure, unless that was a timeout
+        self._stop: SimpleQueue[None] = SimpleQueue()  # wakes the monitor; unlike an Event, it is safe in a finalizer
         self.trial = Claim()  # of the call that tries the node although it is down
         self._monitor = Claim()
         self._check = check
@@ -64,6 +73,10 @@ class Node:
 
     def unready(self) -> bool:
         return time.monotonic() < self._unready_until
+
+    def step_timeout(self) -> float:
+        """The seconds that its distance calls for. See "Distant nodes" in node/client/DESIGN.md."""
+        return min(3 * self.round_trip, FAR_TIMEOUT)
 
     def trial_time(self) -> float:
         """When a call may try the node, if it is down."""
@@ -81,6 +94,8 @@ class Node:
 
     def failed(self, cause: str, began: float) -> None:
         slow = self._was_slow(began)
+        self.doubted = False
+        self._failed_fast_at = math.inf if "timed out" in cause else time.monotonic()
         if not self.down:
             log.warning("rate limiter node %s failed: %s", self.origin, cause)
             self._skip = SKIP_SECONDS
@@ -91,7 +106,13 @@ class Node:
         self.down = True
         self.monitor()
 
+    def doubt_failure_before(self, moment: float) -> None:
+        """Notes that a further node has failed. In a rolling restart, those that failed before are back by then."""
+        if self._failed_fast_at < moment:
+            self.doubted = True
+
     def responded(self) -> None:
+        self.responded_at = time.monotonic()
         if self.down:
             log.info("rate limiter node %s has recovered", self.origin)
         self.down = False
@@ -104,12 +125,24 @@ class Node:
         self._avoid_until = time.monotonic() + AVOID_SECONDS if avoided else -math.inf
         self.monitor()
 
+    def keep_monitoring(self) -> None:
+        """Notes that the client is in use."""
+        now = time.monotonic()
+        if now > self._monitor_until:  # checks have ended, so the node may be back
+            self.doubted = True
+            if self._hung_until > self._monitor_until:  # the next check finds that out, and no call waits for it needlessly
+                self._hung_until = now + self.timeout + SKIP_SECONDS
+                if self._avoid_until > self._monitor_until:
+                    self._avoid_until = now + AVOID_SECONDS
+        self.monitor()
+
     def monitor(self) -> None:
         """Checks the node in the background until it is ready. Every call does this, because a fork keeps no thread."""
         if not self._suspect():
             return
         self._monitor_until = time.monotonic() + MONITOR_SECONDS
         if self._monitor.acquire():
+            self._stop = SimpleQueue()
             try:
                 threading.Thread(target=self._run_checks, name="openclaw-edge-monitor", daemon=True).start()
             except RuntimeError:  # Python 3.12 starts no threads during its exit
@@ -117,6 +150,7 @@ class Node:
 
     def stop_monitoring(self) -> None:
         self._monitor_until = -math.inf
+        self._stop.put(None)
 
     def _suspect(self) -> bool:
         return self.down or time.monotonic() < max(self._unready_until, self._avoid_until)
@@ -127,7 +161,8 @@ class Node:
     def _run_checks(self) -> None:
         try:
             while True:
-                threading.Event().wait(CHECK_SECONDS)  # applications' tests often replace time.sleep
+                with suppress(Empty):
+                    self._stop.get(timeout=CHECK_SECONDS)
                 if not self._suspect() or time.monotonic() >= self._monitor_until:
                     return
                 self._check_readiness()
@@ -146,12 +181,17 @@ class Node:
             self._avoid_until = time.monotonic() + AVOID_SECONDS
 
 
+def stop_monitoring(nodes: Sequence[Node]) -> None:
+    for node in nodes:
+        node.stop_monitoring()
+
+
 def in_order(nodes: Sequence[Node], rank: Callable[[Node], Rank]) -> Iterator[tuple[Node, bool]]:
     """Yields nodes by rank, and whether to require readiness. A node that turns out to be unready is yielded again, without that."""
     left = list(nodes)
     declined = []
     for node in left:
-        node.monitor()
+        node.keep_monitoring()
     while left:
         node = min(left, key=rank)
         require_ready = len(nodes) > 1 and rank(node) != Rank.HOME and not node.unready() and node not in declined

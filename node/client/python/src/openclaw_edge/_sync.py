@@ -19,10 +19,11 @@ from urllib.parse import urlsplit
 
 from . import _calls, _queue, _ratings
 from ._decision import Decision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import DEFAULT_TIMEOUT, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
+from ._nodes import stop_monitoring
 from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
@@ -84,8 +85,9 @@ class Pool:
         try:
             if not pooled:
                 self._connect(connection, send.timeout)
-            left = max(send.timeout / 2, deadline - time.monotonic())  # other threads may have held this one up
-            connection.sock.settimeout(send.hold or left)
+            connected = time.monotonic()
+            left = max(send.timeout / 2, deadline - connected)  # other threads may have held this one up
+            connection.sock.settimeout(send.hold or (send.timeout if send.stepwise else left))
             sent = True
             if send.body:
                 cork(connection.sock, True)
@@ -99,7 +101,8 @@ class Pool:
                 if response.length:
                     raise http.client.IncompleteRead(content)
                 keep = response.isclosed() and not response.will_close and len(self._idle) < self._max_idle
-                return Response.parse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
+                fields = {name.lower(): value for name, value in response.getheaders()}
+                return Response.parse(response.status, fields, content, time.monotonic() - connected)
         except SilentError:
             return SILENT
         except (OSError, http.client.HTTPException) as error:
@@ -188,7 +191,7 @@ class Client:
     nodes: the URLs of the nodes, nearest first, as a list or separated by commas.
     on_failure: whether requests are allowed ("open") or not ("closed") if no node decides.
     token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
-    timeout: seconds to wait for each node. At its default, a call waits longer if a strict limit needs that.
+    timeout: seconds to wait for each node. At its default, a call waits longer if a distant node or a strict limit needs that.
     tls: the settings for https nodes. The default trusts the system's certificate authorities.
     max_waits: the most queued calls that wait on the nodes, each with a connection. The others wait in memory.
     """
@@ -199,11 +202,12 @@ class Client:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = 0.25,
+        timeout: float = DEFAULT_TIMEOUT,
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
+        weakref.finalize(self, stop_monitoring, self._cluster.nodes)
         self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
         self._wait_pools = {origin: Pool(origin, pool.tls, MAX_IDLE_WAITS) for origin, pool in self._pools.items()}
         for pool in (*self._pools.values(), *self._wait_pools.values()):
