@@ -412,8 +412,8 @@ func TestWorkerIsAsShipped(t *testing.T) {
 	if example, _, _ := workersOfTheDocument(t); example != deployed(t, "worker/example.js") {
 		t.Error("the document has another worker/example.js")
 	}
-	if n := len(deployed(t, "worker/openclaw-edge.js")); n >= 18<<10 {
-		t.Errorf("openclaw-edge.js has %d bytes, want less than 18 kB", n)
+	if n := len(deployed(t, "worker/openclaw-edge.js")); n >= 22<<10 {
+		t.Errorf("openclaw-edge.js has %d bytes, want less than 22 kB", n)
 	}
 	tier.Integration(t)
 	tsc := exec.Command("node_modules/.bin/tsc", "-p", ".")

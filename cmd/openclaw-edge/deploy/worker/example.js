@@ -10,10 +10,10 @@ const edge = limiter({
 });
 
 export default {
-  async fetch(request) {
+  async fetch(request, _env, ctx) {
     const key = request.headers.get("X-API-Key");
     if (!key) return new Response("X-API-Key is missing\n", { status: 401 });
-    const taken = await edge.take({ key, hash: true }); // your API must still validate the key
+    const taken = await edge.take({ key, hash: true }, ctx); // your API must still validate the key
     return taken.allowed ? taken.annotate(await fetch(request)) : taken.response();
   },
 };

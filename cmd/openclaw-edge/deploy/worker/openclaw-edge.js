@@ -9,6 +9,33 @@
 // Create a limiter once, outside the handler: it caches denials and tracks failed nodes. It holds no
 // promises, because Cloudflare does not let one request await another's I/O.
 
+// Adapts the default timeout to a node's distance. See "Distant nodes" in node/client/DESIGN.md.
+
+const farthest = 300; // ms; the round trip that is assumed of all nodes but the first, until they respond
+
+class Distance {
+  #roundTrip; // the shortest since the latest check
+
+  /** @param {boolean} [nearest] */
+  constructor(nearest) {
+    this.#roundTrip = nearest ? 0 : farthest;
+  }
+
+  /** Returns the milliseconds for each step of a call: resolving, connecting, the TLS handshake and the response. @param {boolean} [isCheck] */
+  perStep(isCheck) {
+    return isCheck ? 2 * farthest : Math.min(Math.ceil(3 * this.#roundTrip), 2 * farthest);
+  }
+
+  /** Returns the milliseconds for all steps, where they cannot be told apart. @param {boolean} [isCheck] */
+  inTotal(isCheck) {
+    return 4 * (isCheck ? farthest : Math.min(Math.ceil(this.#roundTrip), farthest));
+  }
+
+  /** Records a response. Only a check raises the round trip, because a call may have been held. @param {number} elapsed @param {boolean} [isCheck] */
+  note(elapsed, isCheck) {
+    if (isCheck || elapsed < this.#roundTrip) this.#roundTrip = elapsed;
+  }
+}
 /** Milliseconds to skip a failed node before one request probes it. */
 const pause = 2_000;
 
@@ -36,6 +63,8 @@ const encode = (text) => encodeURIComponent(`${text}`.toWellFormed());
 /** @param {string} name  In lower case. */
 const isRateLimitHeader = (name) => name.includes("ratelimit") || name === "retry-after";
 
+const defaultTimeout = 500; // ms, which the nodes share; a distant one gets more
+const idleAfter = 5_000; // ms without a call, after which all failures may be outdated
 const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
 const most = 10_000; // maximum cached denials; the oldest is evicted
 
@@ -48,7 +77,7 @@ const settleDelays = [2_500, 4_000, 8_000, 8_000];
  * @property {string} limit  A limit or group in the nodes' config.
  * @property {"open" | "closed"} onFailure  Without a decision, allow the request or return 503.
  * @property {string} [token]  The API token (`api.token_env`).
- * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500
+ * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500, or what distant nodes need
  * @property {{limit(by: {key: string}): Promise<{success: boolean}>}} [fallback]  Cloudflare's own limiter. It
  *   decides when no node answers.
  *
@@ -59,12 +88,13 @@ const settleDelays = [2_500, 4_000, 8_000, 8_000];
  * @property {number} [cost]  Tokens. Default: 1
  * @property {Amounts} [amounts]  Instead of `cost`, for limits with `counts`.
  *
+ * @typedef {{waitUntil(promise: Promise<unknown>): void}} Context  The handler's context.
  * @typedef {Record<string, number>} Amounts  By name: {tokens: 4000, usd_micros: 9000}.
  * @typedef {Record<string, string>} Fields  Response headers such as RateLimit and Retry-After.
  */
 
 /** @param {Config} config */
-export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
+export function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
     throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
@@ -74,8 +104,8 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
   /** @type {WeakMap<Decision, string>} The node that has made each reservation. */
   const homes = new WeakMap();
 
-  /** @param {"take" | "reserve"} call @param {string} key  From nameOf. @param {Amounts} amounts @param {string} [more] */
-  async function decide(call, key, amounts, more = "") {
+  /** @param {"take" | "reserve"} call @param {string} key  From nameOf. @param {{amounts: Amounts, more?: string, ctx?: Context}} options */
+  async function decide(call, key, { amounts, more = "", ctx }) {
     const last = refused.get(key);
     const age = Date.now() - (last?.at ?? 0);
     const asMuch = last && Object.keys(last.amounts).every((name) => amounts[name] >= last.amounts[name]);
@@ -87,7 +117,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       }
       return new Decision("memory", false, fields);
     }
-    const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`);
+    const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, { ctx });
     if (!answer) {
       const backup = await fallback?.limit({ key }).catch(() => undefined);
       if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
@@ -106,26 +136,26 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
   }
 
   return {
-    /** Takes tokens. @param {Options} options */
-    async take({ cost = 1, amounts = { cost }, ...who }) {
-      return decide("take", await nameOf(who), amounts);
+    /** Takes tokens. @param {Options} options @param {Context} [ctx]  Lets the check of a node that has timed out finish. */
+    async take({ cost = 1, amounts = { cost }, ...who }, ctx) {
+      return decide("take", await nameOf(who), { amounts, ctx });
     },
 
     /**
      * Reserves an estimated cost. It is refunded after `ttl` unless settled.
      * @param {Options & {ttl?: string}} options  ttl: 1s to 1h. Default: 1m
-     * @param {{waitUntil(promise: Promise<unknown>): void}} ctx  The handler's context.
+     * @param {Context} ctx
      */
     async reserve({ cost = 1, amounts, ttl = "1m", ...who }, ctx) {
       const name = await nameOf(who);
-      const decision = await decide("reserve", name, amounts ?? { cost }, `&ttl=${ttl}`);
+      const decision = await decide("reserve", name, { amounts: amounts ?? { cost }, more: `&ttl=${ttl}`, ctx });
 
       /** Replaces the estimate with actual usage. If no node responds, it retries in the background. @param {number | Amounts} used */
       async function settle(used) {
         if (!decision.id) return; // nothing was reserved
         const usage = query(byName(used));
         const attempt = async (through = cluster) => {
-          const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, homes.get(decision));
+          const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, { home: homes.get(decision), ctx });
           refused.delete(name); // tokens may have been refunded
           return answer;
         };
@@ -163,38 +193,54 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
 
 /** Chooses nodes. Nothing runs between a Worker's requests, so now and then a request probes a failed node. */
 class Cluster {
-  /** @type {Map<string, {due: number, hung: boolean}>} Failed nodes, and when to probe each. */
+  /** @type {Map<string, {due: number, hung: boolean, timedOut: boolean, doubted?: boolean}>} Failed nodes, and when to probe each. */
   #failed = new Map();
   /** @type {Map<string, number>} Unready nodes, and until when each is asked last. */
   #unready = new Map();
   #latest = ""; // the node that responded last
   #latency = 0; // of that response
+  #respondedAt = 0;
   #interval = pause; // between probes of hung nodes, which take turns
   #nextTurn = 0;
+  #usedAt = 0;
+  /** @type {Map<string, Distance>} Empty if the user has set the timeout. */
+  #distances = new Map();
 
-  /** @param {string[]} nodes @param {string | undefined} token @param {number} timeout */
+  /** @param {string[]} nodes @param {string | undefined} token @param {number | undefined} timeout */
   constructor(nodes, token, timeout) {
     this.nodes = nodes;
     this.token = token;
-    this.timeout = timeout;
+    this.timeout = timeout ?? defaultTimeout;
+    if (timeout === undefined) for (const node of nodes) this.#distances.set(node, new Distance(node === nodes[0]));
   }
 
   /**
    * Returns the response of the first ready node, or else of an unready one. A request that timed out may still have been counted.
-   * @param {string} path @param {string} [home]  For a settlement, the node to ask first, ready or not.
+   * @param {string} path @param {{home?: string, ctx?: Context}} options  For a settlement, `home` is the node to ask first, ready or not.
    */
-  async ask(path, home) {
+  async ask(path, { home, ctx }) {
+    if (Date.now() - this.#usedAt > idleAfter) for (const state of this.#failed.values()) state.doubted = true;
+    this.#usedAt = Date.now();
+    const failedBefore = [...this.#failed.values()];
     let time = this.timeout;
     const left = new Set(home ? [home, ...this.nodes] : this.nodes);
     const last = new Set(this.nodes.filter((node) => node !== home && (this.#unready.get(node) ?? 0) > Date.now()));
     for (;;) {
       const queue = [false, true].flatMap((isLast) => this.#usable([...left].filter((node) => last.has(node) === isLast)));
+      // Failures that may be outdated are the last resort.
+      if (queue.every((node) => this.#failed.has(node))) queue.push(...[...left].filter((node) => this.#failed.get(node)?.doubted && !queue.includes(node)));
       const [node] = queue;
-      if (!node || time <= 0) return;
+      const distance = this.#distances.get(node);
+      if (!node || (time <= 0 && !distance)) return;
       const requireReady = !home && !last.has(node) && queue.length > 1;
-      const share = Math.ceil(Math.max(1, this.#share(queue, time))); // Node.js rejects a fractional timeout
+      const least = distance ? Math.max(distance.inTotal(), this.timeout / this.nodes.length) : 1;
+      const share = Math.ceil(Math.max(least, this.#share(queue, time))); // Node.js rejects a fractional timeout
       const began = Date.now();
-      const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
+      const wasUp = !this.#failed.has(node);
+      const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + Math.max(time, share), ctx });
+      this.#usedAt = Date.now();
+      // In a rolling restart, the nodes that failed before are back when the next one fails.
+      if (wasUp && !answer) for (const state of failedBefore) state.doubted ||= !state.timedOut;
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
       const misdirected = `${answer?.body.detail}`.startsWith("nothing is at this path");
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
@@ -228,8 +274,8 @@ class Cluster {
     return nearer ? [nearer, ...up] : [...up, ...probes.slice(0, 1)];
   }
 
-  /** @param {string} node @param {{path: string, requireReady: boolean, share: number, deadline: number}} request */
-  async #attempt(node, { path, requireReady, share, deadline }) {
+  /** @param {string} node @param {{path: string, requireReady: boolean, share: number, deadline: number, ctx?: Context}} request */
+  async #attempt(node, { path, requireReady, share, deadline, ctx }) {
     const probed = this.#failed.get(node);
     if (probed) probed.due = deadline + pause; // other requests skip it meanwhile
     if (probed?.hung) this.#nextTurn = deadline;
@@ -253,12 +299,28 @@ class Cluster {
       this.#failed.delete(node);
       this.#latest = node;
       this.#latency = Date.now() - began;
-    } else {
+      this.#respondedAt = Date.now();
+      this.#distances.get(node)?.note(this.#latency);
+    } else if (!signal.aborted || node !== this.#latest || this.#respondedAt <= began) { // otherwise only this connection was slow
+      if (signal.aborted && (probed || !this.#failed.has(node))) this.#measure(node, share, ctx);
       // One timeout must not put the only reachable node in line behind those that hang.
       const hung = signal.aborted && (Boolean(probed) || node !== this.#latest);
-      this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + pause, hung });
+      this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + pause, hung, timedOut: signal.aborted });
     }
     return answer;
+  }
+
+  /** Finds out whether a node that has missed its share is only distant. @param {string} node @param {number} share @param {Context} [ctx] */
+  #measure(node, share, ctx) {
+    const distance = this.#distances.get(node);
+    if (!distance || share >= distance.inTotal(true)) return;
+    const began = Date.now();
+    const check = fetch(new URL("/readyz", node), { redirect: "manual", signal: AbortSignal.timeout(distance.inTotal(true)) }).then(({ body }) => {
+      distance.note(Date.now() - began, true);
+      if (distance.inTotal() > share) this.#failed.delete(node);
+      return body?.cancel();
+    }).catch(() => {});
+    ctx?.waitUntil(check);
   }
 
   /** During a probe, finds other nodes that no longer hang. @param {string} probed @param {AbortSignal} signal */

@@ -1,18 +1,21 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.limiter = limiter;
+const distance_js_1 = require("./distance.js");
 const protocol_js_1 = require("./protocol.js");
+const defaultTimeout = 500;
+const idleAfter = 5_000;
 const longest = 10_000;
 const most = 10_000;
 const settleDelays = [2_500, 4_000, 8_000, 8_000];
-function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
+function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
     if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
         throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
     }
     const cluster = new Cluster(nodes, token, timeout);
     const refused = new Map();
     const homes = new WeakMap();
-    async function decide(call, key, amounts, more = "") {
+    async function decide(call, key, { amounts, more = "", ctx }) {
         const last = refused.get(key);
         const age = Date.now() - (last?.at ?? 0);
         const asMuch = last && Object.keys(last.amounts).every((name) => amounts[name] >= last.amounts[name]);
@@ -25,7 +28,7 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
             }
             return new Decision("memory", false, fields);
         }
-        const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`);
+        const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, { ctx });
         if (!answer) {
             const backup = await fallback?.limit({ key }).catch(() => undefined);
             if (backup)
@@ -47,18 +50,18 @@ function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
         return decision;
     }
     return {
-        async take({ cost = 1, amounts = { cost }, ...who }) {
-            return decide("take", await nameOf(who), amounts);
+        async take({ cost = 1, amounts = { cost }, ...who }, ctx) {
+            return decide("take", await nameOf(who), { amounts, ctx });
         },
         async reserve({ cost = 1, amounts, ttl = "1m", ...who }, ctx) {
             const name = await nameOf(who);
-            const decision = await decide("reserve", name, amounts ?? { cost }, `&ttl=${ttl}`);
+            const decision = await decide("reserve", name, { amounts: amounts ?? { cost }, more: `&ttl=${ttl}`, ctx });
             async function settle(used) {
                 if (!decision.id)
                     return;
                 const usage = query(byName(used));
                 const attempt = async (through = cluster) => {
-                    const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, homes.get(decision));
+                    const answer = await through.ask(`/v1/settle/${decision.id}?${usage}`, { home: homes.get(decision), ctx });
                     refused.delete(name);
                     return answer;
                 };
@@ -92,26 +95,46 @@ class Cluster {
     #unready = new Map();
     #latest = "";
     #latency = 0;
+    #respondedAt = 0;
     #interval = protocol_js_1.pause;
     #nextTurn = 0;
+    #usedAt = 0;
+    #distances = new Map();
     constructor(nodes, token, timeout) {
         this.nodes = nodes;
         this.token = token;
-        this.timeout = timeout;
+        this.timeout = timeout ?? defaultTimeout;
+        if (timeout === undefined)
+            for (const node of nodes)
+                this.#distances.set(node, new distance_js_1.Distance(node === nodes[0]));
     }
-    async ask(path, home) {
+    async ask(path, { home, ctx }) {
+        if (Date.now() - this.#usedAt > idleAfter)
+            for (const state of this.#failed.values())
+                state.doubted = true;
+        this.#usedAt = Date.now();
+        const failedBefore = [...this.#failed.values()];
         let time = this.timeout;
         const left = new Set(home ? [home, ...this.nodes] : this.nodes);
         const last = new Set(this.nodes.filter((node) => node !== home && (this.#unready.get(node) ?? 0) > Date.now()));
         for (;;) {
             const queue = [false, true].flatMap((isLast) => this.#usable([...left].filter((node) => last.has(node) === isLast)));
+            if (queue.every((node) => this.#failed.has(node)))
+                queue.push(...[...left].filter((node) => this.#failed.get(node)?.doubted && !queue.includes(node)));
             const [node] = queue;
-            if (!node || time <= 0)
+            const distance = this.#distances.get(node);
+            if (!node || (time <= 0 && !distance))
                 return;
             const requireReady = !home && !last.has(node) && queue.length > 1;
-            const share = Math.ceil(Math.max(1, this.#share(queue, time)));
+            const least = distance ? Math.max(distance.inTotal(), this.timeout / this.nodes.length) : 1;
+            const share = Math.ceil(Math.max(least, this.#share(queue, time)));
             const began = Date.now();
-            const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + time });
+            const wasUp = !this.#failed.has(node);
+            const answer = await this.#attempt(node, { path, requireReady, share, deadline: began + Math.max(time, share), ctx });
+            this.#usedAt = Date.now();
+            if (wasUp && !answer)
+                for (const state of failedBefore)
+                    state.doubted ||= !state.timedOut;
             time -= Math.min(share, Date.now() - began);
             const misdirected = `${answer?.body.detail}`.startsWith("nothing is at this path");
             if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
@@ -144,7 +167,7 @@ class Cluster {
         const nearer = probes.find((node) => nodes.indexOf(node) < nodes.indexOf(up[0]));
         return nearer ? [nearer, ...up] : [...up, ...probes.slice(0, 1)];
     }
-    async #attempt(node, { path, requireReady, share, deadline }) {
+    async #attempt(node, { path, requireReady, share, deadline, ctx }) {
         const probed = this.#failed.get(node);
         if (probed)
             probed.due = deadline + protocol_js_1.pause;
@@ -172,12 +195,29 @@ class Cluster {
             this.#failed.delete(node);
             this.#latest = node;
             this.#latency = Date.now() - began;
+            this.#respondedAt = Date.now();
+            this.#distances.get(node)?.note(this.#latency);
         }
-        else {
+        else if (!signal.aborted || node !== this.#latest || this.#respondedAt <= began) {
+            if (signal.aborted && (probed || !this.#failed.has(node)))
+                this.#measure(node, share, ctx);
             const hung = signal.aborted && (Boolean(probed) || node !== this.#latest);
-            this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + protocol_js_1.pause, hung });
+            this.#failed.set(node, { due: (signal.aborted ? deadline : Date.now()) + protocol_js_1.pause, hung, timedOut: signal.aborted });
         }
         return answer;
+    }
+    #measure(node, share, ctx) {
+        const distance = this.#distances.get(node);
+        if (!distance || share >= distance.inTotal(true))
+            return;
+        const began = Date.now();
+        const check = fetch(new URL("/readyz", node), { redirect: "manual", signal: AbortSignal.timeout(distance.inTotal(true)) }).then(({ body }) => {
+            distance.note(Date.now() - began, true);
+            if (distance.inTotal() > share)
+                this.#failed.delete(node);
+            return body?.cancel();
+        }).catch(() => { });
+        ctx?.waitUntil(check);
     }
     #checkOthers(probed, signal) {
         for (const [node, state] of this.#failed) {

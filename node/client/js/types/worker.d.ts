@@ -16,7 +16,7 @@ export type Config = {
      */
     token?: string;
     /**
-     * Total milliseconds to wait for all nodes. Default: 500
+     * Total milliseconds to wait for all nodes. Default: 500, or what distant nodes need
      */
     timeout?: number;
     /**
@@ -53,6 +53,9 @@ export type Options = {
      */
     amounts?: Amounts;
 };
+export type Context = {
+    waitUntil(promise: Promise<unknown>): void;
+};
 export type Amounts = Record<string, number>;
 export type Fields = Record<string, string>;
 /**
@@ -61,7 +64,7 @@ export type Fields = Record<string, string>;
  * @property {string} limit  A limit or group in the nodes' config.
  * @property {"open" | "closed"} onFailure  Without a decision, allow the request or return 503.
  * @property {string} [token]  The API token (`api.token_env`).
- * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500
+ * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500, or what distant nodes need
  * @property {{limit(by: {key: string}): Promise<{success: boolean}>}} [fallback]  Cloudflare's own limiter. It
  *   decides when no node answers.
  *
@@ -72,23 +75,22 @@ export type Fields = Record<string, string>;
  * @property {number} [cost]  Tokens. Default: 1
  * @property {Amounts} [amounts]  Instead of `cost`, for limits with `counts`.
  *
+ * @typedef {{waitUntil(promise: Promise<unknown>): void}} Context  The handler's context.
  * @typedef {Record<string, number>} Amounts  By name: {tokens: 4000, usd_micros: 9000}.
  * @typedef {Record<string, string>} Fields  Response headers such as RateLimit and Retry-After.
  */
 /** @param {Config} config */
 export declare function limiter({ nodes, limit, onFailure, token, timeout, fallback }: Config): {
-    /** Takes tokens. @param {Options} options */
-    take({ cost, amounts, ...who }: Options): Promise<Decision>;
+    /** Takes tokens. @param {Options} options @param {Context} [ctx]  Lets the check of a node that has timed out finish. */
+    take({ cost, amounts, ...who }: Options, ctx?: Context): Promise<Decision>;
     /**
      * Reserves an estimated cost. It is refunded after `ttl` unless settled.
      * @param {Options & {ttl?: string}} options  ttl: 1s to 1h. Default: 1m
-     * @param {{waitUntil(promise: Promise<unknown>): void}} ctx  The handler's context.
+     * @param {Context} ctx
      */
     reserve({ cost, amounts, ttl, ...who }: Options & {
         ttl?: string;
-    }, ctx: {
-        waitUntil(promise: Promise<unknown>): void;
-    }): Promise<Decision & {
+    }, ctx: Context): Promise<Decision & {
         settle: (used: number | Amounts) => Promise<void>;
         meter: (response: Response, count: (chunk: Uint8Array) => number | Amounts) => Response;
     }>;
