@@ -38,3 +38,9 @@ func TestLiteLLMReservesAndSettles(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLiteLLMTimeoutsAndTLS(t *testing.T) {
+	if out, err := exec.CommandContext(t.Context(), tier.Tool(t, "python3"), "-B", "testdata/litellm/distance.py").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

@@ -28,6 +28,7 @@ import math
 import os
 import re
 import secrets
+import ssl
 import sys
 import time
 from collections.abc import AsyncGenerator, Coroutine, Iterable, Iterator, Mapping, Sequence
@@ -42,6 +43,9 @@ log = logging.getLogger("openclaw")
 
 MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
 PAUSE = 2.0  # seconds between probes of a failed node, and for which an unready node is asked last
+TIMEOUT = 0.5  # seconds that the nodes share by default; a distant one gets more
+FARTHEST = 0.3  # the round trip that is assumed of all nodes but the first, until they respond
+FAR_TIMEOUT = 2 * FARTHEST  # for each of connecting, the TLS handshake and the response
 REMEMBERED = 300.0  # seconds for which the nodes keep the record of a request, so that it can be repeated
 MAX_RETRYING = 10_000  # requests that wait for a node in an outage
 CONFIRMATIONS = (3.0, 3.0, 3.0, 3.0)  # seconds between repeats of a settlement; together more than the snapshot interval
@@ -138,12 +142,16 @@ class NotSent(OSError):
 
 
 class Cluster:
-    """The nodes and their health. Only the event loop changes its state."""
+    """The nodes and their health. Only the event loop changes its state, apart from the round trips."""
 
     def __init__(self, settings: Limiter) -> None:
         self._settings = settings
         self._probes: dict[str, asyncio.Task[None]] = {}  # a node is skipped while its task runs
         self._unready: dict[str, float] = {}  # unready nodes, and until when each is asked last
+        self._refused: set[str] = set()  # failed nodes that did not time out
+        self._doubted: set[str] = set()  # those that may be back, and are a request's last resort
+        self._responded: dict[str, float] = {}  # when each node last did
+        self._round_trips = dict.fromkeys(settings.nodes[1:], FARTHEST)  # the shortest since the latest probe
         self._honors_keys = False  # whether the cluster has used the latest idempotency key
         self._retrying = 0
         self._threads = ThreadPoolExecutor(32, "openclaw-edge")
@@ -160,21 +168,25 @@ class Cluster:
         threads, unconfirmed = self._retry_threads if retry else self._threads, None
         misdirected = None  # the response from a wrong URL stands unless another node serves the request
         left = self._settings.timeout
-        while nodes := sorted(filter(self._is_up, nodes), key=lambda node: (node != request.home, node in last)):
+        refused_before = set(self._refused)
+        while usable := list(filter(self._is_up, nodes)) or [node for node in nodes if node in self._doubted]:
             if request.silent and request.operation in ("charge", "credit") and not self._honors_keys:
                 return Answer(504, {}, {"detail": f"it is unknown whether {request.silent[0]} counted it"})
-            share = left / len(nodes)
-            node = nodes.pop(0)
-            require_ready = bool(nodes) and node not in last and request.prefers_ready(node)
-            began = time.monotonic()
-            answer = await self._attempt(node, request, threads, share, require_ready)
+            share = left / len(usable)
+            node = min(usable, key=lambda node: (node != request.home, node in last))
+            nodes.remove(node)
+            require_ready = len(usable) > 1 and node not in last and request.prefers_ready(node)
+            began, was_up = time.monotonic(), self._is_up(node)
+            answer = await self._attempt(node, request, threads, self._timeout(node, share), require_ready)
+            if was_up and not self._is_up(node):  # in a rolling restart, the nodes that failed before are back by now
+                self._doubted |= refused_before & self._refused - {node}
             left -= min(share, time.monotonic() - began)  # a busy event loop must not use up the time of the last resort
             if answer and answer.not_ready:
                 self._unready[node] = time.monotonic() + PAUSE
                 last.add(node)
                 nodes.append(node)
                 continue
-            if answer and answer.detail.startswith("nothing is at this path") and last.intersection(nodes):
+            if answer and answer.detail.startswith("nothing is at this path") and last.intersection(filter(self._is_up, nodes)):
                 misdirected = answer
                 continue
             if answer and not (answer.unconfirmed and (retry or request.operation == "reserve")):
@@ -200,8 +212,24 @@ class Cluster:
             self._retrying -= 1
         return answer
 
+    def _timeout(self, node: str, share: float) -> float:
+        """Returns the seconds for each step of a request. See "Distant nodes" in node/client/DESIGN.md."""
+        if not self._settings.adaptive:
+            return max(share, 0.001)  # 0 would make the socket non-blocking
+        return max(share, TIMEOUT / len(self._settings.nodes), min(3 * self._round_trips.get(node, 0), FAR_TIMEOUT))
+
     def _is_up(self, node: str) -> bool:
         return node not in self._probes or self._probes[node].done()
+
+    def _fail(self, node: str, reason: Exception) -> None:
+        self._doubted.discard(node)
+        if "timed out" in str(reason):
+            self._refused.discard(node)
+        else:
+            self._refused.add(node)
+        if self._is_up(node):
+            log.warning("request to %s failed: %s", node, reason)
+            self._probes[node] = asyncio.create_task(self._await_recovery(node))
 
     async def _await_recovery(self, node: str) -> None:
         await asyncio.sleep(PAUSE)
@@ -211,9 +239,12 @@ class Cluster:
     def _responds(self, node: str) -> bool:
         """Probes a node with the whole timeout. Any response counts, ready or not, except a gateway's error page."""
         try:
-            with contextlib.closing(connect(node, self._settings.timeout)) as connection:
+            timeout = FAR_TIMEOUT if self._settings.adaptive else self._settings.timeout
+            with contextlib.closing(connect(node, timeout, self._settings.tls)) as connection:
+                began = time.monotonic()
                 connection.request("GET", urlsplit(node).path.rstrip("/") + "/readyz")
                 with connection.getresponse() as response:
+                    self._round_trips[node] = time.monotonic() - began
                     return response.status not in (502, 503, 504) or "json" in response.headers.get("Content-Type", "")
         except (OSError, http.client.HTTPException, ValueError):
             return False
@@ -224,17 +255,17 @@ class Cluster:
         was_silent = node in request.silent
         if not was_silent:
             request.silent.append(node)
-        answer = None
+        answer, began = None, time.monotonic()
         try:
             answer = await asyncio.get_running_loop().run_in_executor(threads, self._post, node, request, timeout, require_ready)
             if probe := self._probes.pop(node, None):
                 probe.cancel()
+            self._responded[node] = time.monotonic()
             known = answer.declined or (answer.status < 500 and not answer.unconfirmed)
         except (OSError, http.client.HTTPException, ValueError) as reason:
-            if self._is_up(node):
-                log.warning("request to %s failed: %s", node, reason)
-                self._probes[node] = asyncio.create_task(self._await_recovery(node))
             known = isinstance(reason, NotSent)
+            if not (known and self._responded.get(node, -math.inf) > began):  # otherwise only this connection was slow
+                self._fail(node, reason)
         if known and not was_silent:
             request.silent.remove(node)
         if answer and request.key and answer.status == 200:
@@ -250,9 +281,11 @@ class Cluster:
             headers["Authorization"] = f"Bearer {self._settings.token}"
         if require_ready:
             headers["X-RateLimit-Require-Ready"] = "1"
-        with contextlib.closing(connect(node, timeout)) as connection:
+        with contextlib.closing(connect(node, timeout, self._settings.tls)) as connection:
+            began = time.monotonic()
             connection.request("POST", urlsplit(node).path.rstrip("/") + url, form, headers)
             response = connection.getresponse()
+            self._round_trips[node] = min(self._round_trips.get(node, 0), time.monotonic() - began)
             body = json.loads(response.read())
         expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
         from_node = isinstance(body, dict) and any(name in body for name in expected)
@@ -263,10 +296,13 @@ class Cluster:
         return Answer(response.status, passed_on, body, node, require_ready and "X-RateLimit-Not-Ready" in response.headers)
 
 
-def connect(node: str, timeout: float) -> http.client.HTTPConnection:
+def connect(node: str, timeout: float, tls: ssl.SSLContext | None) -> http.client.HTTPConnection:
     to = urlsplit(node)
-    kind: type[http.client.HTTPConnection] = http.client.HTTPSConnection if to.scheme == "https" else http.client.HTTPConnection
-    connection = kind(to.netloc, timeout=timeout)
+    connection: http.client.HTTPConnection
+    if to.scheme == "https":
+        connection = http.client.HTTPSConnection(to.netloc, timeout=timeout, context=tls)
+    else:
+        connection = http.client.HTTPConnection(to.netloc, timeout=timeout)
     try:
         connection.connect()
     except OSError as reason:
@@ -447,10 +483,11 @@ class Limiter(CustomLogger):
     amounts     the amounts that the limit counts: tokens, usd_micros or both
     on_failure  if no node responds, "open" allows requests without a reservation, and "closed" returns 503
     token       the API token (api.token_env in the nodes' config)
-    timeout     total seconds to wait for all nodes
+    timeout     total seconds to wait for all nodes; by default 0.5, or what distant nodes need
     ttl         lifetime of a reservation in seconds; it is released if this proxy dies and stops renewing it
     answer      estimated output tokens for requests that set no maximum
     usd_per_million_tokens  the price of models for which LiteLLM has none
+    tls         the settings for https nodes; the default trusts the system's certificate authorities
     """
 
     def __init__(
@@ -461,17 +498,21 @@ class Limiter(CustomLogger):
         on_failure: str,
         amounts: Iterable[str] = Amounts._fields,
         token: str | None = None,
-        timeout: float = 0.5,
+        timeout: float | None = None,
         ttl: int = 60,
         answer: int = 1000,
         usd_per_million_tokens: float = 10,
+        tls: ssl.SSLContext | None = None,
     ) -> None:
         super().__init__()
         amounts = frozenset(amounts)
         if not nodes or on_failure not in ("open", "closed") or not amounts <= set(Amounts._fields):
             raise ValueError('nodes is required, on_failure must be "open" or "closed", and amounts accepts only tokens and usd_micros')
         self.nodes, self.limit, self.keys, self.amounts = list(nodes), limit, dict(keys), amounts
-        self.on_failure, self.token, self.timeout, self.ttl, self.answer = on_failure, token, timeout, ttl, answer
+        self.on_failure, self.token, self.ttl, self.answer = on_failure, token, ttl, answer
+        self.timeout, self.adaptive = TIMEOUT if timeout is None else timeout, timeout is None
+        uses_tls = any(urlsplit(node).scheme == "https" for node in nodes)
+        self.tls = tls or (ssl.create_default_context() if uses_tls else None)  # once, as parsing the CAs is slow
         self._default_price = usd_per_million_tokens  # equal to micro-dollars per token
         self._cluster = Cluster(self)
         self._passing: set[Call] = set()  # pass-through calls that are not settled; no hook can hold back their responses
@@ -965,4 +1006,5 @@ limiter = Limiter(
     keys={"org": ["org_id", "team_id", "api_key"], "user": ["user_id", "api_key"], "model": ["model"]},
     on_failure="open",
     token=os.environ.get("OPENCLAW_API_TOKEN", "").split(",")[0].strip(),  # the first, during a rotation
+    # tls=ssl.create_default_context(cafile="ca.pem"),  # for nodes with a private CA
 )
