@@ -18,7 +18,7 @@
 # Then start Envoy 1.40 or later: envoy -c envoy-ai.yaml
 #
 # This file does not authenticate: your API must reject missing and invalid API keys.
-# See envoy.yaml for failover and for TLS to the nodes.
+# See envoy.yaml for the markers "#failover", "#token" and "#tls".
 #
 # Envoy AI Gateway counts LLM tokens itself. With it, delete the three filters between
 # ratelimit and router, and replace ai:tokens with io.envoy.ai_gateway:llm_total_token.
@@ -95,7 +95,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: ai
-                      timeout: 0.05s
+                      timeout: 0.05s # for a node up to 300 ms away, set 1s
                       failure_mode_deny: false # true rejects requests while no node responds
                       # OpenAI's SDK for JavaScript would sleep until the next day. Remove this for limits of up to a minute.
                       response_headers_to_add:
@@ -104,6 +104,8 @@ static_resources:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: openclaw_edge}
+                          #token initial_metadata: [{key: authorization, value: "Bearer API_TOKEN"}]
+                          # Do not add a retry_policy: a repeated charge would count twice.
                   # The default cost, for streams that the client abandons or that were requested without
                   # stream_options.include_usage. This filter follows ratelimit, so denied requests are free.
                   - name: envoy.filters.http.set_metadata
@@ -149,7 +151,7 @@ static_resources:
           - lb_endpoints:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 3000}}}
     - name: openclaw_edge
-      connect_timeout: 0.25s
+      connect_timeout: 1s # for TCP and TLS together
       type: STATIC
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -158,10 +160,10 @@ static_resources:
             http2_protocol_options:
               connection_keepalive: {interval: 30s, timeout: 5s}
       health_checks:
-        - timeout: 1s
-          interval: 5s
-          no_traffic_interval: 5s # by default, an Envoy that starts before its node ignores it for 60 s
-          unhealthy_threshold: 2
+        - timeout: 2s
+          interval: 1s
+          no_traffic_interval: 1s # by default, an Envoy that starts before its node ignores it for 60 s
+          unhealthy_threshold: 1
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
       common_lb_config:
@@ -171,3 +173,17 @@ static_resources:
         endpoints:
           - lb_endpoints:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8081}}}
+          #failover - priority: 1
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+      #tls transport_socket:
+      #tls   name: envoy.transport_sockets.tls
+      #tls   typed_config:
+      #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+      #tls     common_tls_context:
+      #tls       alpn_protocols: [h2] # the node requires it, and health checks do not offer it by default
+      #tls       tls_params: {tls_maximum_protocol_version: TLSv1_3} # saves a round trip
+      #tls       validation_context:
+      #tls         trusted_ca: {filename: /etc/ssl/openclaw-ca.pem}
+      #tls         match_typed_subject_alt_names: # without this, Envoy accepts any certificate from the CA
+      #tls           - {san_type: DNS, matcher: {exact: localhost}}

@@ -33,6 +33,15 @@
 #
 # Strict limits need a longer timeout and must fail closed. For them, delete the lines that
 # end in "#default" and remove every "#strict" marker: wait 4 s, then return 503.
+#
+# To use a second node when the first is not ready, remove every "#failover" marker, set its
+# IP address, and raise the timeout of the rate limit filter as its comment says.
+#
+# If the node has api.require_token, remove every "#token" marker and replace API_TOKEN.
+#
+# If the node uses TLS, remove every "#tls" marker and copy its CA to /etc/ssl/openclaw-ca.pem.
+# Every certificate from `openclaw-edge init` has the name localhost. With other certificates,
+# replace it with a name that all nodes have.
 
 static_resources:
   listeners:
@@ -94,7 +103,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
-                      # How long a request waits for the node.
+                      # How long a request waits for the node. For a node up to 300 ms away, set 1s instead of 50 ms.
                       timeout: 0.05s #default
                       #strict timeout: 4s
                       # Fail open: allow requests if the node does not respond. Set this to true
@@ -108,6 +117,16 @@ static_resources:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: openclaw_edge}
+                          #token initial_metadata: [{key: authorization, value: "Bearer API_TOKEN"}]
+                          # A node that is loading or stopping has counted nothing, so the call goes to another.
+                          retry_policy:
+                            retry_on: unavailable,connect-failure,refused-stream
+                            retry_back_off: {base_interval: 0.005s, max_interval: 10s} # Envoy also limits each attempt to max_interval
+                            retry_priority:
+                              name: envoy.retry_priorities.previous_priorities
+                              typed_config:
+                                "@type": type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig
+                                update_frequency: 1
                       # The node sends RateLimit and RateLimit-Policy (draft 12), and Retry-After.
                       # To add Envoy's own x-ratelimit-* headers (draft 03), uncomment:
                       # enable_x_ratelimit_headers: DRAFT_VERSION_03
@@ -124,7 +143,7 @@ static_resources:
           - lb_endpoints:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 3000}}}
     - name: openclaw_edge
-      connect_timeout: 0.25s
+      connect_timeout: 1s # for TCP and TLS together
       type: STATIC
       # gRPC needs HTTP/2. Keepalive pings detect dead connections.
       typed_extension_protocol_options:
@@ -134,14 +153,16 @@ static_resources:
             http2_protocol_options:
               connection_keepalive: {interval: 30s, timeout: 5s}
       # A node reports NOT_SERVING whenever /readyz fails: while restoring, leaving or without
-      # a majority. For failover, add nodes of other regions as lower-priority endpoints.
+      # a majority.
       health_checks:
-        - timeout: 1s
-          interval: 5s
-          no_traffic_interval: 5s # by default, an Envoy that starts before its node ignores it for 60 s
-          unhealthy_threshold: 2
+        - timeout: 2s
+          interval: 1s
+          no_traffic_interval: 1s # by default, an Envoy that starts before its node ignores it for 60 s
+          unhealthy_threshold: 1
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
+      circuit_breakers:
+        thresholds: [{max_retries: 1024}] # by default, only three calls can be retried at a time
       common_lb_config:
         healthy_panic_threshold: {value: 0} # by default, Envoy uses all nodes once most are not ready
       load_assignment:
@@ -149,18 +170,21 @@ static_resources:
         endpoints:
           - lb_endpoints:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8081}}}
-      # If the node uses TLS (tls_certificates is needed only if it sets client_ca):
-      #
-      # transport_socket:
-      #   name: envoy.transport_sockets.tls
-      #   typed_config:
-      #     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
-      #     common_tls_context:
-      #       alpn_protocols: [h2] # the node requires it, and health checks do not offer it by default
-      #       tls_certificates:
-      #         - certificate_chain: {filename: /etc/envoy/client.pem}
-      #           private_key: {filename: /etc/envoy/client.key}
-      #       validation_context:
-      #         trusted_ca: {filename: /etc/envoy/ca.pem}
-      #         match_typed_subject_alt_names: # without this, Envoy accepts any certificate from the CA
-      #           - {san_type: DNS, matcher: {exact: edge.example}}
+          #failover - priority: 1
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+      #tls transport_socket:
+      #tls   name: envoy.transport_sockets.tls
+      #tls   typed_config:
+      #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+      #tls     common_tls_context:
+      #tls       alpn_protocols: [h2] # the node requires it, and health checks do not offer it by default
+      #tls       tls_params: {tls_maximum_protocol_version: TLSv1_3} # saves a round trip
+      #tls       validation_context:
+      #tls         trusted_ca: {filename: /etc/ssl/openclaw-ca.pem}
+      #tls         match_typed_subject_alt_names: # without this, Envoy accepts any certificate from the CA
+      #tls           - {san_type: DNS, matcher: {exact: localhost}}
+      # If the node sets client_ca, also remove the markers below.
+      #mutual       tls_certificates:
+      #mutual         - certificate_chain: {filename: /etc/envoy/client.pem}
+      #mutual           private_key: {filename: /etc/envoy/client.key}

@@ -57,6 +57,10 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 		txn:unset_var("txn.openclaw_status") -- 502 to 504: no node is reachable
 		return
 	end
+	if answer.status == 400 and not answer.headers["content-type"] then
+		txn:Warning("The rate limiter expects TLS, but the proxy sent plain HTTP.")
+		return -- with the status 500
+	end
 	txn:set_var("txn.openclaw_status", answer.status)
 	for name, var in pairs(fields) do
 		if answer.headers[name] then

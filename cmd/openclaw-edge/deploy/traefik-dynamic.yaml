@@ -27,6 +27,9 @@
 #
 # If the node has api.require_token, remove every "#token" marker and replace API_TOKEN.
 #
+# If the node uses TLS, remove every "#tls" marker and copy its CA to /etc/ssl/openclaw-ca.pem.
+# The address must be one that the node's certificate names, such as the host given to `openclaw-edge init`.
+#
 # To write an access log for `openclaw-edge observe`, remove every "#log" marker and add these flags.
 # The last one keeps other routers out of the log. Repeat it for each entry point.
 #   --accesslog.filepath=/var/log/traefik/openclaw-site.log --accesslog.format=json
@@ -112,7 +115,10 @@ http:
     #user     headerField: X-User-Id    # keep this capitalization: Traefik uses the name verbatim
     openclaw-check:
       forwardAuth:
-        address: http://127.0.0.1:8080/v1/check/per-ip
+        <<: # the default, which an address below overrides
+          address: http://127.0.0.1:8080/v1/check/per-ip
+        #tls address: https://127.0.0.1:8080/v1/check/per-ip
+        #tls tls: {ca: /etc/ssl/openclaw-ca.pem}
         # Traefik overwrites X-Forwarded-For with the client address, so the header can be
         # trusted here. Traefik must be in the node's trusted_proxies, which includes
         # 127.0.0.1 by default.
@@ -121,7 +127,10 @@ http:
           X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset] # with legacy_headers
     #peruser openclaw-check-user:
     #peruser   forwardAuth:
-    #peruser     address: http://127.0.0.1:8080/v1/check/per-user
+    #peruser     <<:
+    #peruser       address: http://127.0.0.1:8080/v1/check/per-user
+    #peruser     #tls address: https://127.0.0.1:8080/v1/check/per-user
+    #peruser     #tls tls: {ca: /etc/ssl/openclaw-ca.pem}
     #peruser     trustForwardHeader: true
     #peruser     authResponseHeaders: *headers
 

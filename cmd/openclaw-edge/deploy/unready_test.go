@@ -105,7 +105,8 @@ func (p *partition) testLiteLLM(t *testing.T) {
 
 func (p *partition) testProxy(w *proxiedAPI, variant string) {
 	visit := func(ip string) reply {
-		return w.call(from(ip), "POST", "/orders", "body", "X-RateLimit-Require-Ready", "1", "X-Forwarded-For", "203.0.113.1")
+		return w.call(from(ip), "POST", "/orders", "body", "X-RateLimit-Require-Ready", "1", "X-Forwarded-For", "203.0.113.1",
+			"X-API-Key", "sk-private")
 	}
 	staysLimited := func(situation string) {
 		for range 5 {
@@ -118,6 +119,9 @@ func (p *partition) testProxy(w *proxiedAPI, variant string) {
 	for _, nodes := range [][]string{{p.cutOff, p.hung[0]}, {p.hung[0], p.cutOff}} {
 		w.with("#failover ", "", w.node, nodes[0], "10.0.1.2:8080", nodes[1])
 		staysLimited(fmt.Sprint("cut off with node ", slices.Index(nodes, p.cutOff)+1))
+	}
+	if strings.Contains(w.log.String(), "sk-private") {
+		w.Errorf("%s: the proxy has logged a visitor's credentials", variant)
 	}
 	if w.program == "nginx" { // it has no active health checks
 		return
