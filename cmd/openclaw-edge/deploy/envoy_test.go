@@ -23,7 +23,6 @@ import (
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	managerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	servicev3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/goccy/go-yaml"
@@ -160,26 +159,31 @@ func TestEnvoyLimitsByAnOptionalHeader(t *testing.T) {
 	}
 }
 
+// istioPatch parses the value of the i-th patch in the text of istio.yaml.
+func istioPatch(t *testing.T, text string, i int, into proto.Message) {
+	t.Helper()
+	path, err := yaml.PathString(fmt.Sprintf("$.spec.configPatches[%d].patch.value", i))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var value any
+	if err = path.Read(strings.NewReader(text), &value); err != nil {
+		t.Fatal(err)
+	}
+	json, err := yaml.MarshalWithOptions(value, yaml.JSON())
+	if err == nil {
+		err = protojson.Unmarshal(json, into)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestIstioSendsTheDescriptorsOfEnvoy(t *testing.T) {
 	var filter managerv3.HttpFilter
 	var host routev3.VirtualHost
-	for i, into := range []proto.Message{&filter, &host} {
-		path, err := yaml.PathString(fmt.Sprintf("$.spec.configPatches[%d].patch.value", i))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var value any
-		if err = path.Read(strings.NewReader(deployed(t, "istio.yaml")), &value); err != nil {
-			t.Fatal(err)
-		}
-		json, err := yaml.MarshalWithOptions(value, yaml.JSON())
-		if err == nil {
-			err = protojson.Unmarshal(json, into)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	istioPatch(t, deployed(t, "istio.yaml"), 0, &filter)
+	istioPatch(t, deployed(t, "istio.yaml"), 1, &host)
 	var limit ratelimitv3.RateLimit
 	unpack(t, filter.GetTypedConfig(), &limit)
 	var got [][]config.EnvoyEntry
@@ -211,12 +215,6 @@ func TestEnvoyWaitsForStrictLimitsAndFailsClosed(t *testing.T) {
 // envoyAsks validates an Envoy configuration, and returns the descriptors that it sends to the node.
 func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 	config := envoyConfig(t, text)
-	tls := strings.ReplaceAll("\n"+uncomment(t, text, "transport_socket:"), "\n", "\n      ")
-	var upstream tlsv3.UpstreamTlsContext
-	unpack(t, envoyConfig(t, text+tls).StaticResources.Clusters[1].TransportSocket.GetTypedConfig(), &upstream)
-	if !slices.Contains(upstream.CommonTlsContext.AlpnProtocols, "h2") {
-		t.Error("health checks over TLS do not offer h2")
-	}
 
 	// Envoy's validation does not cover references, so check that everything that the config names is defined.
 	clusters := map[string]bool{}

@@ -3,10 +3,13 @@ package deploy_test
 import (
 	"context"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
@@ -72,6 +75,47 @@ func (w *proxiedAPI) failsOver() {
 			w.Errorf("the first node is %s: statuses %v, want %v", first.state, got, want)
 		}
 	}
+}
+
+// The second node stops as soon as the first is back, before any health check of the proxy has noticed that.
+func TestARollingRestartLiftsNoLimit(t *testing.T) {
+	tier.Integration(t)
+	for _, p := range proxiesWithFailover() {
+		t.Run(p.program, func(t *testing.T) {
+			t.Parallel()
+			w := newProxied(t, &p, proxyBinary(t, p.program))
+			addresses := []string{process.FreeAddr(t), process.FreeAddr(t)}
+			nodes := []*httptest.Server{startDenyingNode(t, addresses[0]), startDenyingNode(t, addresses[1])}
+			w.with("#failover ", "", w.node, addresses[0], "10.0.1.2:8080", addresses[1], "500ms", "30s")
+			// A long stop lets three health checks fail. After a short one, a proxy still remembers the first failed request.
+			const long, short = 7, 1
+			for turn, visits := range []int{long, long, short, short, short} {
+				i := turn % 2
+				nodes[i].Close()
+				for range visits {
+					w.wantStatuses("while "+addresses[i]+" is stopped", "127.0.0.2", 429, 429)
+					time.Sleep(500 * time.Millisecond)
+				}
+				nodes[i] = startDenyingNode(t, addresses[i])
+			}
+		})
+	}
+}
+
+// startDenyingNode stands in for a node that is ready at once, and denies every check.
+func startDenyingNode(t *testing.T, address string) *httptest.Server {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v1/check/") {
+			rw.WriteHeader(http.StatusTooManyRequests)
+		}
+	})}}
+	s.Start()
+	t.Cleanup(s.Close)
+	return s
 }
 
 // slowDisk is a store whose listing lasts until the test ends.
