@@ -37,20 +37,20 @@ func (w *proxiedAPI) logsRequests() {
 		edits = append(edits, w.pageRecipes()[0]...)
 	}
 	w.with(append(edits, longTimeouts...)...)
-	for range 4 {
-		w.call(from("127.0.0.2"), "POST", uri, "body", "User-Agent", agent)
-	}
-
 	var lines []string
-	nodetest.Eventually(w, "the log has four requests", func() bool {
-		file, _ := os.ReadFile(filepath.Join(w.dir, "openclaw-site.log"))
-		text := string(file)
-		if w.program == "haproxy" {
-			text = w.log.String()
-		}
-		lines = slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "127.0.0.2") })
-		return len(lines) == 4
-	})
+	for i := range 4 {
+		w.call(from("127.0.0.2"), "POST", uri, "body", "User-Agent", agent)
+		// A proxy logs a request after it has responded, so the next one could overtake it.
+		nodetest.Eventually(w, "the log has the request", func() bool {
+			file, _ := os.ReadFile(filepath.Join(w.dir, "openclaw-site.log"))
+			text := string(file)
+			if w.program == "haproxy" {
+				text = w.log.String()
+			}
+			lines = slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "127.0.0.2") })
+			return len(lines) == i+1
+		})
+	}
 	for i, line := range lines {
 		var logged struct{ Status, DownstreamStatus json.Number }
 		if err := json.Unmarshal([]byte(line), &logged); err != nil {
