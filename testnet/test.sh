@@ -91,7 +91,7 @@ deferred() { grep 'runs with bash testnet/test.sh,' "$log/unit.json" | sed -E "s
 test_integration() {
 	local tests
 	tests=$(any_of $(deferred Test '[^"/]+'))
-	run integration -p 3 -run "$tests" -skip '^TestDrill$' $(deferred Package '[^"]+' | grep -Ev '/testnet/(process|release|internal/released)$')
+	run integration -p 3 -run "$tests" -skip '^TestDrill$' $(deferred Package '[^"]+' | grep -Ev '/testnet/(process|release|internal/(production|released))$')
 	test_processes -run "$tests"
 }
 
@@ -120,7 +120,7 @@ test_lint() {
 
 test_packages() {
 	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/page|testnet/internal/(clients|frameworks))$'
-	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/released|sim)$')
+	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/(production|released)|sim)$')
 	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
 	# These have deadlines on the real clock, and some of their tests compile a release. So they run one at a time.
 	run real-time -p 1 -skip '^TestDrill$' $(grep -E "$real_time" <<<"$packages")
@@ -129,6 +129,7 @@ test_packages() {
 test_processes() {
 	run last-release ./testnet/internal/released # compiles it, so that the next tests need not
 	run processes -p 2 -parallel 4 ${1+"$@"} ./testnet/release ./testnet/process
+	run production ${1+"$@"} ./testnet/internal/production # its callers have their default timeouts, so it runs alone
 	run drill -run '^TestDrill$' ./alerts # its scrapes time out after 500 ms, so it runs alone
 }
 

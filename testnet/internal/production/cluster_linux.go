@@ -1,0 +1,169 @@
+package production
+
+import (
+	"embed"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/tier"
+)
+
+// Nodes are the machines on which Start runs a node. The first is in the callers' region.
+var Nodes = []string{"edge-1.example", "edge-2.example", "edge-3.example"}
+
+// Options describe a cluster. The zero value is three nodes of this module's binary with init's config, and no distance between them.
+type Options struct {
+	RoundTrip  time.Duration // between any two regions
+	Binary     string        // openclaw-edge on all machines; "" builds this module's
+	Callers    []string      // the names of further machines in the first region, which become the nodes' trusted_proxies
+	Stores     bool          // adds Redis with TLS, and an imitation of Cloudflare KV
+	Monitoring bool          // adds Prometheus and Alertmanager on monitor.example, and an imitation of PagerDuty
+
+	Flags       string   // added to the first init
+	Edit        string   // a sed script for the edge.yaml that init writes
+	Environment []string // NAME=VALUE, added to each node's environment
+}
+
+// Cluster is a set of machines that end with the test. A method that cannot do its work fails the test, so only Try, Dial and Pages may be called
+// from other goroutines than the test's.
+type Cluster struct {
+	Dir string // where scripts run; the files of init are in Dir/production
+
+	t        testing.TB
+	edit     string
+	machines map[string]*machine // by name; constant after Boot
+	network  network
+	pages    program.Output
+}
+
+//go:embed standins
+var standins embed.FS
+
+// Start boots the machines, deploys the files of init with the commands that it prints, and waits until all nodes are ready.
+func Start(t testing.TB, o Options) *Cluster {
+	t.Helper()
+	c := Boot(t, o)
+	create := "openclaw-edge init production eu=edge-1.example us=edge-2.example ap=edge-3.example " + o.Flags
+	if o.Stores {
+		create = "CF_API_TOKEN=your-kv-token REDIS_PASSWORD=your-redis-password " + create +
+			" --kv-account your-account-id --kv-namespace your-namespace-id --redis-url rediss://redis.example:6379"
+	}
+	printed := c.Run(create)
+	proxies := []string{"127.0.0.1"}
+	for _, name := range o.Callers {
+		proxies = append(proxies, c.Addr(name))
+	}
+	c.Run(fmt.Sprintf(`sed -i 's/^# trusted_proxies:.*/trusted_proxies: [%s]/' production/edge-1.example/edge.yaml
+		nano production/edge-1.example/edge.yaml
+		openclaw-edge init production
+		printf %%s your-pagerduty-key > production/monitoring/secrets/pagerduty_key`, strings.Join(proxies, ", ")))
+	for _, line := range o.Environment {
+		c.Run(fmt.Sprintf("echo %s | tee -a production/*/environment", quote(line)))
+	}
+	c.Follow(printed)
+	c.AwaitReady(Nodes...)
+	return c
+}
+
+// Boot returns what a reader of the checklist starts with: machines that have the packages, and no files of init.
+// Of the options, it ignores Flags and Environment. The command nano applies Edit.
+func Boot(t testing.TB, o Options) *Cluster {
+	t.Helper()
+	for _, tool := range []string{"ip", "rsync", "curl", "nsenter", "setpriv"} {
+		tier.Tool(t, tool)
+	}
+	if o.Binary == "" {
+		o.Binary = process.Binary(t)
+	}
+	c := &Cluster{t: t, edit: o.Edit, machines: map[string]*machine{}}
+	c.makeDir()
+	c.install(o.Binary, "bin/openclaw-edge")
+	local := slices.Concat([]string{Nodes[0], "laptop"}, o.Callers)
+	if o.Stores {
+		tier.Tool(t, "redis-server")
+		c.host(tier.Tool(t, "openssl"), "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=redis",
+			"-addext", "subjectAltName=DNS:redis.example", "-keyout", "redis.key", "-out", "redis.pem")
+		local = append(local, "redis.example")
+	}
+	if o.Monitoring {
+		c.install(tier.Tool(t, "prometheus"), "bin/prometheus")
+		c.install(tier.Tool(t, "alertmanager", "prometheus-alertmanager"), "bin/alertmanager")
+		local = append(local, "monitor.example")
+	}
+	if o.Stores || o.Monitoring {
+		local = append(local, "cloud.example")
+	}
+	c.bootRegions(o.RoundTrip, local, Nodes[1:2], Nodes[2:], []string{"edge-4.example"})
+	c.startServices()
+	return c
+}
+
+// makeDir makes Dir, with the stand-ins. If the test fails, the end of every service's log is printed.
+func (c *Cluster) makeDir() {
+	var err error
+	c.Dir, err = os.MkdirTemp("/tmp", "production-") // unprivileged users cannot enter t.TempDir
+	c.must(err)
+	c.t.Cleanup(func() {
+		if c.t.Failed() {
+			logs, _ := c.command("sh", "-c", "tail -n 20 */run/*.log").CombinedOutput()
+			c.t.Logf("%s", logs)
+		}
+		c.must(os.RemoveAll(c.Dir))
+	})
+	scripts, err := fs.Sub(standins, "standins")
+	c.must(err)
+	c.must(os.CopyFS(filepath.Join(c.Dir, "bin"), scripts))
+	c.host("chmod", "-R", "755", ".")
+}
+
+// startServices starts the stores and the monitoring, if they have machines.
+func (c *Cluster) startServices() {
+	if c.machines["cloud.example"] != nil {
+		mux := http.NewServeMux()
+		mux.Handle("/", kv.New(kv.Config{Account: "your-account-id", Namespace: "your-namespace-id", Token: "your-kv-token"}))
+		mux.HandleFunc("/pagerduty", func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(&c.pages, r.Body) })
+		c.Serve("cloud.example", "0.0.0.0:80", mux)
+	}
+	if c.machines["redis.example"] != nil {
+		c.Run("ssh redis.example systemctl start redis")
+	}
+	if c.machines["monitor.example"] != nil {
+		c.Run("ssh monitor.example systemctl start monitoring")
+		c.Await("curl -fs monitor.example:9090/-/ready; curl -fs monitor.example:9093/-/ready")
+	}
+}
+
+var printedCommand = regexp.MustCompile(`(?m)^  (rsync|ssh) .*`)
+
+// Follow runs the commands in an output of init, except those that verify the cluster. Without Monitoring, it leaves out those for the alerts.
+func (c *Cluster) Follow(printed string) {
+	c.t.Helper()
+	printed, _, _ = strings.Cut(printed, "Verify")
+	for _, line := range printedCommand.FindAllString(printed, -1) {
+		if c.machines["monitor.example"] != nil || !strings.Contains(line, "MONITOR") {
+			c.Run(strings.ReplaceAll(line, "MONITOR", "monitor.example"))
+		}
+	}
+}
+
+// Pages returns everything that PagerDuty has received.
+func (c *Cluster) Pages() string { return c.pages.String() }
+
+func (c *Cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
