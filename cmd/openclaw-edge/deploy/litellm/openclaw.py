@@ -31,6 +31,7 @@ import secrets
 import ssl
 import sys
 import time
+from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Coroutine, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
@@ -46,6 +47,7 @@ PAUSE = 2.0  # seconds between probes of a failed node, and for which an unready
 TIMEOUT = 0.5  # seconds that the nodes share by default; a distant one gets more
 FARTHEST = 0.3  # the round trip that is assumed of all nodes but the first, until they respond
 FAR_TIMEOUT = 2 * FARTHEST  # for each of connecting, the TLS handshake and the response
+MAX_IDLE = 20.0  # seconds for which a connection is reused; nodes and most proxies keep it for longer
 REMEMBERED = 300.0  # seconds for which the nodes keep the record of a request, so that it can be repeated
 MAX_RETRYING = 10_000  # requests that wait for a node in an outage
 CONFIRMATIONS = (3.0, 3.0, 3.0, 3.0)  # seconds between repeats of a settlement; together more than the snapshot interval
@@ -142,7 +144,7 @@ class NotSent(OSError):
 
 
 class Cluster:
-    """The nodes and their health. Only the event loop changes its state, apart from the round trips."""
+    """The nodes and their health. Only the event loop changes its state, apart from the round trips and the connections."""
 
     def __init__(self, settings: Limiter) -> None:
         self._settings = settings
@@ -152,6 +154,7 @@ class Cluster:
         self._doubted: set[str] = set()  # those that may be back, and are a request's last resort
         self._responded: dict[str, float] = {}  # when each node last did
         self._round_trips = dict.fromkeys(settings.nodes[1:], FARTHEST)  # the shortest since the latest probe
+        self._idle: dict[str, deque[tuple[http.client.HTTPConnection, float]]] = defaultdict(deque)  # and since when; one a thread at most
         self._honors_keys = False  # whether the cluster has used the latest idempotency key
         self._retrying = 0
         self._threads = ThreadPoolExecutor(32, "openclaw-edge")
@@ -275,13 +278,37 @@ class Cluster:
             return None
         return answer
 
+    @contextlib.contextmanager
+    def _connection(self, node: str, timeout: float) -> Iterator[http.client.HTTPConnection]:
+        """Lends a connection, and keeps it unless it fails. A new one with TLS would triple the time of a request."""
+        connection = self._reuse(node) or connect(node, timeout, self._settings.tls)
+        try:
+            connection.sock.settimeout(timeout)
+            yield connection
+        except BaseException:
+            connection.close()
+            while other := self._reuse(node):  # they would fail too, one by one
+                other.close()
+            raise
+        if connection.sock:  # None after Connection: close
+            self._idle[node].append((connection, time.monotonic()))
+
+    def _reuse(self, node: str) -> http.client.HTTPConnection | None:
+        with contextlib.suppress(IndexError):
+            while True:
+                connection, since = self._idle[node].pop()
+                if time.monotonic() - since < MAX_IDLE and is_open(connection):
+                    return connection
+                connection.close()
+        return None
+
     def _post(self, node: str, request: Request, timeout: float, require_ready: bool) -> Answer:
         url, form, headers = request.encode()
         if self._settings.token:
             headers["Authorization"] = f"Bearer {self._settings.token}"
         if require_ready:
             headers["X-RateLimit-Require-Ready"] = "1"
-        with contextlib.closing(connect(node, timeout, self._settings.tls)) as connection:
+        with self._connection(node, timeout) as connection:
             began = time.monotonic()
             connection.request("POST", urlsplit(node).path.rstrip("/") + url, form, headers)
             response = connection.getresponse()
@@ -294,6 +321,16 @@ class Cluster:
         names = ("retry-after", "ratelimit", "ratelimit-policy")
         passed_on = {name: response.headers[name] for name in names if name in response.headers}
         return Answer(response.status, passed_on, body, node, require_ready and "X-RateLimit-Not-Ready" in response.headers)
+
+
+def is_open(connection: http.client.HTTPConnection) -> bool:
+    """Whether the other side has neither closed an idle connection nor written to it."""
+    try:
+        connection.sock.setblocking(False)
+        connection.sock.recv(1)
+    except OSError as reason:
+        return isinstance(reason, (BlockingIOError, ssl.SSLWantReadError))
+    return False
 
 
 def connect(node: str, timeout: float, tls: ssl.SSLContext | None) -> http.client.HTTPConnection:
