@@ -206,9 +206,9 @@ func (m *Manager) reconcileBy(at time.Time) {
 	}
 }
 
-// jitter returns a random duration between 0 and d. It depends only on the writer, which is random, and the time, so tests can repeat it.
+// jitter returns a random duration between 0 and d. It depends only on the writer, which is random, and the current second, so tests can repeat it.
 func (m *Manager) jitter(d time.Duration) time.Duration {
-	random := rand.New(rand.NewPCG(m.cfg.Writer, uint64(time.Now().UnixNano())))
+	random := rand.New(rand.NewPCG(m.cfg.Writer, uint64(time.Now().Unix())))
 	return time.Duration(random.Int64N(int64(d) + 1))
 }
 
