@@ -190,7 +190,7 @@ func receiver(fn *ast.FuncDecl) string {
 // Every --flag and OPENCLAW_VARIABLE is one of our programs', and the command lines of openclaw-edge parse.
 func TestFlagsInTheDocumentsExist(t *testing.T) {
 	tier.Integration(t)
-	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_TIER": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
+	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_TIER": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_STRESS_SECONDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
 		"--cacert": true, "--cert": true, "--key": true, // curl's
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
@@ -201,7 +201,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
 		"--alertmanager": true, "--duration": true, "--comment": true, // amtool's
 		"--chmod": true, "--chown": true, // rsync's
-		"--data-urlencode": true, "--no-install-recommends": true} // curl's, apt's
+		"--data-urlencode": true, "--no-install-recommends": true, "--env-file": true} // curl's, apt's, node's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
 	}
