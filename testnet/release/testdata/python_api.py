@@ -64,6 +64,8 @@ def add_function(name, node):
             add(parameter, f"position {i + 1}")
         if arg not in args.posonlyargs:
             add(parameter, "keyword")
+        if isinstance(default, ast.Call) and ast.unparse(default.func).lstrip("_") == "Default":
+            default = default.args[0]  # a float that the package can tell from the user's own
         if default:
             add(parameter, f"default {ast.unparse(default)}")
     if args.vararg:

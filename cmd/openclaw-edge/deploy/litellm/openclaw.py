@@ -44,7 +44,6 @@ log = logging.getLogger("openclaw")
 
 MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
 PAUSE = 2.0  # seconds between probes of a failed node, and for which an unready node is asked last
-TIMEOUT = 0.5  # seconds that the nodes share by default; a distant one gets more
 FARTHEST = 0.3  # the round trip that is assumed of all nodes but the first, until they respond
 FAR_TIMEOUT = 2 * FARTHEST  # for each of connecting, the TLS handshake and the response
 MAX_IDLE = 20.0  # seconds for which a connection is reused; nodes and most proxies keep it for longer
@@ -139,6 +138,10 @@ class Request:
         return self.url, None, {"Idempotency-Key": self.key}
 
 
+class _Default(float):
+    """Tells a default from the same number that the user has set."""
+
+
 class NotSent(OSError):
     """No connection was made, so the node has not counted the request."""
 
@@ -219,7 +222,7 @@ class Cluster:
         """Returns the seconds for each step of a request. See "Distant nodes" in node/client/DESIGN.md."""
         if not self._settings.adaptive:
             return max(share, 0.001)  # 0 would make the socket non-blocking
-        return max(share, TIMEOUT / len(self._settings.nodes), min(3 * self._round_trips.get(node, 0), FAR_TIMEOUT))
+        return max(share, self._settings.timeout / len(self._settings.nodes), min(3 * self._round_trips.get(node, 0), FAR_TIMEOUT))
 
     def _is_up(self, node: str) -> bool:
         return node not in self._probes or self._probes[node].done()
@@ -535,7 +538,7 @@ class Limiter(CustomLogger):
         on_failure: str,
         amounts: Iterable[str] = Amounts._fields,
         token: str | None = None,
-        timeout: float | None = None,
+        timeout: float = _Default(0.5),
         ttl: int = 60,
         answer: int = 1000,
         usd_per_million_tokens: float = 10,
@@ -547,7 +550,7 @@ class Limiter(CustomLogger):
             raise ValueError('nodes is required, on_failure must be "open" or "closed", and amounts accepts only tokens and usd_micros')
         self.nodes, self.limit, self.keys, self.amounts = list(nodes), limit, dict(keys), amounts
         self.on_failure, self.token, self.ttl, self.answer = on_failure, token, ttl, answer
-        self.timeout, self.adaptive = TIMEOUT if timeout is None else timeout, timeout is None
+        self.timeout, self.adaptive = timeout, isinstance(timeout, _Default)
         uses_tls = any(urlsplit(node).scheme == "https" for node in nodes)
         self.tls = tls or (ssl.create_default_context() if uses_tls else None)  # once, as parsing the CAs is slow
         self._default_price = usd_per_million_tokens  # equal to micro-dollars per token

@@ -18,7 +18,7 @@ from yarl import URL
 
 from . import _calls, _queue, _ratings
 from ._decision import AsyncDecision
-from ._failover import DEFAULT_TIMEOUT, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
@@ -215,7 +215,7 @@ class AsyncClient:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = DEFAULT_TIMEOUT,
+        timeout: float = Default(0.25),
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:

@@ -28,11 +28,11 @@ from ._wakeup import Hold
 log = logging.getLogger("openclaw_edge")
 
 
-class _Default(float):
+class Default(float):
     """Tells a default from the same number that the user has set."""
 
 
-DEFAULT_TIMEOUT: float = _Default(0.25)
+DEFAULT_TIMEOUT: float = Default(0.25)
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
@@ -219,7 +219,7 @@ class Cluster:
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self._headers: dict[str, str] = {}
-        self._stepwise = timeout is DEFAULT_TIMEOUT
+        self._stepwise = isinstance(timeout, Default)
         check = partial(_readiness, send_blocking, self._headers, self._stepwise)
         self.nodes = [Node(url.strip(), timeout, check) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:

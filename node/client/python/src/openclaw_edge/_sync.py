@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 
 from . import _calls, _queue, _ratings
 from ._decision import Decision
-from ._failover import DEFAULT_TIMEOUT, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
@@ -202,7 +202,7 @@ class Client:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = DEFAULT_TIMEOUT,
+        timeout: float = Default(0.25),
         tls: ssl.SSLContext | None = None,
         max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
