@@ -49,7 +49,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 var labelValues = map[string]string{
 	"token_bucket_takes_total result":   "`allowed`; `rejected` (denied); `backup` (allowed by a backup bucket); `overflow` (allowed by a shared overflow bucket); `shadow` (would have been denied, but the limit is in shadow mode)",
 	"denials_total reason":              "`rate_limited`; `blocked`; `exceeds_capacity`; `undecided`; `no_key` (see [the reasons](../operations/troubleshooting.md#find-out-who-is-denied))",
-	"token_bucket_evicted_total reason": "`full` (full and idle for its `ttl`); `memory` (evicted early to stay within `max_buckets`)",
+	"token_bucket_evicted_total reason": "`full` (full and idle for its `ttl`); `memory` (evicted early to stay within `max_buckets` or `--max-memory`)",
 	"reservations_held state":           "`open`; `settled`; `freed` (expired without a settlement); `waiting` (settled on this node before the reservation arrived)",
 	"reservations_fill_ratio bound":     "`node` (all reservations); `key` (unsettled ones of the key that has the most); `waiting` (settlements whose reservation has not arrived)",
 	"idempotency_keys_held table":       "`requests`; `quota_resets`",

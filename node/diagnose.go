@@ -99,9 +99,7 @@ func (n *Node) facts() *findings.State {
 	s.Skipped = n.life.skippedSources(n.gossip.View())
 	s.UnknownWriters = n.storage.UnknownWriters(stats)
 
-	if short := n.memory.Shortage(); short != nil {
-		s.GrownTable, s.LargestTables = short.Grown, short.Largest
-	}
+	s.Shortage = n.shortage()
 
 	s.Join = n.gossip.Seeds()
 	s.Rejected = private.Of(n.Limiter).Rejections().Causes()

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
@@ -22,13 +24,13 @@ func (n *Node) measure(all bool) memory.Sizes {
 	reservations, keys := private.ReservationBytes(n.Reservations)
 	ratings, own, copied := private.RatingBytes(n.Ratings)
 	for name, bytes := range map[string]int64{
-		"customers":        int64(records.Customers+records.Tombstones) * heapPerCustomer,
-		"top-ups":          int64(records.Grants) * heapPerTopUp,
-		"reservations":     reservations,
-		"idempotency keys": keys,
-		"ratings":          ratings,
+		"customers":         int64(records.Customers+records.Tombstones) * heapPerCustomer,
+		"top-ups":           int64(records.Grants) * heapPerTopUp,
+		"reservations":      reservations,
+		"idempotency keys":  keys,
+		memory.Ratings.Name: ratings,
 	} {
-		sizes.Tables[name] = bytes
+		sizes.Tables[memory.Table{Name: name}] = bytes
 		sizes.Saved += memory.SavedBytes(bytes)
 	}
 	sizes.Added.Own += own
@@ -43,14 +45,35 @@ func (n *Node) measure(all bool) memory.Sizes {
 	return sizes
 }
 
-func (n *Node) memoryFullMetric() prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "openclaw_memory_full",
-		Help: "1 if --max-memory has left no room for new keys or subjects within the last 15 seconds, otherwise 0.",
-	}, func() float64 {
-		if n.memory.Shortage() != nil {
-			return 1
+// shortage returns what the finding memory_full needs, or nil.
+func (n *Node) shortage() *findings.Shortage {
+	short := n.memory.Shortage()
+	if short == nil {
+		return nil
+	}
+	m := &findings.Shortage{Grown: short.Grown.String(), RatingsAreFull: slices.Contains(short.Full, memory.Ratings)}
+	for _, t := range short.Full {
+		if l := n.InForce().Find(t.Name); l != nil && t.IsLimit {
+			m.Limits = append(m.Limits, findings.FullLimit{Name: l.Name, Buckets: l.Held.Load()})
 		}
-		return 0
-	})
+	}
+	for _, t := range short.Largest {
+		m.Largest = append(m.Largest, t.String())
+	}
+	return m
+}
+
+var (
+	descMemoryFull = desc("memory_full", "1 if this node's data has reached what --max-memory allows within the last 15 seconds, otherwise 0.")
+	descClosed     = desc("memory_closed_buckets", "Number of buckets in each limit that --max-memory has closed within the last 15 seconds. Not exported for other limits.", "bucket")
+)
+
+// collectMemory exports the shortage of a node's memory, which is nil if there is none.
+func collectMemory(m *findings.Shortage, gauge func(*prometheus.Desc, float64, ...string)) {
+	gauge(descMemoryFull, truthValue(m != nil))
+	if m != nil {
+		for _, l := range m.Limits {
+			gauge(descClosed, float64(l.Buckets), l.Name)
+		}
+	}
 }

@@ -75,7 +75,7 @@ func newCounts(n *Node) *prometheus.Registry {
 	})
 	n.mistakes.Set(float64(len(n.cfg.Mistakes)))
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens, n.memoryFullMetric())
+	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
 	counts.MustRegister(n.life.metrics()...)
 	counts.MustRegister(n.storage.Metrics()...)
 	counts.MustRegister(n.webhooks.Metrics()...)

@@ -41,7 +41,7 @@ var (
 	descExhausted = desc("token_bucket_exhausted_keys", "Number of keys that have no token left in the limit, nor in the rest of its spending chain. Not exported for a quota that follows another.", "bucket")
 
 	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
-	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the leader because a strict limit had reached max_buckets, or the node was near --max-memory.", "bucket")
+	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the leader because a strict limit had reached max_buckets, or --max-memory had closed it.", "bucket")
 
 	descEntries      = desc("customer_entries", "Number of entries in each table of customer data.", "table")
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")
@@ -142,6 +142,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descRejected, truthValue(facts.Rejected.Token), "token")
 	gauge(descRejected, truthValue(facts.Rejected.UnknownLimit), "unknown_limit")
 	gauge(descRestart, truthValue(len(facts.NeedRestart) > 0))
+	collectMemory(facts.Shortage, gauge)
 	if impaired, spare, ok := findings.Voters(facts); ok {
 		gauge(descSpare, float64(spare))
 		gauge(descImpaired, float64(impaired))

@@ -82,7 +82,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses {{ $value | humanizePercentage }} of the memory that is available to it. With --max-memory, it may admit no new keys. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses {{ $value | humanizePercentage }} of the memory that is available to it. With --max-memory, it closes the limits that fill it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull
 

@@ -236,7 +236,7 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: "edge-1 uses 81% of its memory"
-              description: "Node edge-1 (n1) uses 81% of the memory that is available to it. With --max-memory, it may admit no new keys. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+              description: "Node edge-1 (n1) uses 81% of the memory that is available to it. With --max-memory, it closes the limits that fill it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull
 

@@ -50,7 +50,7 @@ type Config struct {
 	Join        []string
 	DataDir     string // "": keep nothing on disk (no lock, no addresses.json)
 
-	// MaxMemory is how many bytes the node should stay below, by admitting no new keys or subjects. The hard limit of the container, unit or machine
+	// MaxMemory is how many bytes the node should stay below, by closing the limits that fill it. The hard limit of the container, unit or machine
 	// applies if it is lower, so math.MaxInt64 selects that. 0: off.
 	MaxMemory int64
 

@@ -27,8 +27,9 @@ func init() {
 }
 
 // checkMemory rejects a ballot that adds an item for which --max-memory leaves no room.
-func (r *Ratings) checkMemory(b *Ballot, adds memory.Class) error {
-	if private.Of(r.Takes).Store().Budget().Admits(adds) {
+func (r *Ratings) checkMemory(b *Ballot, isNewSubject bool) error {
+	budget := private.Of(r.Takes).Store().Budget()
+	if budget.Admits(memory.Ratings) || !isNewSubject && budget.AdmitsKnown(memory.Ratings) {
 		return nil
 	}
 	return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("cannot add a vote on %q: this node is near its --max-memory; "+

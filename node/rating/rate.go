@@ -14,7 +14,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -200,10 +199,8 @@ func (r *Ratings) admit(b *Ballot, rater uint64) error {
 		return nil
 	case sub != nil && sub.held >= r.bounds.raters || rater != 0 && r.votes >= r.bounds.votes:
 		return errFull(b)
-	case sub == nil:
-		return r.checkMemory(b, memory.New)
 	}
-	return r.checkMemory(b, memory.NewRater)
+	return r.checkMemory(b, sub == nil)
 }
 
 func errFull(b *Ballot) error {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -27,7 +26,7 @@ func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 // OverflowLevel reports whether an overflow bucket would pay for a key's next take or charge, and if so, returns that bucket's level. To find out, it
 // gives the key a bucket of its own if it can make room for one, as the take or charge would.
 func (s *Store) OverflowLevel(l *Limit, key string) (level crdt.Milli, overflows bool) {
-	if !isFull(l) && s.Budget().Admits(memory.New) || l.Strict {
+	if !isFull(l) && !s.isClosed(l) || l.Strict {
 		return 0, false
 	}
 	own := s.Open(l, key, Create)

@@ -46,9 +46,21 @@ func (s *Store) hasExpired(l *Limit, b *crdt.Bucket) bool {
 	return l.Expired(b, l.Reading()) && !b.RetainedAt(s.now())
 }
 
-// makeRoom tries to evict a bucket of a full limit, and reports whether the key may have a new one. A customer with a plan, an override or a top-up may
-// have one even if nothing can be evicted. Caller holds the shard's lock.
-func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
+// makeRoom reports whether a key may have a new bucket, after it has evicted another one if the limit may not grow. Caller holds the shard's lock.
+func (s *Store) makeRoom(sh *shard, l *Limit, key string, m Mode) bool {
+	switch {
+	case limit.IsOverflow(key), m == Admit && hasAccountRoom(l):
+		return true
+	case isFull(l):
+		return s.evictOne(sh, l, crdt.Token) || hasAccountRoom(l) && l.HasAccount(key)
+	case s.isClosed(l):
+		return s.evictOne(sh, l, 0) || m != Create || s.isKnown(sh, l, key)
+	}
+	return true
+}
+
+// evictOne tries to evict a bucket of a limit whose key gains at most so much by that, and reports whether it did. Caller holds the shard's lock.
+func (s *Store) evictOne(sh *shard, l *Limit, most crdt.Milli) bool {
 	r, hand := l.Reading(), &sh.of(l.Index).hand // resume at the previous position, because buckets of one limit tend to be neighbors
 	for steps, tries := min(evictWalk, int(sh.next)-1), evictTry; steps > 0 && tries > 0; steps-- {
 		*hand++
@@ -56,10 +68,10 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 			*hand = 1
 		}
 		b := sh.row(*hand)
-		if b.series != l.Series || limit.IsOverflow(b.key()) {
+		if b.series != l.Series || limit.IsOverflow(b.key()) || b.is(holdsPlace) && most == 0 {
 			continue
 		}
-		own, gain := s.resolve(b, l), crdt.Token
+		own, gain := s.resolve(b, l), most
 		if own.Sized() { // l has the caller-supplied size of the new key, not of this one
 			own = own.For(b.key())
 		}
@@ -75,7 +87,7 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 		}
 		tries--
 	}
-	return hasAccountRoom(l) && l.HasAccount(key)
+	return false
 }
 
 // create makes a full bucket for a key that has none, if there is memory for it. Caller holds the shard's lock.
@@ -83,11 +95,7 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 	if len(key) > crdt.MaxKey { // front ends hash longer keys, and no batch could hold one
 		return row{shard: sh}
 	}
-	mayExceed := limit.IsOverflow(key) || m == Admit && hasAccountRoom(l)
-	if m == Create && !mayExceed && !s.hasMemoryFor(sh, l, key) {
-		return row{shard: sh}
-	}
-	if isFull(l) && !mayExceed && !s.makeRoom(sh, l, key) {
+	if !s.makeRoom(sh, l, key, m) {
 		return row{shard: sh}
 	}
 	if m == Create {

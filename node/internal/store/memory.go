@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math"
 	"sync/atomic"
 	"unsafe"
 
@@ -9,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Near --max-memory, requests get no buckets for new keys. Unlike max_buckets, that evicts nothing, and does not apply to copies from peers and stores.
+// Near --max-memory, the budget closes the limits that fill it. In such a limit, a new key gets a bucket only in place of one without usage. Unlike
+// max_buckets, that forgives no token, and rejects no copy with usage from a peer or a store.
 
 const (
 	entryBytes = int64(unsafe.Sizeof(entry{})) + 16     // with its average share of the index
@@ -20,14 +22,16 @@ const (
 	savedSlotBytes  = 12
 	restoreSlots    = 2 // in which a quota's bucket records a restore; see crdt.Bucket.Restored
 
+	overflowSeries = math.MaxUint32 // under which Measure counts the overflow buckets of all limits
+
 	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
 )
 
 // footprint is the size of some buckets in bytes. See memory.Sizes.
-type footprint struct{ heap, saved, notes int64 }
+type footprint struct{ heap, saved, later int64 }
 
 func (f footprint) plus(o footprint) footprint {
-	return footprint{f.heap + o.heap, f.saved + o.saved, f.notes + o.notes}
+	return footprint{f.heap + o.heap, f.saved + o.saved, f.later + o.later}
 }
 
 // meter holds the results of Measure.
@@ -50,24 +54,24 @@ func (s *Store) SetBudget(b *memory.Budget) {
 // Budget returns the node's memory budget, which may be nil.
 func (s *Store) Budget() *memory.Budget { return s.meter.budget }
 
-// hasMemoryFor reports whether the budget lets a request create a bucket. Caller holds the shard's lock.
-func (s *Store) hasMemoryFor(sh *shard, l *Limit, key string) bool {
-	// Only a key with a bucket of its own is ever locked out.
-	if s.Budget().Admits(memory.New) || isLocks(l) || key == limit.GlobalKey {
+// isClosed reports whether --max-memory lets a limit grow no further. Lockouts are exempt, because only a key with a bucket of its own gets one.
+func (s *Store) isClosed(l *Limit) bool {
+	return !s.Budget().Admits(memory.Buckets(l.Name)) && !isLocks(l)
+}
+
+// isKnown reports whether a key without a bucket is not new to a closed limit. Caller holds the shard's lock.
+func (s *Store) isKnown(sh *shard, l *Limit, key string) bool {
+	mayArrive := !s.CaughtUp() && s.Budget().AdmitsKnown(memory.Buckets(l.Name)) // its bucket or plan
+	if mayArrive || key == limit.GlobalKey || l.HasAccount(key) {
 		return true
 	}
-	isKnown := !s.CaughtUp() // its bucket or plan may not have arrived
 	hash, inUse := s.hash(key), *s.meter.inUse.Load()
 	for i := range inUse {
-		if sh.find(hash, inUse[i].id, key).entry == nil {
-			continue
-		}
-		if inUse[i].name == l.Name { // in another window, or from before an edit
+		if inUse[i].name == l.Name && sh.find(hash, inUse[i].id, key).entry != nil { // in another window, or from before an edit
 			return true
 		}
-		isKnown = true
 	}
-	return isKnown && s.Budget().Admits(memory.KnownKey) || l.HasAccount(key)
+	return false
 }
 
 // countOwn counts a bucket that a request creates. The first shard stands for all, and has the data measured whenever it has grown by about 1%.
@@ -113,9 +117,9 @@ func (e *entry) bytes() int64 {
 func (e *entry) footprint() footprint {
 	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes + crdt.CellBytes(&e.Bucket)/3}
 	if e.IsQuota() {
-		f.notes = restoreSlots * slotBytes
+		f.later = restoreSlots * slotBytes
 		if cap(e.Slots()) <= len(e.room) { // its own slot has to move out too
-			f.notes += slotBytes
+			f.later += slotBytes
 		}
 	}
 	return f
@@ -126,13 +130,13 @@ func (e *entry) footprint() footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
-	sizes := memory.Sizes{Tables: map[string]int64{}}
+	sizes := memory.Sizes{Tables: map[memory.Table]int64{}}
 	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
 		sh, last := &s.shards[i], &m.shards[i]
 		sh.mu.LockToLook()
 		buckets := sh.live
-		sizes.Spare += int64(len(sh.free)) * entryBytes
+		sizes.Spare += int64(sh.spare()) * entryBytes
 		sizes.Added.Own += sh.added.Own
 		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
@@ -147,18 +151,22 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	for _, l := range s.InForce().All {
 		if previous := l.Previous(); previous != nil {
 			now, then := bySeries[l.Series], bySeries[previous.Series]
-			bySeries[l.Series] = now.plus(footprint{max(0, now.heap-then.heap) / 2, max(0, now.saved-then.saved) / 2, max(0, now.notes-then.notes) / 2})
+			bySeries[l.Series] = now.plus(footprint{max(0, now.heap-then.heap) / 2, max(0, now.saved-then.saved) / 2, max(0, now.later-then.later) / 2})
 		}
 	}
 	inUse := s.catalog.inUse()
 	m.inUse.Store(&inUse)
+	add := func(t memory.Table, f footprint) {
+		sizes.Tables[t] += f.heap
+		sizes.Saved += f.saved
+		sizes.Later += f.later
+	}
+	add(memory.Table{Name: "overflow buckets"}, bySeries[overflowSeries]) // apart from their limit, which cannot stop their growth
 	for _, in := range inUse {
 		if owner := s.active.Load().owners[in.name]; owner != nil {
 			in.name = owner.Name
 		}
-		sizes.Tables["limit "+in.name] += bySeries[in.id].heap
-		sizes.Saved += bySeries[in.id].saved
-		sizes.Notes += bySeries[in.id].notes
+		add(memory.Buckets(in.name), bySeries[in.id])
 	}
 	return sizes
 }
@@ -167,7 +175,13 @@ func (s *Store) Measure(all bool) memory.Sizes {
 func (s *shard) measure() map[uint32]footprint {
 	bytes := map[uint32]footprint{}
 	for from, more := uint32(0), true; more; from += stride {
-		more = s.walk(from, func(b row) { bytes[b.series] = bytes[b.series].plus(b.footprint()) })
+		more = s.walk(from, func(b row) {
+			id := b.series
+			if limit.IsOverflow(b.key()) {
+				id = overflowSeries
+			}
+			bytes[id] = bytes[id].plus(b.footprint())
+		})
 	}
 	return bytes
 }

@@ -189,7 +189,7 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 	switch {
 	case s.mayLackPlan(m) || l.Strict || isPaidFor:
 		mode = Admit
-	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), l.HasTooManySteps() && s.mayDrop(l, m.theirs, m.at, 0):
+	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), (l.HasTooManySteps() || s.isClosed(l)) && s.mayDrop(l, m.theirs, m.at, 0):
 		return row{} // the bucket would be evicted next, and peers would then send it again and again
 	}
 	here := s.create(sh, l, m.key, mode)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -51,6 +52,7 @@ func (s *Store) Sweep(i int, coordinates bool) {
 	for from, more := uint32(0), true; more; from += stride {
 		more = s.shards[i].walk(from, w.visit)
 	}
+	s.shards[i].shrink()
 }
 
 func (w *sweep) visit(b row) {
@@ -72,7 +74,7 @@ func (w *sweep) visit(b row) {
 
 // removes removes an active bucket that is no longer needed, and reports whether it did.
 func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
-	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()
+	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps() || w.Budget().IsFull(memory.Buckets(l.Name)) && !b.is(holdsPlace)
 	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // wait, because concurrent credits on other nodes may still leave a surplus
 	hasExpired := w.reachesAll && !b.is(holdsPlace) && w.hasExpired(l, &b.Bucket)
 	switch {
@@ -87,7 +89,7 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
 	case isCrowded && isQuiet && w.mayDrop(l, &b.Bucket, r, 0):
-		// Remove unused buckets before the limit is full, because makeRoom searches only one shard.
+		// Remove unused buckets before the limit is full, because evictOne searches only one shard.
 		w.bury(b, l.Name)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedMemory)

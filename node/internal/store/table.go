@@ -19,8 +19,8 @@ const (
 	Shards    = 1 << shardBits
 	localBits = 30 - shardBits // the bits of an ID below the shard's number
 	chunkSize = 256            // entries that are allocated at once
-	evictTry  = 16             // how many buckets of a full limit makeRoom considers for eviction
-	evictWalk = 512            // how many entries makeRoom may read to find them, because a shard also holds other limits' buckets
+	evictTry  = 16             // how many buckets of a full limit evictOne considers for eviction
+	evictWalk = 512            // how many entries evictOne may read to find them, because a shard also holds other limits' buckets
 )
 
 // The table is a hash table in 64 shards. An entry's position in its shard (pos) is counted from 1. An ID has the shard's number in its
@@ -166,6 +166,9 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 	if n := len(s.free); n > 0 {
 		pos = s.free[n-1]
 		s.free = s.free[:n-1]
+		if chunk := &s.chunks[pos/chunkSize]; *chunk == &releasedChunk {
+			*chunk = new([chunkSize]entry)
+		}
 	} else {
 		if s.next > posMask {
 			return row{shard: s}
@@ -177,7 +180,7 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 		}
 	}
 	if int(s.live+1)*4 > len(s.index)*3 {
-		s.grow()
+		s.resize(2 * len(s.index))
 	}
 	e := s.at(pos)
 	from.dirty = e.dirty // the position may still be in s.dirty, and must not be added twice
@@ -198,9 +201,9 @@ func (s *shard) link(tag, pos uint32) {
 	s.index[i] = uint64(tag)<<32 | uint64(pos)
 }
 
-func (s *shard) grow() {
+func (s *shard) resize(words int) {
 	old := s.index
-	s.index = make([]uint64, 2*len(old))
+	s.index = make([]uint64, words)
 	for _, w := range old {
 		if w != 0 {
 			s.link(uint32(w>>32), uint32(w))
@@ -228,6 +231,7 @@ func (s *shard) remove(hash uint64, pos uint32) {
 	*e = entry{dirty: e.dirty}
 	delete(s.backup, pos)
 	delete(s.carried, pos)
+	delete(s.echoes, pos)
 	delete(s.notes, pos)
 	if len(s.notes) == 0 {
 		s.notes = nil

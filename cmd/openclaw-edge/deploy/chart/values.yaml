@@ -46,7 +46,7 @@ checks:
 resources:
   requests: {cpu: 100m, memory: 256Mi} # enough for 400,000 token buckets; request 550 MB per million
 
-# Memory that a node stays below, by admitting no new keys: a size such as 512Mi, or auto for resources.limits.memory. Allow 50% more than the request. Empty: off.
+# Memory that a node stays below, by closing flooded limits: a size such as 512Mi, or auto for resources.limits.memory. Allow 50% more than the request. Empty: off.
 maxMemory: ""
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.

@@ -75,18 +75,6 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 	return f
 }
 
-func (d *diagnosis) checkMemory() {
-	if d.GrownTable == "" {
-		return
-	}
-	d.add(finding{
-		id: "memory_full", severity: warning, alert: "OpenClawMemoryNearlyFull", nodes: []string{d.Node},
-		problem: "this node is near its --max-memory, so new keys share overflow buckets, strict limits deny them, and new subjects cannot be rated; " +
-			"the table that has grown most is " + d.GrownTable + " (largest: " + list(d.LargestTables) + ")",
-		action: "if the keys are invented, block their source; then give each node more memory, or wait until buckets expire, which lifetime quotas and ratings never do",
-	})
-}
-
 var limitsWithheld = finding{
 	id: "limits_withheld", severity: warning, after: settling,
 	problem: "this node enforces its new limits, but has not sent them to other nodes, because it started with a new config file and has no majority",

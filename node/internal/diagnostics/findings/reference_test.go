@@ -39,7 +39,7 @@ var meanings = map[string]string{
 	"link_failing":       "Gossip fails between two running nodes.",
 	"member_stopped":     "A member has stopped cleanly.",
 	"members_missing":    "Some members are unreachable.",
-	"memory_full":        "This node is near `--max-memory`, and [admits no new keys](sizing.md#limit-the-memory).",
+	"memory_full":        "This node is near `--max-memory`, and [closes the limits that fill it](sizing.md#limit-the-memory).",
 	"no_log":             "A voter gets no Raft log from the leader.",
 	"no_majority":        "This node reaches too few voters.",
 	"not_ready":          "This node is starting or stopping. More severe if it cannot join or apply the cluster's limits.",

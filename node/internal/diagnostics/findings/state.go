@@ -7,7 +7,8 @@
 //	members.go   missing members and clocks
 //	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
-//	local.go     the node's stores, memory, config file and switches
+//	local.go     the node's stores, config file and switches
+//	full.go      the limits that fill the node's memory
 //	callers.go   callers that the node keeps rejecting
 //	tracker.go   how long findings have lasted, and the log
 package findings
@@ -53,8 +54,7 @@ type State struct {
 
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
-	GrownTable    string // "" unless the node is near --max-memory
-	LargestTables []string
+	Shortage *Shortage // nil unless the node is near --max-memory
 
 	Rejected rejections.Causes
 

@@ -10,8 +10,8 @@ import (
 // that each peer has admitted as much as itself since the oldest change that this peer has not acknowledged, and counts what has not arrived.
 
 const (
-	// backlogAllowance is how much of that estimate is ignored, in percent of the threshold. Peers may have admitted fewer keys, or the same ones.
-	backlogAllowance = 15
+	// backlogAllowance is how much of that estimate is ignored, as a multiple of the threshold. Peers may have admitted fewer keys, or the same ones.
+	backlogAllowance = 0.15
 
 	maxBacklogRatio = 32 // of the estimate to what has arrived, so that peers without new keys count for nothing
 	maxSamples      = int(time.Hour / idleInterval)

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,55 +10,30 @@ import (
 )
 
 const (
-	programBytes = 56 << 20 // what a busy node without data needs: the mapped executable, the runtime, garbage and emptyHeap
-	emptyHeap    = 8 << 20
-)
-
-// A Class is a kind of item that a request can add. Its value is the size of the data, in percent of the threshold, from which such items are rejected.
-// The classes differ so that a flood of new keys leaves room for those who were there before.
-type Class int64
-
-// The classes.
-const (
-	New      Class = 100 // a key or a subject that the node does not have
-	KnownKey Class = 120 // a bucket for a key that has one in another limit, as in a group or a spending chain
-	NewRater Class = 130 // a further vote on an existing subject
-)
-
-const (
 	idleInterval    = 100 * time.Millisecond // between measurements
 	growingInterval = 10 * time.Millisecond  // the same, while the data grows quickly
-	growthPeriod    = 10 * time.Minute       // over which the growth of tables is compared
 
-	// shortageLasts is how long a Shortage outlasts the last rejection. A flood refills the room of expired buckets, and should be one event.
+	// shortageLasts is how long a table counts as full after it was last closed. A flood refills the room of dropped buckets, and should be one event.
 	// It must exceed the time in which all buckets are swept.
 	shortageLasts = 15 * time.Second
 )
 
-// Sizes is the heap that a node's data needs, in bytes.
-type Sizes struct {
-	Tables map[string]int64 // by a name for operators
-	Spare  int64            // left by removed buckets; only other buckets can reuse it
-	Saved  int64            // the size of a backup
-	Notes  int64            // what the tables need in addition once that backup is restored
-
-	Added Added
-	Lags  []time.Duration // of the replication to each running peer; see backlog.go
-}
-
-// A Shortage describes the data at the moment when the node stopped admitting new keys.
+// A Shortage describes a node whose data is at the threshold, or was a moment ago. It is immutable.
 type Shortage struct {
-	Grown   string   // the table that had grown most
-	Largest []string // up to three tables, the largest first
+	Full    []Table // the tables that are closed, or were a moment ago, the largest first
+	Grown   Table   // the table that has grown most
+	Largest []Table // up to three tables, the largest first
+
+	closed map[Table]bool
+	load   float64 // in multiples of the threshold
 }
 
-// A Budget compares the data of a node with --max-memory. A nil Budget admits everything.
+// A Budget compares the data of a node with --max-memory, and closes the tables that fill it; see reserve.go. A nil Budget admits everything.
 //
 // The tables report their own sizes. The garbage collector's figure would include snapshots, backups, transfers to peers and the heap of a program that
 // embeds the node, and none of those may change a verdict.
 type Budget struct {
 	max      int64
-	percent  atomic.Int64 // the size of the data, relative to the threshold
 	shortage atomic.Pointer[Shortage]
 	grown    chan struct{}
 
@@ -67,9 +41,10 @@ type Budget struct {
 	measure func(all bool) Sizes
 
 	// Only Run uses these.
-	averages map[string]float64 // the moving average of each table's size
+	reserve  reserve
 	backlog  backlog
 	fullAt   time.Time
+	closedAt map[Table]time.Time
 }
 
 // NewBudget returns a Budget for a process that should stay below the given number of bytes, and below its hard limit. With 0, it admits everything.
@@ -78,14 +53,29 @@ func NewBudget(bytes int64, measure func(all bool) Sizes) *Budget {
 	if bytes > 0 {
 		bytes = int64(min(float64(bytes), hardLimit(), unlimited))
 	}
-	return &Budget{max: bytes, measure: measure, grown: make(chan struct{}, 1), averages: map[string]float64{}}
+	return &Budget{max: bytes, measure: measure, grown: make(chan struct{}, 1), closedAt: map[Table]time.Time{}}
 }
 
 // Max returns --max-memory, or the hard limit if that is lower.
 func (b *Budget) Max() int64 { return b.max }
 
-// Admits reports whether there is room for an item.
-func (b *Budget) Admits(c Class) bool { return b == nil || b.percent.Load() < int64(c) }
+// Admits reports whether a table has room for a new key or subject.
+func (b *Budget) Admits(t Table) bool {
+	s := b.Shortage()
+	return s == nil || !s.closed[t]
+}
+
+// AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items may use the whole reserve.
+func (b *Budget) AdmitsKnown(t Table) bool {
+	s := b.Shortage()
+	return s == nil || !s.closed[t] || s.load < reserveEnd
+}
+
+// IsFull reports whether a table is closed, or was a moment ago.
+func (b *Budget) IsFull(t Table) bool {
+	s := b.Shortage()
+	return s != nil && slices.Contains(s.Full, t)
+}
 
 // NoteGrowth asks for a measurement now, because a flood can fill a small node within one interval. It never blocks.
 func (b *Budget) NoteGrowth() {
@@ -98,7 +88,7 @@ func (b *Budget) NoteGrowth() {
 	}
 }
 
-// Shortage returns nil unless the node admits no new keys, or did so a moment ago.
+// Shortage returns nil unless the data is at the threshold, or was a moment ago.
 func (b *Budget) Shortage() *Shortage {
 	if b == nil {
 		return nil
@@ -113,29 +103,6 @@ func (b *Budget) Limit() float64 {
 	}
 	return min(Limit(), float64(b.max))
 }
-
-// threshold returns the load at which a node with a limit stops admitting new keys. The other half is for garbage, snapshots and replication.
-func threshold(limit int64) int64 { return max(1, (limit-programBytes)/2) }
-
-// total returns the heap of the data. Spare memory counts only in part, because it never shrinks: the node must admit keys again
-// after a flood has expired, but other tables must not fill the whole room a second time.
-func (s Sizes) total(threshold int64) int64 {
-	sum := max(0, min(s.Spare, threshold)-threshold/4)
-	for _, bytes := range s.Tables {
-		sum += bytes
-	}
-	return sum
-}
-
-// load returns what counts against the threshold for so many bytes of heap. It follows the peak of a restore, which exceeds that of a snapshot or a
-// backup. At the threshold, that peak is nine tenths of an empty node's Room.Working, so the backup of a full node fits into one of the same size.
-func (s Sizes) load(heap int64) int64 {
-	restore := Need{Data: heap + s.Notes, Working: s.Saved + SnapshotBuffers(s.Saved)}.withSnapshot()
-	return (restore.Data + restore.Working) * 2 / 3
-}
-
-// SavedBytes estimates the size in a backup of data other than buckets.
-func SavedBytes(heap int64) int64 { return heap / 2 }
 
 func (b *Budget) sizes(all bool) Sizes {
 	if b.measure == nil {
@@ -153,44 +120,58 @@ func (b *Budget) Run(ctx context.Context) {
 	}
 	most, wait := threshold(b.max), growingInterval
 	for before := int64(0); ; {
-		began := time.Now()
 		select {
 		case <-time.After(wait):
 		case <-b.grown:
 		case <-ctx.Done():
 			return
 		}
-		sizes := b.sizes(false)
-		total := sizes.load(sizes.total(most))
-		coming := b.backlog.estimate(sample{time.Now(), total, sizes.Added}, sizes.Lags)
-		b.percent.Store(max(total*100/most, (total+coming)*100/most-backlogAllowance))
-		b.noteShortage(sizes.Tables, min(time.Since(began), wait))
+		load := b.judge(b.sizes(false), most, time.Now())
 		wait = min(idleInterval, wait+growingInterval)
-		if total-before > most/500 {
+		if load-before > most/500 {
 			wait = growingInterval
 		}
-		before = total
+		before = load
 	}
 }
 
-// noteShortage starts or ends a Shortage.
-func (b *Budget) noteShortage(tables map[string]int64, elapsed time.Duration) {
-	for name, bytes := range tables {
-		b.averages[name] += (float64(bytes) - b.averages[name]) * elapsed.Seconds() / growthPeriod.Seconds()
+// judge publishes the Shortage for a measurement, and returns its load in bytes.
+func (b *Budget) judge(sizes Sizes, threshold int64, now time.Time) int64 {
+	heap := sizes.total(threshold)
+	bytes := sizes.load(heap)
+	coming := b.backlog.estimate(sample{now, bytes, sizes.Added}, sizes.Lags)
+	load := float64(bytes) / float64(threshold)
+	perByte := load / float64(max(1, heap))
+	load += max(0, float64(coming)/float64(threshold)-backlogAllowance)
+
+	tables := map[Table]int64{spare: sizes.countedSpare(threshold)}
+	maps.Copy(tables, sizes.Tables)
+	maps.DeleteFunc(tables, func(_ Table, bytes int64) bool { return bytes == 0 })
+	b.reserve.update(tables, perByte, load)
+	b.shortage.Store(b.shortageAt(load, now))
+	return bytes
+}
+
+func (b *Budget) shortageAt(load float64, now time.Time) *Shortage {
+	last, closed := b.Shortage(), b.reserve.closed()
+	isFull := (load >= 1 || len(closed) > 0) && len(b.reserve.sizes) > 0
+	if isFull {
+		b.fullAt = now
+	} else if last == nil || now.Sub(b.fullAt) > shortageLasts {
+		return nil
 	}
-	maps.DeleteFunc(b.averages, func(name string, _ float64) bool { return tables[name] == 0 })
-	if b.Admits(New) {
-		if time.Since(b.fullAt) > shortageLasts {
-			b.shortage.Store(nil)
-		}
-		return
+	for t := range closed {
+		b.closedAt[t] = now
 	}
-	b.fullAt = time.Now()
-	if b.Shortage() != nil || len(b.averages) == 0 {
-		return
+	maps.DeleteFunc(b.closedAt, func(_ Table, at time.Time) bool { return now.Sub(at) > shortageLasts })
+
+	s := &Shortage{closed: closed, load: load}
+	tables := b.reserve.bySize()
+	if isFull {
+		s.Grown, s.Largest = b.reserve.grownMost(), slices.Clone(tables[:min(3, len(tables))])
+	} else {
+		s.Grown, s.Largest = last.Grown, last.Largest
 	}
-	growth := func(name string) float64 { return float64(tables[name]) - b.averages[name] }
-	names := slices.SortedFunc(maps.Keys(b.averages), func(x, y string) int { return cmp.Compare(tables[y], tables[x]) })
-	grown := slices.MaxFunc(names, func(x, y string) int { return cmp.Compare(growth(x), growth(y)) })
-	b.shortage.Store(&Shortage{Grown: grown, Largest: names[:min(3, len(names))]})
+	s.Full = slices.DeleteFunc(tables, func(t Table) bool { return b.closedAt[t].IsZero() })
+	return s
 }

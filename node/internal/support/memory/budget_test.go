@@ -1,9 +1,7 @@
 package memory
 
 import (
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -13,20 +11,6 @@ func TestSpareMemoryCountsButNeverFillsANode(t *testing.T) {
 			t.Errorf("%d spare bytes count as %d, want %d", spare, got, want)
 		}
 	}
-}
-
-func TestAShortageNamesTheTableThatHasGrown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var flood atomic.Int64
-		b := NewBudget(programBytes+200, func(bool) Sizes { return Sizes{Tables: map[string]int64{"steady": 80, "flood": flood.Load()}} })
-		go b.Run(t.Context())
-		time.Sleep(time.Hour)
-		flood.Store(20)
-		time.Sleep(time.Second)
-		if s := b.Shortage(); s == nil || s.Grown != "flood" || s.Largest[0] != "steady" {
-			t.Errorf("the shortage is %+v", s)
-		}
-	})
 }
 
 func TestTheBacklogOfPeersIsEstimated(t *testing.T) {

@@ -24,6 +24,8 @@ func TextBytes(length int) int64 { return int64(length+15) &^ 15 }
 const (
 	alwaysFits    = 1 << 20  // the working memory that is granted to any file, as it is to an ordinary request
 	snapshotBytes = 24 << 20 // the buffers of a snapshot; that of many buckets needs more
+
+	largeSnapshotRatio = 3 // of the data to the heap of such a snapshot
 )
 
 // SnapshotBuffers returns the heap of a snapshot that runs while a node holds a backup of the given size.
@@ -31,7 +33,7 @@ func SnapshotBuffers(saved int64) int64 { return min(saved, snapshotBytes) }
 
 // withSnapshot includes the snapshot that follows once the file is freed.
 func (n Need) withSnapshot() Need {
-	n.Working = max(n.Working, min(n.Data/2, snapshotBytes), n.Data/3)
+	n.Working = max(n.Working, SnapshotBuffers(SavedBytes(n.Data)), n.Data/largeSnapshotRatio)
 	return n
 }
 
@@ -108,7 +110,8 @@ func Extrapolate(err error, skipRest func() (read, all int64)) error {
 func (e *NoRoomError) Error() string {
 	mib := func(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 	peak := e.Need.Data + e.Need.Working
-	lacks := max((e.Need.Data-e.Room.Data)*8/3, (peak-e.Room.Working)*3/2) // only a part of a higher limit becomes room
+	// Only a part of a higher limit becomes room, and the restore of data needs up to twice its heap.
+	lacks := int64(max(float64(e.Need.Data-e.Room.Data)*2/restorePart, float64(peak-e.Room.Working)/lastingPart))
 	free := fmt.Sprintf("only %d MiB free", e.Room.Working>>20)
 	if peak <= e.Room.Working {
 		free = fmt.Sprintf("room for only %d MiB of new data", e.Room.Data>>20)

@@ -42,7 +42,7 @@ func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
 	threeNodes := bucket{heap: oneNode.heap + 3*figure(t, sizing, "add about # bytes to its bucket for each of those nodes"), saved: 68}
 	fits := func(claim string, limit, count int64, b bucket) {
 		t.Helper()
-		if (Sizes{Saved: count * b.saved, Notes: count * b.notes}).load(count*b.heap) >= threshold(limit) {
+		if (Sizes{Saved: count * b.saved, Later: count * b.notes}).load(count*b.heap) >= threshold(limit) {
 			t.Errorf("%s: %d buckets of %d bytes do not fit into %d bytes", claim, count, b.heap, limit)
 		}
 	}

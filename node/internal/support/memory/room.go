@@ -8,7 +8,7 @@ import (
 // Room is how many more bytes of heap fit into a node. No field is negative.
 type Room struct {
 	Limit    int64 // what the process must stay below: --max-memory, or else the hard limit
-	Admitted int64 // lasting data, before the node stops admitting new keys. Without --max-memory, it equals Data
+	Admitted int64 // lasting data, before the node is full. Without --max-memory, it equals Data
 	Data     int64 // lasting data, such that a snapshot and a restart still fit
 	Working  int64 // all that an operation holds at its peak, including the data that it adds
 }
@@ -25,9 +25,9 @@ func (b *Budget) Room() Room {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	sizes := b.sizes(true)
-	heap, used := limit-programBytes, sizes.total(threshold(limit))
-	// A sixth stays free for garbage, and because a file's short-lived items leave gaps in the heap.
-	room := Room{Limit: limit, Data: max(0, heap*2/3-used), Working: max(0, heap*5/6-max(used, int64(live[0].Value.Uint64())-emptyHeap))}
+	used := sizes.total(threshold(limit))
+	held := max(used, int64(live[0].Value.Uint64())-emptyHeap)
+	room := Room{Limit: limit, Data: max(0, heapPart(limit, lastingPart)-used), Working: max(0, heapPart(limit, workingPart)-held)}
 	room.Admitted = room.Data
 	if b.max > 0 {
 		room.Admitted = 1024 * int64(sort.Search(int(room.Data/1024), func(kib int) bool {

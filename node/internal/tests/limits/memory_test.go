@@ -19,6 +19,7 @@ import (
 const memoryLimits = `limits:
   - {name: lasting, key: org, capacity: 100, window: lifetime}
   - {name: brief, key: org, capacity: 100, refill_rate: 10, ttl: 30s}
+  - {name: slow, key: org, capacity: 100, refill_rate: 0.1, ttl: 1h}
   - {name: minute, key: org, capacity: 100, window: minute}
   - {name: daily, key: org, capacity: 100, window: day}
   - {name: strict, key: org, capacity: 100, window: minute, strict: true}
@@ -59,8 +60,12 @@ func withMemory(t *testing.T, sizes []int64, play func(nodes []*harness.Operator
 func junk(i int) string { return fmt.Sprintf("%0200d", i) }
 
 func flood(o *harness.Operator, limit string) {
+	floodWith(func(i int) { o.MustTake(limit, junk(i), 1) })
+}
+
+func floodWith(send func(i int)) {
 	for i := range floodKeys {
-		o.MustTake(limit, junk(i), 1)
+		send(i)
 		if i%100 == 0 {
 			time.Sleep(20 * time.Millisecond)
 		}
@@ -82,23 +87,22 @@ func wantShortage(o *harness.Operator, want bool) {
 	}
 }
 
-func TestFullMemoryAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
+func TestAFullLimitAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
 	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
 		o := nodes[0]
 		o.OK("POST /v1/take/lasting/ann", "POST /v1/take/trial/bob?cost=5", `POST /v1/ratings/old {"vote":1,"rater":"ann"}`)
 		wantShortage(o, false)
 		flood(o, "lasting")
 		wantShortage(o, true)
-		o.Want("GET /v1/cluster", "grown most is limit lasting ")
-		wantOwn(o, "lasting", junk(0), 99)
-
-		for _, limit := range []string{"lasting", "minute", "sliding"} {
-			o.OK("POST /v1/take/" + limit + "/new?cost=3")
-			wantOwn(o, limit, "new", 100)
+		o.Want("GET /v1/cluster", `new keys of lasting \(\d+ buckets\) share .*grown most is limit lasting .*max_buckets`)
+		if page := o.Server().Page(); strings.Count(page, "\nopenclaw_memory_closed_buckets") != 1 ||
+			!strings.Contains(page, fmt.Sprintf("\nopenclaw_memory_closed_buckets{bucket=\"lasting\"} %d\n", o.Find("lasting").Held.Load())) {
+			t.Error("the metric does not name exactly the flooded limit")
 		}
-		o.Want("POST /v1/take/strict/new", "undecided")
-		o.Want(`POST /v1/ratings/new {"vote":1}`, "^507 .*max-memory")
-		o.Want(`POST /v1/ratings/old {"vote":1,"rater":"bob"}`, `"up":2`)
+		wantOwn(o, "lasting", junk(0), 99)
+		o.OK("POST /v1/take/lasting/new?cost=3")
+		wantOwn(o, "lasting", "new", 100)
+		o.OK(`POST /v1/ratings/new {"vote":1}`)
 
 		o.OK("POST /v1/take/api/ann?cost=3", "POST /v1/take/trial/bob?cost=7", "POST /v1/charge/ban/ann?cost=2")
 		wantOwn(o, "lasting", "ann", 96)
@@ -106,10 +110,23 @@ func TestFullMemoryAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
 		wantOwn(o, "paid", "bob", 93)
 		o.Want("POST /v1/take/ban/ann", "^429")
 
-		flood(o, "sliding") // the same keys must not get a bucket in each limit
+		flood(o, "sliding")
 		if held := o.Find("sliding").Held.Load(); held > 4096+2500 {
 			t.Errorf("a second limit holds %d buckets", held)
 		}
+		o.OK("POST /v1/take/sliding/new?cost=3")
+		wantOwn(o, "sliding", "new", 100)
+		for i := range 2000 {
+			o.Send("POST /v1/take/strict/" + junk(i))
+		}
+		time.Sleep(time.Second)
+		o.Want("POST /v1/take/strict/new", "undecided")
+		for i := range 2000 {
+			o.Send("POST /v1/ratings/" + junk(i) + ` {"vote":1}`)
+		}
+		time.Sleep(time.Second)
+		o.Want(`POST /v1/ratings/newer {"vote":1}`, "^507 .*max-memory")
+
 		o.OK("PUT /-/plans/org=paying?plan=pro", "POST /v1/topup/lasting/paying?tokens=50")
 		_, reserved, _ := strings.Cut(o.Want("POST /v1/reserve/lasting/paying?cost=10", "^200"), "{")
 		o.OK("POST /v1/settle/" + fixture.IDOf(reserved) + "?used=30")
@@ -120,13 +137,28 @@ func TestFullMemoryAdmitsOnlyEarlierKeysAndCustomers(t *testing.T) {
 	})
 }
 
-func TestFullMemoryKeepsKeysExactInTheirNextWindow(t *testing.T) {
+func TestFullRatingsAdmitOnlyNewRaters(t *testing.T) {
+	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+		o := nodes[0]
+		for i := 0; strings.HasPrefix(o.Send("POST /v1/ratings/"+junk(i)+` {"vote":1}`), "200"); i++ {
+			time.Sleep(time.Millisecond)
+		}
+		o.Want("GET /v1/cluster", "new subjects cannot be rated")
+		o.Want("POST /v1/ratings/"+junk(0)+` {"vote":1,"rater":"bob"}`, `"up":2`)
+		o.OK("POST /v1/take/lasting/new")
+		wantOwn(o, "lasting", "new", 99)
+	})
+}
+
+func TestAFullLimitKeepsKeysExactInTheirNextWindow(t *testing.T) {
 	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
 		o := nodes[0]
 		o.OK("POST /v1/take/minute/early", "POST /v1/take/minute/late", "POST /v1/take/minute/gone", "POST /v1/take/strict/bob",
 			"POST /v1/take/daily/cat", "POST /v1/take/login/dan?cost=2")
-		flood(o, "lasting")
-		flood(o, "paid") // uses up the room for known keys
+		for _, limit := range []string{"lasting", "minute", "daily"} {
+			flood(o, limit)
+		}
+		floodWith(func(i int) { o.Send("POST /v1/take/login/" + junk(i)) })
 		o.Want("POST /v1/take/login/dan", `^429 .*"retry_after_ms":3[56]\d{5}`)
 		take := func(limit, key string, level float64) {
 			t.Helper()
@@ -136,13 +168,15 @@ func TestFullMemoryKeepsKeysExactInTheirNextWindow(t *testing.T) {
 		for range 2 {
 			time.Sleep(time.Until(o.Find("minute").End()) + 100*time.Millisecond)
 			take("minute", "early", 97)
-			time.Sleep(50 * time.Second) // the ended window has been swept
+			time.Sleep(20 * time.Second) // the ended window has been swept
+			flood(o, "minute")
 			take("minute", "late", 97)
 			take("strict", "bob", 97)
 		}
 		take("minute", "gone", 100)
 
 		harness.RestartAfter(24*time.Hour, o.Machine)
+		floodWith(func(i int) { o.MustTake("daily", junk(floodKeys+i), 1) })
 		take("daily", "cat", 97)
 		take("daily", "new", 100)
 	})
@@ -182,6 +216,41 @@ func TestFullMemoryEndsWhenTheFloodExpires(t *testing.T) {
 			wantOwn(o, "lasting", "new", 99)
 		})
 	}
+}
+
+func TestAFullLimitDropsUnusedBucketsWhileAMemberIsDown(t *testing.T) {
+	withMemory(t, []int64{smallMemory, smallMemory, smallMemory}, func(nodes []*harness.Operator) {
+		harness.Kill(nodes[2].Machine)
+		o := nodes[0]
+		o.OK("POST /v1/take/votes/idle")
+		flood(o, "slow")
+		wantShortage(nodes[1], true)
+		time.Sleep(12 * time.Second) // they have refilled, and a part has been swept
+		for i := range 20 {
+			o.OK(fmt.Sprint("POST /v1/take/slow/new-", i, "?cost=50"))
+			wantOwn(o, "slow", fmt.Sprint("new-", i), 50)
+		}
+		time.Sleep(45 * time.Second)
+		for _, o := range nodes[:2] {
+			wantShortage(o, false)
+			if slow, other := o.Find("slow").Held.Load(), o.Find("votes").Held.Load(); slow > floodKeys/10 || other != 1 {
+				t.Errorf("the flooded limit holds %d buckets, and another %d", slow, other)
+			}
+		}
+		nodes[2].Start()
+	})
+}
+
+func TestALowerMaxBucketsServesNewKeysOfAFullLimit(t *testing.T) {
+	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+		o := nodes[0]
+		flood(o, "daily")
+		o.Reload(2, strings.Replace(memoryLimits, "window: day", "window: day, max_buckets: 1000", 1))
+		for i := range 20 {
+			o.OK(fmt.Sprint("POST /v1/take/daily/new-", i, "?cost=3"))
+			wantOwn(o, "daily", fmt.Sprint("new-", i), 97)
+		}
+	})
 }
 
 func TestOtherMemoryOfTheProcessChangesNoVerdict(t *testing.T) {
