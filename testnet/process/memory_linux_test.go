@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/openclaw/edge/testnet/internal/cgroup"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -37,26 +37,15 @@ var floodLimits = []string{"rate", "quota", "sliding"}
 func startWithMemory(t *testing.T, o process.Options, bytes int) *process.Node {
 	o.Config, o.Flags = floodConfig, []string{"--max-memory", fmt.Sprint(bytes)}
 	o.Env = []string{"OPENCLAW_REDIS=" + process.FreeAddr(t)}
-	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, nothing matches
-	own := regexp.MustCompile(`:memory:(.*)`).FindSubmatch(groups)
-	if own == nil {
+	enter, ok := cgroup.WithMemory(t, bytes)
+	if !ok {
 		return process.Start(t, o)
 	}
-	group, err := os.MkdirTemp("/sys/fs/cgroup/memory"+string(own[1]), "openclaw-")
-	if err != nil {
-		return process.Start(t, o)
-	}
-	t.Cleanup(func() {
-		if err := os.Remove(group); err != nil {
-			t.Error(err)
-		}
-	})
 	o.Binary, o.Flags = filepath.Join(t.TempDir(), "edge"), []string{"--max-memory", "auto"}
-	script := fmt.Sprintf("#!/bin/sh -e\necho %d > '%s/memory.limit_in_bytes'\necho $$ > '%[2]s/cgroup.procs'\nexec '%s' \"$@\"\n", bytes, group, process.Binary(t))
+	script := fmt.Sprintf("#!/bin/sh -e\n%s\nexec '%s' \"$@\"\n", enter, process.Binary(t))
 	if err := os.WriteFile(o.Binary, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	t.Log("a node runs in a cgroup")
 	return process.Start(t, o)
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/cgroup"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
@@ -30,6 +31,7 @@ type Options struct {
 	Callers    []string      // the names of further machines in the first region, which become the nodes' trusted_proxies
 	Stores     bool          // adds Redis with TLS, and an imitation of Cloudflare KV
 	Monitoring bool          // adds Prometheus and Alertmanager on monitor.example, and an imitation of PagerDuty
+	Memory     int           // bytes for each of Nodes, as the limit of a cgroup, or else as --max-memory; 0 is the machine's memory
 
 	Flags       string   // added to the first init
 	Edit        string   // a sed script for the edge.yaml that init writes
@@ -90,6 +92,9 @@ func Boot(t testing.TB, o Options) *Cluster {
 	c := &Cluster{t: t, edit: o.Edit, machines: map[string]*machine{}}
 	c.makeDir()
 	c.install(o.Binary, "bin/openclaw-edge")
+	if o.Memory > 0 {
+		c.limitMemory(o.Memory)
+	}
 	local := slices.Concat([]string{Nodes[0], "laptop"}, o.Callers)
 	if o.Stores {
 		tier.Tool(t, "redis-server")
@@ -126,6 +131,19 @@ func (c *Cluster) makeDir() {
 	c.must(err)
 	c.must(os.CopyFS(filepath.Join(c.Dir, "bin"), scripts))
 	c.host("chmod", "-R", "755", ".")
+}
+
+// limitMemory writes the script that systemctl runs before it starts a node. Call it before the machines boot, so that the cgroups outlast them.
+func (c *Cluster) limitMemory(bytes int) {
+	for _, host := range Nodes {
+		script, ok := cgroup.WithMemory(c.t, bytes)
+		if !ok {
+			script = fmt.Sprint("OPENCLAW_MAX_MEMORY=", bytes)
+		}
+		run := filepath.Join(c.Dir, host, "run")
+		c.must(os.MkdirAll(run, 0o755))
+		c.must(os.WriteFile(filepath.Join(run, "limit-memory"), []byte(script), 0o644))
+	}
 }
 
 // startServices starts the stores and the monitoring, if they have machines.
