@@ -19,7 +19,13 @@ func Limit() float64 {
 }
 
 // hardLimit returns the limit of the container, unit or machine. Other processes do not change it.
-func hardLimit() float64 { return lowest(memlimit.FromCgroup, memlimit.FromSystem, fromDataLimit) }
+func hardLimit() float64 {
+	_, hard := HardLimits()
+	if hard == unlimited {
+		return math.Inf(1)
+	}
+	return float64(hard)
+}
 
 // fromDataLimit returns three quarters of ulimit -d, because that also counts memory that is mapped but not resident.
 func fromDataLimit() (uint64, error) {
