@@ -33,7 +33,7 @@ type Shortage struct {
 // The tables report their own sizes. The garbage collector's figure would include snapshots, backups, transfers to peers and the heap of a program that
 // embeds the node, and none of those may change a verdict.
 type Budget struct {
-	max      int64
+	max      *ceiling
 	shortage atomic.Pointer[Shortage]
 	grown    chan struct{}
 
@@ -50,14 +50,11 @@ type Budget struct {
 // NewBudget returns a Budget for a process that should stay below the given number of bytes, and below its hard limit. With 0, it admits everything.
 // Unless all is true, measure may reuse recent results.
 func NewBudget(bytes int64, measure func(all bool) Sizes) *Budget {
-	if bytes > 0 {
-		bytes = int64(min(float64(bytes), hardLimit(), unlimited))
-	}
-	return &Budget{max: bytes, measure: measure, grown: make(chan struct{}, 1), closedAt: map[Table]time.Time{}}
+	return &Budget{max: newCeiling(bytes), measure: measure, grown: make(chan struct{}, 1), closedAt: map[Table]time.Time{}}
 }
 
 // Max returns --max-memory, or the hard limit if that is lower.
-func (b *Budget) Max() int64 { return b.max }
+func (b *Budget) Max() int64 { return b.max.bytes() }
 
 // Admits reports whether a table has room for a new key or subject.
 func (b *Budget) Admits(t Table) bool {
@@ -98,10 +95,10 @@ func (b *Budget) Shortage() *Shortage {
 
 // Limit is like the function Limit, but includes --max-memory.
 func (b *Budget) Limit() float64 {
-	if b.max == 0 {
+	if b.Max() == 0 {
 		return Limit()
 	}
-	return min(Limit(), float64(b.max))
+	return min(Limit(), float64(b.Max()))
 }
 
 func (b *Budget) sizes(all bool) Sizes {
@@ -115,16 +112,20 @@ func (b *Budget) sizes(all bool) Sizes {
 
 // Run measures the data until ctx ends. Without --max-memory, it returns at once.
 func (b *Budget) Run(ctx context.Context) {
-	if b.max == 0 {
+	if b.Max() == 0 {
 		return
 	}
-	most, wait := threshold(b.max), growingInterval
+	most, wait := threshold(b.Max()), growingInterval
 	for before := int64(0); ; {
 		select {
 		case <-time.After(wait):
 		case <-b.grown:
 		case <-ctx.Done():
 			return
+		}
+		b.max.refresh()
+		if resized := threshold(b.Max()); resized != most { // the shares follow the sizes again, as after a start
+			most, b.reserve = resized, reserve{}
 		}
 		load := b.judge(b.sizes(false), most, time.Now())
 		wait = min(idleInterval, wait+growingInterval)

@@ -18,7 +18,7 @@ func (b *Budget) Room() Room {
 	if b == nil {
 		b = new(Budget)
 	}
-	limit := b.max
+	limit := b.Max()
 	if limit == 0 {
 		limit = int64(min(hardLimit(), unlimited))
 	}
@@ -29,7 +29,7 @@ func (b *Budget) Room() Room {
 	held := max(used, int64(live[0].Value.Uint64())-emptyHeap)
 	room := Room{Limit: limit, Data: max(0, heapPart(limit, lastingPart)-used), Working: max(0, heapPart(limit, workingPart)-held)}
 	room.Admitted = room.Data
-	if b.max > 0 {
+	if b.Max() > 0 {
 		room.Admitted = 1024 * int64(sort.Search(int(room.Data/1024), func(kib int) bool {
 			added, after := 1024*int64(kib), sizes
 			after.Saved += SavedBytes(added)
