@@ -61,6 +61,10 @@ type Config struct {
 	// more than half of them have met, and FoundAfter counts from then. Optional.
 	Voters func() int
 
+	// Metadata returns up to 256 bytes that all members get from Gossip.Metadata. It is called once in each RoundWAN, and should rarely change.
+	// Optional, and for use within this module.
+	Metadata func() string
+
 	Handlers map[Method]Handler // answer the calls of other members, see Gossip.Call; more may be added until Run
 
 	Transport memberlist.NodeAwareTransport // nil: sockets

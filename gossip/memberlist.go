@@ -130,10 +130,7 @@ func (r *runner) moveTo(a netip.AddrPort, hidden bool) error {
 	return old.list.Shutdown()
 }
 
-// NodeMeta implements memberlist.Delegate. It announces our version.
-func (r *runner) NodeMeta(int) []byte { return strconv.AppendInt(nil, Version, 10) }
-
-// announcedVersion parses the version in another node's metadata, or returns 0. Later versions may append words after the number.
+// announcedVersion parses the version in another node's metadata, or returns 0. See metadata.go for the format.
 func announcedVersion(meta []byte) int {
 	number, _, _ := strings.Cut(string(meta), " ")
 	n, err := strconv.ParseUint(number, 10, 16)
@@ -189,8 +186,9 @@ func (r *runner) MergeRemoteState(b []byte, _ bool) {
 
 // liveNode is a node that memberlist considers alive.
 type liveNode struct {
-	addr    string
-	version int
+	addr     string
+	version  int
+	metadata string
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
@@ -198,7 +196,7 @@ func (r *runner) NotifyJoin(n *memberlist.Node) {
 	r.liveMu.Lock()
 	defer r.liveMu.Unlock()
 	if len(r.live) < 4*protocol.MaxRoster {
-		r.live[n.Name] = liveNode{n.Address(), announcedVersion(n.Meta)}
+		r.live[n.Name] = liveNode{n.Address(), announcedVersion(n.Meta), announcedMetadata(n.Meta)}
 	}
 }
 

@@ -194,7 +194,8 @@ func (r *runner) lastVersion(m Member) int {
 	return a.Version
 }
 
-// keepVersions triggers the saving of newly learned versions, and asks peers for the versions that this node is missing. It runs until ctx ends.
+// keepVersions triggers the saving of newly learned versions, asks peers for the versions that this node is missing, and announces changed metadata.
+// It runs until ctx ends.
 func (r *runner) keepVersions(ctx context.Context) {
 	cfg := &r.g.cfg
 	tick := time.NewTicker(cfg.RoundWAN)
@@ -205,6 +206,7 @@ func (r *runner) keepVersions(ctx context.Context) {
 		case <-tick.C:
 		case <-ctx.Done():
 		}
+		r.announceMetadata()
 		if r.versions.isUnsaved() {
 			r.wakeSaver()
 		}

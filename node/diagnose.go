@@ -58,6 +58,7 @@ func (n *Node) memberFacts() *findings.State {
 		}
 		s.Members = append(s.Members, findings.Member{
 			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node),
+			Memory: parseMemoryMetadata(n.gossip.Metadata(*m)),
 		})
 	}
 	return s

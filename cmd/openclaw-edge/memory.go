@@ -11,8 +11,9 @@ import (
 	"runtime/metrics"
 	"strconv"
 	"strings"
+	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/openclaw/edge/node"
 )
 
 // These settings apply to the whole process, so they belong to the program. An embedded node leaves them to its host.
@@ -20,12 +21,77 @@ import (
 // memoryShare of what a container or a unit may use is the heap's. The rest is for stacks, and for what Go has not given back yet.
 const memoryShare = 0.9
 
-// limitMemory has Go collect garbage more often near the limit of the container or unit, instead of being killed there. GOMEMLIMIT comes first.
-func limitMemory(log *slog.Logger) {
-	limit, err := memlimit.Set(memlimit.WithRatio(memoryShare))
-	if err == nil && limit < math.MaxInt64 {
-		log.Debug("memory limit", "bytes", limit)
+// codeBytes is the resident part of the executable, which Go's memory limit does not count.
+const codeBytes = 32 << 20
+
+// limitMemory has Go collect garbage more often near --max-memory and the limit of the container or unit, instead of being killed there. GOMEMLIMIT
+// comes first. For the rest of the process's life, it follows the heap after each collection, and a resize each second.
+func limitMemory(maxMemory int64, log *slog.Logger) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
 	}
+	limits := memoryLimits{max: maxMemory, share: containerShare()}
+	apply := func() {
+		limits.container, limits.hard = node.MemoryLimits()
+		debug.SetMemoryLimit(limits.forCollector(int64(liveHeap())))
+	}
+	apply()
+	log.Debug("memory limit", "bytes", debug.SetMemoryLimit(-1))
+	collected := make(chan struct{}, 1)
+	notifyCollections(collected)
+	go func() {
+		for tick := time.Tick(time.Second); ; apply() {
+			select {
+			case <-tick:
+			case <-collected:
+			}
+		}
+	}()
+}
+
+func notifyCollections(collected chan<- struct{}) {
+	afterCollection(func() {
+		notifyCollections(collected)
+		select {
+		case collected <- struct{}{}:
+		default:
+		}
+	})
+}
+
+// containerShare returns memoryShare, unless AUTOMEMLIMIT has another share. Any other value of that, such as "off", gives 0.
+func containerShare() float64 {
+	text, isSet := os.LookupEnv("AUTOMEMLIMIT")
+	if !isSet {
+		return memoryShare
+	}
+	if share, err := strconv.ParseFloat(text, 64); err == nil && share > 0 && share <= 1 {
+		return share
+	}
+	return 0
+}
+
+// memoryLimits is what Go's memory limit is derived from. The sizes are in bytes.
+type memoryLimits struct {
+	max             int64   // --max-memory; 0: off
+	container, hard int64   // see node.MemoryLimits
+	share           float64 // of the container's limit; 0 ignores that limit
+}
+
+// forCollector returns Go's memory limit for a live heap. Stored data loads even above --max-memory, so the result follows a larger heap, up to the
+// container's limit. Otherwise the collector would never rest.
+func (l memoryLimits) forCollector(live int64) int64 {
+	const noLimit = 1 << 50 // more than any container has
+	container := int64(math.MaxInt64)
+	if l.share > 0 && l.container < noLimit {
+		container = int64(float64(l.container) * l.share)
+	}
+	if l.max == 0 {
+		return container
+	}
+	wanted := min(container, int64(float64(min(l.max, l.hard))*memoryShare)) - codeBytes
+	needed := live*9/8 + 16<<20
+	return min(container, max(wanted, needed))
 }
 
 // By default, Go lets the heap double between collections. Most of a large node's heap is long-lived buckets, so that would waste half of its memory.
@@ -46,21 +112,6 @@ func limitHeapGrowth() {
 	}
 	debug.SetGCPercent(gcPercent(liveHeap()))
 	afterCollection(limitHeapGrowth)
-}
-
-// codeBytes is the resident part of the executable, which Go's memory limit does not count.
-const codeBytes = 32 << 20
-
-// collectBelow is like limitMemory for --max-memory. Stored data loads even above that, so Go's limit follows a larger heap, up to the container's
-// limit. Otherwise the collector would never rest.
-func collectBelow(maxMemory, container int64) {
-	if maxMemory == 0 || os.Getenv("GOMEMLIMIT") != "" {
-		return
-	}
-	wanted := min(container, int64(float64(maxMemory)*memoryShare)) - codeBytes
-	needed := int64(liveHeap())*9/8 + 16<<20
-	debug.SetMemoryLimit(min(container, max(wanted, needed)))
-	afterCollection(func() { collectBelow(maxMemory, container) })
 }
 
 func liveHeap() uint64 {

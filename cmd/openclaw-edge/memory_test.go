@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -38,6 +39,27 @@ func TestHeapGrowthFollowsTheHeapUnlessGOGCIsSet(t *testing.T) {
 
 	t.Setenv("GOGC", "70")
 	runtime.GC() // ends the adjustments
+}
+
+func TestTheCollectorsLimit(t *testing.T) {
+	const mib, none = 1 << 20, 1 << 56
+	for name, c := range map[string]struct {
+		limits     memoryLimits
+		live, want int64
+	}{
+		"no limit":               {memoryLimits{0, none, 8000 * mib, memoryShare}, 0, math.MaxInt64},
+		"a container":            {memoryLimits{0, 1000 * mib, 1000 * mib, memoryShare}, 0, 900 * mib},
+		"AUTOMEMLIMIT=off":       {memoryLimits{0, 1000 * mib, 1000 * mib, 0}, 0, math.MaxInt64},
+		"auto in a container":    {memoryLimits{math.MaxInt64, 1000 * mib, 1000 * mib, memoryShare}, 0, 868 * mib},
+		"auto on a machine":      {memoryLimits{math.MaxInt64, none, 1000 * mib, memoryShare}, 0, 868 * mib},
+		"a size":                 {memoryLimits{100 * mib, 1000 * mib, 1000 * mib, memoryShare}, 0, 58 * mib},
+		"a heap above the size":  {memoryLimits{100 * mib, 1000 * mib, 1000 * mib, memoryShare}, 160 * mib, 196 * mib},
+		"a heap above all sizes": {memoryLimits{100 * mib, 1000 * mib, 1000 * mib, memoryShare}, 950 * mib, 900 * mib},
+	} {
+		if got := c.limits.forCollector(c.live); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
 }
 
 func TestGCPercent(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
@@ -44,9 +43,8 @@ func run(f *flags) error {
 	if err != nil {
 		return err
 	}
-	limitMemory(log)
+	limitMemory(c.MaxMemory, log)
 	limitHeapGrowth()
-	collectBelow(c.MaxMemory, debug.SetMemoryLimit(-1))
 	if c.HTTPSocket != "" {
 		if err := stopPreempting(); err != nil {
 			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)

@@ -47,6 +47,7 @@ func (d *diagnosis) checkMembers() {
 	}
 	d.checkClocks()
 	d.checkReleases()
+	d.checkMemoryDiffers()
 }
 
 // checkMissing reports the members that no node of this majority reaches. Those that never vote may come and go.

@@ -5,6 +5,7 @@
 //	diagnose.go  the list of findings, and the words that they share
 //	ready.go     why a node is not ready
 //	members.go   missing members and clocks
+//	sizes.go     members with much less memory than their peers
 //	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
 //	local.go     the node's stores, config file and switches
@@ -75,6 +76,8 @@ type Member struct {
 	NeverReached bool // its present run has never responded to this one
 	Replaced     bool // it has lost its vote
 	InLog        bool // it is a voter of the Raft log of strict limits
+
+	Memory Memory
 }
 
 // Link is a broken link, as the node at its start reports it. The other node may simply be down.
