@@ -37,7 +37,7 @@ type flags struct {
 	Voters      int      `env:"OPENCLAW_VOTERS" placeholder:"N" help:"Number of voting nodes that the cluster is meant to have, in all regions. Overrides gossip.voters, also after a reload."`
 	Insecure    bool     `env:"OPENCLAW_INSECURE" help:"Allow unencrypted gossip on a non-loopback address. Use only on trusted networks."`
 	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for state that survives a restart (default ${default})."`
-	MaxMemory   string   `env:"OPENCLAW_MAX_MEMORY" placeholder:"SIZE" help:"Memory to stay below, by admitting no new keys: a size such as 512MiB, or auto to follow the limit of the container, unit or machine (default: off)."`
+	MaxMemory   string   `env:"OPENCLAW_MAX_MEMORY" placeholder:"SIZE" help:"Memory to stay below, by closing the limits that fill it: a size such as 512MiB, or auto to follow the limit of the container, unit or machine (default: off)."`
 	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`
 	LogFormat   string   `env:"OPENCLAW_LOG_FORMAT" default:"text" enum:"text,json" help:"Log format: text or json (default ${default})."`
 	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file (default: standard error)."`

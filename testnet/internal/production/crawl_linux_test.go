@@ -67,7 +67,7 @@ func TestACrawlHarmsOnlyTheLimitThatItFills(t *testing.T) {
 
 	s.crawl("anonymous", 10*90_000)
 	s.expect("status", 30*time.Second, func() error {
-		out, err := s.Try("ssh "+nearest+" openclaw-edge status || true", "anonymous")
+		out, err := s.Try("ssh "+nearest+" openclaw-edge status || true", "new keys of anonymous (")
 		if err == nil {
 			t.Log(out)
 		}
@@ -264,7 +264,7 @@ func (s *shop) pipeline(host string, count int, allowed *atomic.Int64, take func
 
 // lowerMaxBuckets is the runbook's remedy for a flooded quota.
 func (s *shop) lowerMaxBuckets(limit string) {
-	held := s.metric(nearest, `openclaw_token_bucket_live_keys{bucket="`+limit+`"}`)
+	held := s.metric(nearest, `openclaw_memory_closed_buckets{bucket="`+limit+`"}`)
 	lowered := max(1, held/2)
 	s.t.Logf("%s holds %d buckets; its max_buckets becomes %d", limit, held, lowered)
 	for _, host := range production.Nodes {

@@ -89,7 +89,7 @@ func (g *generator) shared(name string, generate func() (string, error)) (string
 
 func (g *generator) firstEnvironment() (string, error) {
 	text := fmt.Sprintf("\n# The rest is the same on every node.\nOPENCLAW_METRICS_PORT=%d\n# For Envoy on another machine:\n#OPENCLAW_GRPC=0.0.0.0:8081\n", g.Settings.MetricsPort)
-	text += "# Admit no new keys near the memory limit of the unit.\nOPENCLAW_MAX_MEMORY=auto\n"
+	text += "# Close flooded limits near the memory limit of the unit.\nOPENCLAW_MAX_MEMORY=auto\n"
 	text += fmt.Sprintf("%s=%x\n%s=%x\n", apiTokenEnv, random(), adminTokenEnv, random())
 	for _, store := range []struct{ setting, variable string }{{g.Settings.KVAccount, kvTokenEnv}, {g.Settings.RedisURL, redisPasswordEnv}} {
 		switch secret := strings.TrimRight(os.Getenv(store.variable), "\r\n"); {

@@ -62,10 +62,10 @@ func (b *Budget) Admits(t Table) bool {
 	return s == nil || !s.closed[t]
 }
 
-// AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items may use the whole reserve.
+// AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items get more room.
 func (b *Budget) AdmitsKnown(t Table) bool {
 	s := b.Shortage()
-	return s == nil || !s.closed[t] || s.load < reserveEnd
+	return s == nil || !s.closed[t] || s.load < knownEnd
 }
 
 // IsFull reports whether a table is closed, or was a moment ago.

@@ -9,17 +9,18 @@ import (
 // The memory above a mark is a reserve. It is charged to the tables that grew into it, and a table is closed once its share is large beside what is left.
 // So a table that was large before loses nothing, and a flood cannot spend what the others need:
 //
-//	load   0 ──────────── 0.8 ─────────── 1 ───────── 1.12 ────── 1.19 ── ··· ── 1.3
+//	load   0 ──────────── 0.8 ─────────── 1 ───────── 1.14 ────── 1.24 ── ··· ── 1.5
 //	         any table        the first       the second    the third
 //	                          that grows
 //
 // All figures in this file are multiples of the threshold.
 const (
 	reserveStart = 0.8
-	reserveEnd   = 1.3
+	reserveEnd   = 1.5
 	firstShare   = 1 - reserveStart              // at which a table that grows alone is closed, so that this happens at the threshold
 	sharePerRest = firstShare / (reserveEnd - 1) // a table is closed at this multiple of the unspent reserve
 
+	knownEnd     = 1.3  // the load up to which a closed table admits items for its earlier keys and subjects
 	recentGrowth = 0.05 // how much growth is remembered below the mark, so that a sudden backlog is charged to the right tables
 )
 

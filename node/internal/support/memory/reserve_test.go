@@ -74,6 +74,7 @@ func TestNothingSpendsTheReserveOfOtherLimits(t *testing.T) {
 		"a flood":                 func(n *node) { n.fill(flood) },
 		"a flood of a group":      func(n *node) { n.fill(flood, steady) },
 		"copies of a larger peer": func(n *node) { n.add(flood, 5*testThreshold) },
+		"a flood of three limits": func(n *node) { n.fill(flood, steady, Buckets("third")) },
 		"another table":           func(n *node) { n.add(keys, 3*testThreshold) },
 		"subjects":                func(n *node) { n.fill(Ratings) },
 		"the space of an earlier flood": func(n *node) {

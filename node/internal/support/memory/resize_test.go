@@ -12,7 +12,7 @@ func TestABudgetFollowsAResize(t *testing.T) {
 	defer func(real *hardLimits) { process = real }(process)
 	process, c.bytes = c.limits(), 128<<20
 	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(math.MaxInt64, func(bool) Sizes { return Sizes{Tables: map[string]int64{"flood": 100 << 20}} })
+		b := NewBudget(math.MaxInt64, func(bool) Sizes { return Sizes{Tables: map[Table]int64{flood: 100 << 20}} })
 		go b.Run(t.Context())
 		for i, limit := range []int64{128 << 20, 512 << 20, 96 << 20} {
 			process.mu.Lock()
