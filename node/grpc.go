@@ -20,12 +20,14 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/internal/strict"
+	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/listen"
 )
 
@@ -147,6 +149,11 @@ func unary(took *prometheus.HistogramVec, panics prometheus.Counter, log *slog.L
 	})
 	return func(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (a any, err error) {
 		began := time.Now()
+		if p, ok := peer.FromContext(ctx); ok {
+			usage := connmem.Of(p.LocalAddr)
+			usage.AddCalls(1)
+			defer usage.AddCalls(-1)
+		}
 		defer func() {
 			if fault := recover(); fault != nil {
 				panics.Inc()

@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
@@ -37,6 +38,7 @@ type server struct {
 	certs   *certificates // nil: plain text
 	envoy   *envoy.Service
 	gate    *access.Gate
+	conns   *connmem.Pool  // nil without --max-memory
 	bound   []net.Listener // to close if another one cannot be bound
 }
 
@@ -72,6 +74,9 @@ func newServer(n *Node) (*server, error) {
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
 		Backup: n.writeBackup, Uploads: private.Uploads{Room: n.memory.Room, ReadBackup: n.readBackup}, Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens,
 	})
+	if n.cfg.MaxMemory > 0 {
+		s.conns = connmem.NewPool(n.memory.ConnectionBytes, n.log)
+	}
 	s.envoy.Replace(n.cfg.Envoy)
 	reload.certs, reload.envoy = certs, s.envoy
 	return s, nil
@@ -96,6 +101,7 @@ func (s *server) shown() api.Stats {
 //	redis            a listener            after a drain, when it has answered what had come; absent without --redis
 //	grpc             a listener            on GracefulStop, at most grpcStopAfter after ctx, plus the deadline of strict limits
 //	grpc watch       health, that stop     when it is done
+//	connections      closing idle ones     with ctx; absent without --max-memory
 //	watch            the file, SIGHUP      with ctx
 //	watchdog         systemd's timer       with ctx; absent without systemd
 func (n *Node) serve(ctx context.Context) error {
@@ -110,6 +116,9 @@ func (n *Node) serve(ctx context.Context) error {
 	context.AfterFunc(ctx, n.start.Stop)
 	watch := s.reload.watcher()
 	g.Go(func() error { return watch(ctx) })
+	if s.conns != nil {
+		g.Go(func() error { s.conns.Run(ctx); return nil })
+	}
 	if n.cfg.NoListen && n.cfg.DeferAPI {
 		g.Go(func() error { return s.listenOnDemand(ctx) })
 	} else if err := s.listen(ctx, g, n.cfg.Started); err != nil {
@@ -131,6 +140,7 @@ func (s *server) bind(address string, share listen.Share, help string) (net.List
 	if err != nil {
 		return nil, fmt.Errorf("%w; choose another %s", err, help)
 	}
+	l.(connmem.Port).CountIn(s.conns, s.certs != nil)
 	s.bound = append(s.bound, l)
 	return l, nil
 }
@@ -151,6 +161,7 @@ func (s *server) bindSocket() (l net.Listener, err error) {
 		if l, err = listen.OnSocket(cfg.HTTPSocket, cfg.HTTPSocketMode, s.metrics.refused, s.log); err != nil {
 			return nil, fmt.Errorf("http: %w; choose another path with --http-socket", err)
 		}
+		l.(connmem.Port).CountIn(s.conns, false)
 		s.bound = append(s.bound, l)
 	}
 	return l, nil

@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"runtime/debug"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
 // session is a connection on the fast path. Its run method reads from the connection, and calls the take method after each read.
@@ -18,6 +20,7 @@ type session struct {
 	conn     net.Conn // the accepted connection
 	socket   *socket  // wraps conn
 	stream   net.Conn // carries the plaintext: socket, or a TLS connection on top of it
+	usage    *connmem.Usage
 	in       *request
 	out      *answer
 	deadline deadline
@@ -27,7 +30,7 @@ type session struct {
 
 func newSession(l *Listener, c net.Conn) *session {
 	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{conn: c, header: http.Header{}},
-		deadline: deadline{c: c, Config: &l.Config}}
+		usage: connmem.Of(c), deadline: deadline{c: c, Config: &l.Config}}
 	s.stream = s.socket
 	if l.TLS != nil {
 		s.stream = tls.Server(s.socket, l.TLS)
@@ -131,12 +134,17 @@ func (s *session) now() time.Time {
 	return s.clock
 }
 
-// awaits prepares for the next read: it sets the deadline, and marks the connection as idle. It returns false if the connection must end instead.
+// awaits prepares for the next read: it sets the deadline, and marks the connection as idle unless a request has begun. It returns false if the
+// connection must end instead.
 func (s *session) awaits(now time.Time) bool {
-	if !s.deadline.set(now, s.in.hasBegun()) || s.isEnding() {
+	hasBegun := s.in.hasBegun()
+	if !s.deadline.set(now, hasBegun) || s.isEnding() {
 		return false
 	}
-	s.State(s.conn, http.StateIdle)
+	s.usage.NoteBuffers(cap(s.in.buf) - usualRequest + cap(s.out.out))
+	if !hasBegun {
+		s.State(s.conn, http.StateIdle)
+	}
 	return true
 }
 

@@ -16,8 +16,8 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 }
 
 // Hold marks a request's connection as waiting for tokens until release is called. It returns false if waiting connections already use half of the
-// connection limit for the client's address or for the listener. The other half stays free for settlements, which return the tokens that the waiting
-// requests need.
+// connection limit for the client's address or for the listener, or most of the memory for connections. The rest stays free for settlements, which
+// return the tokens that the waiting requests need.
 func Hold(ctx context.Context) (release func(), ok bool) {
 	c, isOurs := ctx.Value(connKey{}).(*conn)
 	if !isOurs {
@@ -27,7 +27,7 @@ func Hold(ctx context.Context) (release func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.holds == 0 { // HTTP/2 has several requests on a connection
-		if l.heldFrom[c.address] >= l.shareOf(c.address)/2 || l.held >= l.most/2 {
+		if l.heldFrom[c.address] >= l.shareOf(c.address)/2 || l.held >= l.most/2 || !l.pool.MayWait(l.held) {
 			return func() {}, false
 		}
 		l.held++

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
 // Each listener may use a share of the process's file descriptors, and each client address a share of the listener's connections. Excess connections
@@ -24,7 +26,7 @@ import (
 // files, which use the descriptors that the listeners leave.
 //
 //	           descriptors    at most
-//	API        1/2            16384 connections, some 10 kB each
+//	API        1/2            16384 connections
 //	gRPC       1/8             4096
 //	metrics    1/16             256
 //	Redis      1/8             4096
@@ -32,7 +34,7 @@ import (
 //
 // One address may use an eighth of a listener's connections. A loopback address may use a quarter, because it may be a proxy that carries all
 // traffic. For IPv6, a /64 counts as one address. Many subscribers have hundreds of /64s, so a full listener closes its longest-idle connection to
-// admit a new one.
+// admit a new one. The listeners of a node also share a memory allowance; see memory.go.
 var (
 	API     = Share{"http", 2, 16384}
 	GRPC    = Share{"grpc", 8, 4096}
@@ -64,6 +66,9 @@ type listener struct {
 	refused *prometheus.CounterVec // by listener and reason
 	log     *slog.Logger
 	warned  map[string]time.Time // time of the last warning, by reason; used only by Accept
+
+	pool      *connmem.Pool // nil: memory does not limit the connections
+	connBytes int64         // the cost of a new connection in pool
 
 	stopped    atomic.Bool   // StopAccepting has been called
 	accepted   chan struct{} // tells StopAccepting that Accept has returned its last connection
@@ -131,11 +136,16 @@ func (l *listener) Accept() (net.Conn, error) {
 		if isFull := reason == "total" || reason != "" && l.Addr().Network() == "unix"; isFull && l.closeIdle() {
 			reason = l.admit(held)
 		}
-		if reason == "" {
+		switch {
+		case reason != "":
+			c.Close()
+			l.refuse(reason, "too many open connections; rejecting new ones", "address", address, "most", l.most, "most_of_address", l.shareOf(address))
+		case !l.fitsInMemory(held):
+			held.Close()
+			l.refuse("total", "too many busy connections for --max-memory; rejecting new ones", "address", address)
+		default:
 			return held, nil
 		}
-		c.Close()
-		l.refuse(reason, "too many open connections; rejecting new ones", "address", address, "most", l.most, "most_of_address", l.shareOf(address))
 	}
 }
 
@@ -198,6 +208,7 @@ func sourceOf(remote net.Addr) netip.Addr {
 type stream interface {
 	net.Conn
 	syscall.Conn
+	CloseRead() error
 	CloseWrite() error
 }
 
@@ -210,10 +221,16 @@ type conn struct {
 	isHTTP2 atomic.Bool  // known from its first request on
 	holds   int          // see Hold; guarded by of.mu
 	quiet   bool         // its server does not call NoteIdle, so it counts as idle since its last read
+	usage   connmem.Usage
 }
 
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.stream.Read(b)
+	c.usage.NoteBuffers(n)
+	isMultiplexed := c.isHTTP2.Load() || c.of.name == GRPC.listener // its bytes need not belong to a request
+	if n > 0 && !isMultiplexed {
+		c.usage.SetBusy(true)
+	}
 	if c.quiet {
 		c.idle.Store(int64(time.Since(began)))
 	}
@@ -232,9 +249,14 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 		}
 	}
 	switch state {
-	case http.StateNew, http.StateIdle:
+	case http.StateNew: // it is still busy if the fast path has handed over a request
 		b.idle.Store(int64(time.Since(began)))
+		b.usage.NoteBuffers(netHTTPBuffers)
+	case http.StateIdle:
+		b.idle.Store(int64(time.Since(began)))
+		b.usage.SetBusy(false)
 	case http.StateActive:
+		b.usage.SetBusy(true)
 		b.idle.Store(0)
 	}
 }
@@ -251,6 +273,7 @@ func unwrap(c net.Conn) *conn {
 // Close closes the connection, and frees its slot in the listener. It may be called more than once.
 func (c *conn) Close() error {
 	err := c.stream.Close()
+	c.of.pool.Remove(c)
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()
 	if _, counted := c.of.open[c]; counted {

@@ -109,6 +109,10 @@ func (p *readPolled) SetDeadline(t time.Time) error {
 	return errors.Join(p.SetReadDeadline(t), p.SetWriteDeadline(t))
 }
 
+func (p *readPolled) CloseRead() error {
+	return p.Control(func(uintptr) { _ = unix.Shutdown(p.fd, unix.SHUT_RD) })
+}
+
 func (p *readPolled) CloseWrite() error {
 	return p.Control(func(uintptr) { _ = unix.Shutdown(p.fd, unix.SHUT_WR) })
 }

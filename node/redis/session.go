@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
@@ -18,6 +19,7 @@ const maxReplies = 32 << 10
 type session struct {
 	*Server
 	conn       net.Conn
+	usage      *connmem.Usage // set by serve
 	peer       string
 	clientID   int64
 	clientName string
@@ -46,6 +48,7 @@ var clockOrigin = time.Now()
 // serve answers commands until the connection ends. Commands that arrive together are answered with one write.
 func (t *session) serve(ctx context.Context) {
 	r := &reader{src: t.conn}
+	t.usage = connmem.Of(t.conn)
 	stop := drain.Of(ctx)
 	for !t.quit {
 		words, err := r.next()
@@ -85,7 +88,10 @@ func (t *session) receive(ctx context.Context, r *reader) error {
 	if err := ctx.Err(); err != nil { // check ctx after setting the deadline, which may have overwritten the one set by a shutdown
 		return err
 	}
+	t.usage.NoteBuffers(cap(t.out))
+	t.usage.SetBusy(r.waiting())
 	err := r.fill()
+	t.usage.SetBusy(true) // TLS may have returned bytes that it had read earlier
 	t.began = time.Since(clockOrigin)
 	return err
 }

@@ -25,7 +25,6 @@ type Shortage struct {
 	Largest []Table // up to three tables, the largest first
 
 	closed map[Table]bool
-	load   float64 // in multiples of the threshold
 }
 
 // A Budget compares the data of a node with --max-memory, and closes the tables that fill it; see reserve.go. A nil Budget admits everything.
@@ -34,6 +33,7 @@ type Shortage struct {
 // embeds the node, and none of those may change a verdict.
 type Budget struct {
 	max      *ceiling
+	percent  atomic.Int64 // the load, relative to the threshold
 	shortage atomic.Pointer[Shortage]
 	grown    chan struct{}
 
@@ -64,8 +64,7 @@ func (b *Budget) Admits(t Table) bool {
 
 // AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items get more room.
 func (b *Budget) AdmitsKnown(t Table) bool {
-	s := b.Shortage()
-	return s == nil || !s.closed[t] || s.load < knownEnd
+	return b.Admits(t) || b.percent.Load() < knownEnd*100
 }
 
 // IsFull reports whether a table is closed, or was a moment ago.
@@ -149,6 +148,7 @@ func (b *Budget) judge(sizes Sizes, threshold int64, now time.Time) int64 {
 	maps.Copy(tables, sizes.Tables)
 	maps.DeleteFunc(tables, func(_ Table, bytes int64) bool { return bytes == 0 })
 	b.reserve.update(tables, perByte, load)
+	b.percent.Store(int64(load * 100))
 	b.shortage.Store(b.shortageAt(load, now))
 	return bytes
 }
@@ -166,7 +166,7 @@ func (b *Budget) shortageAt(load float64, now time.Time) *Shortage {
 	}
 	maps.DeleteFunc(b.closedAt, func(_ Table, at time.Time) bool { return now.Sub(at) > shortageLasts })
 
-	s := &Shortage{closed: closed, load: load}
+	s := &Shortage{closed: closed}
 	tables := b.reserve.bySize()
 	if isFull {
 		s.Grown, s.Largest = b.reserve.grownMost(), slices.Clone(tables[:min(3, len(tables))])

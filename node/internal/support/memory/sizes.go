@@ -12,6 +12,8 @@ const (
 	workingPart   = 5.0 / 6           // what an operation may hold at its peak; the rest is for garbage, and for gaps that short-lived items leave
 	restorePart   = 0.9 * workingPart // the peak of restoring a full node's backup, which therefore fits into a node of the same size
 	lastingPart   = 2.0 / 3           // the most data beside which a snapshot and a restart still fit
+	sharedPart    = 0.7               // what the data and the connections may use together
+	fullDataPart  = 0.6               // about the most heap that the data of a full node has
 	thresholdPart = 1.0 / 2           // the load of a full node; the other half is for garbage, snapshots and replication
 )
 
