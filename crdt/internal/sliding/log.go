@@ -15,9 +15,12 @@ import (
 )
 
 // Log is the recent usage of one key. The zero value is empty. Methods that only read also accept nil.
+//
+// Takes and gossip mostly change the newest cells, so only those are kept as structs, and the others are packed. Only TakenBy does not pack its
+// result, which is short-lived.
 type Log struct {
-	cells []cell // in ascending order of start
-	total int64  // the sum of their counts
+	cells []cell  // the newest cells, in ascending order of start; empty only if the log is
+	older *packed // the cells before them; nil if there are none
 }
 
 // cell is the usage of one step.
@@ -69,28 +72,36 @@ func (c *cell) shareOf(w Writer) *share {
 			break
 		}
 	}
-	c.shares = slices.Insert(c.shares, i, share{writer: w})
+	c.shares = slices.Insert(grow(c.shares, 1), i, share{writer: w})
 	return &c.shares[i]
 }
 
-// raise adds to a share of a cell, and keeps the sums up to date.
-func (l *Log) raise(c *cell, s *share, taken, refunded int64) {
-	l.total -= c.count()
+// raise adds to a share of the cell.
+func (c *cell) raise(s *share, taken, refunded int64) {
 	s.taken += taken
 	s.refunded += refunded
 	c.net += taken - refunded
-	l.total += c.count()
+}
+
+func sumOf(cells []cell) (sum int64) {
+	for i := range cells {
+		sum += cells[i].count()
+	}
+	return sum
 }
 
 // IsEmpty reports whether the log has no cells.
 func (l *Log) IsEmpty() bool { return l == nil || len(l.cells) == 0 }
 
 // Total returns the sum of all cells, including those that Expire would drop.
-func (l *Log) Total() int64 {
+func (l *Log) Total() (sum int64) {
 	if l == nil {
 		return 0
 	}
-	return l.total
+	if l.older != nil {
+		sum = l.older.total
+	}
+	return sum + sumOf(l.cells)
 }
 
 // Last returns the time of the last take, or 0 if the log is empty.
@@ -101,79 +112,130 @@ func (l *Log) Last() time.Duration {
 	return l.cells[len(l.cells)-1].last
 }
 
-// live returns the index range of the cells that count at the time now. Earlier cells have left the window. Later cells are more than a window in the
-// future, so they are from a wrong clock, and would otherwise deny the key until that time has come.
-func (l *Log) live(w Window, now time.Duration) (from, to int) {
+// bounds returns which cells count at the time now. A cell whose last take is not after cutoff has left the window. A cell that starts after horizon is
+// more than a window in the future, so it is from a wrong clock, and would otherwise deny the key until that time has come.
+func (w Window) bounds(now time.Duration) (cutoff, horizon time.Duration) {
+	return now - w.lifetime(), now + time.Duration(w)
+}
+
+// isCurrent reports whether the log has cells and all of them count, which is the usual case.
+func (l *Log) isCurrent(cutoff, horizon time.Duration) bool {
+	if l == nil || len(l.cells) == 0 || l.cells[len(l.cells)-1].start > horizon {
+		return false
+	}
+	if l.older != nil {
+		return l.older.oldest.last > cutoff
+	}
+	return l.cells[0].last > cutoff
+}
+
+// live returns the index range of l.cells that counts. Cells leave the window in order, so none does while a packed cell counts.
+func (l *Log) live(cutoff, horizon time.Duration, packedCounts bool) (from, to int) {
 	to = len(l.cells)
-	for to > 0 && l.cells[to-1].start > now+time.Duration(w) {
+	for to > 0 && l.cells[to-1].start > horizon {
 		to--
 	}
-	for cutoff := now - w.lifetime(); from < to && l.cells[from].last <= cutoff; {
+	for !packedCounts && from < to && l.cells[from].last <= cutoff {
 		from++
 	}
 	return from, to
 }
 
-// sumWithin returns the sum of l.cells[from:to]. It subtracts the cells outside that range from the total, which is faster because there are usually none.
-func (l *Log) sumWithin(from, to int) int64 {
-	sum := l.total
-	for i := range from {
-		sum -= l.cells[i].count()
-	}
-	for i := to; i < len(l.cells); i++ {
-		sum -= l.cells[i].count()
-	}
-	return sum
-}
-
 // Used returns the tokens that are in the window at the time now.
 func (l *Log) Used(w Window, now time.Duration) int64 {
-	if l == nil {
-		return 0
+	cutoff, horizon := w.bounds(now)
+	if l == nil || l.isCurrent(cutoff, horizon) {
+		return l.Total()
 	}
-	return l.sumWithin(l.live(w, now))
+	s, used, _ := l.older.skip(cutoff)
+	from, to := l.live(cutoff, horizon, s.exists())
+	if s.exists() && l.older.newest > horizon {
+		for used = 0; s.start <= horizon; s = l.older.after(s) {
+			used += s.count
+		}
+	}
+	return used + sumOf(l.cells[from:to])
 }
 
 // Wait returns how long it takes from now until Used is at most the given amount, which must not be negative.
 func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration) {
-	if l == nil {
+	cutoff, horizon := w.bounds(now)
+	used := l.Total()
+	if !l.isCurrent(cutoff, horizon) {
+		used = l.Used(w, now)
+	} else if p := l.older; p != nil && used > most && used-p.oldest.count <= most { // the usual denial
+		return p.oldest.last - cutoff
+	}
+	if used <= most {
 		return 0
 	}
-	from, to := l.live(w, now)
-	for i, used := from, l.sumWithin(from, to); used > most; i++ {
+	s, _, _ := l.older.skip(cutoff)
+	from, _ := l.live(cutoff, horizon, s.exists())
+	for ; s.exists(); s = l.older.after(s) {
+		used -= s.count
+		wait = max(wait, s.last-cutoff)
+		if used <= most {
+			return wait
+		}
+	}
+	for i := from; used > most; i++ {
 		used -= l.cells[i].count()
-		wait = max(wait, l.cells[i].last+w.lifetime()-now)
+		wait = max(wait, l.cells[i].last-cutoff)
 	}
 	return wait
 }
 
 // UntilEmpty returns how long it takes from now until Used is 0. Unlike Wait, it does not have to add up the cells.
-func (l *Log) UntilEmpty(w Window, now time.Duration) time.Duration {
+func (l *Log) UntilEmpty(w Window, now time.Duration) (wait time.Duration) {
 	if l == nil {
 		return 0
 	}
-	from, to := l.live(w, now)
+	cutoff, horizon := w.bounds(now)
+	if l.isCurrent(cutoff, horizon) && l.newest().count() > 0 {
+		return l.newest().last - cutoff
+	}
+	s, _, _ := l.older.skip(cutoff)
+	from, to := l.live(cutoff, horizon, s.exists())
 	for i := to - 1; i >= from; i-- {
 		if l.cells[i].count() > 0 {
-			return l.cells[i].last + w.lifetime() - now
+			return l.cells[i].last - cutoff
 		}
 	}
-	return 0
+	for ; s.exists() && s.start <= horizon; s = l.older.after(s) {
+		if s.count > 0 {
+			wait = s.last - cutoff
+		}
+	}
+	return wait
 }
 
 // Expire drops the cells that are outside the window at the time now.
 func (l *Log) Expire(w Window, now time.Duration) {
-	if from, to := l.live(w, now); to-from < len(l.cells) {
-		l.total = l.sumWithin(from, to)
-		l.cells = slices.Delete(l.cells[:to], 0, from)
+	if cutoff, horizon := w.bounds(now); !l.isCurrent(cutoff, horizon) {
+		l.expire(cutoff, horizon)
 	}
+}
+
+func (l *Log) expire(cutoff, horizon time.Duration) {
+	if l.older != nil && l.cells[0].start > horizon {
+		u := l.unpack(allCells)
+		u.expire(cutoff, horizon)
+		l.repack(u)
+		return
+	}
+	if l.older != nil && !l.older.expire(cutoff) {
+		l.older = nil
+	}
+	from, to := l.live(cutoff, horizon, l.older != nil)
+	clear(l.cells[to:])
+	l.cells = slices.Delete(l.cells[:to], 0, from)
 }
 
 // Add records a take. It allocates only for a new cell or a new writer.
 func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
 	// If a peer's clock is ahead, the newest cell can start after now. The take goes into that cell, so the cells stay in order.
 	if l.IsEmpty() || now >= l.newest().start+w.step() {
-		l.cells = append(l.cells, cell{start: now - now%w.step(), first: now, last: now})
+		l.startCell(now-now%w.step(), now, now)
 	}
 	c := l.newest()
 	if c.net < c.cleared { // several nodes have refunded the same tokens, and the surplus must not pay for this take
@@ -186,13 +248,13 @@ func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
 	}
 	c.first, c.last = min(c.first, max(c.start, now)), max(c.last, now)
 	c.sent = notSent
-	l.raise(c, s, n, 0)
+	c.raise(s, n, 0)
 }
 
 // splitStep starts another cell before the step of the newest one has ended, and returns it.
 func (l *Log) splitStep(now time.Duration) *cell {
 	start := max(now, l.newest().start+1)
-	l.cells = append(l.cells, cell{start: start, first: start, last: start})
+	l.startCell(start, start, start)
 	return l.newest()
 }
 
@@ -201,11 +263,14 @@ func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
 // Undo removes the last Add, of n tokens, before any peer has seen it. The parameter before is what Last returned before that Add.
 func (l *Log) Undo(by Writer, n int64, before time.Duration) {
 	c := l.newest()
-	l.raise(c, c.shareOf(by), -n, 0)
+	c.raise(c.shareOf(by), -n, 0)
 	c.shares = slices.DeleteFunc(c.shares, func(s share) bool { return s.taken == 0 && s.refunded == 0 })
 	c.last = min(c.last, max(c.first, before))
 	if len(c.shares) == 0 {
 		l.cells = slices.Delete(l.cells, len(l.cells)-1, len(l.cells))
+	}
+	if len(l.cells) == 0 && l.older != nil {
+		l.repack(l.unpack(l.older.newest))
 	}
 }
 
@@ -214,10 +279,11 @@ func (l *Log) Reset() bool {
 	if l.Total() == 0 {
 		return false
 	}
-	for i := range l.cells {
-		l.cells[i].cleared += l.cells[i].count()
+	u := l.unpack(allCells)
+	for i := range u.cells {
+		u.cells[i].cleared += u.cells[i].count()
 	}
-	l.total = 0
+	l.repack(u)
 	return true
 }
 
@@ -230,5 +296,15 @@ func (l *Log) Bytes() int64 {
 	for i := range l.cells {
 		shares += cap(l.cells[i].shares)
 	}
-	return int64(unsafe.Sizeof(*l) + uintptr(cap(l.cells))*unsafe.Sizeof(cell{}) + uintptr(shares)*unsafe.Sizeof(share{}))
+	size := heapOf[Log](1) + heapOf[cell](cap(l.cells)) + heapOf[share](shares)
+	if p := l.older; p != nil {
+		size += heapOf[packed](1) + heapOf[byte](cap(p.records)) + heapOf[Writer](cap(p.writers))
+	}
+	return size
+}
+
+// heapOf returns the heap for n values. The allocator rounds small sizes up to 16 bytes.
+func heapOf[T any](n int) int64 {
+	var value T
+	return (int64(n)*int64(unsafe.Sizeof(value)) + 15) &^ 15
 }

@@ -3,10 +3,8 @@ package sliding
 import (
 	"cmp"
 	"encoding/hex"
-	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"runtime"
 	"testing"
 	"time"
 )
@@ -53,7 +51,7 @@ func joined(logs ...*Log) *Log {
 // same compares all that is replicated.
 func same(x, y *Log) bool {
 	replicated := func(l *Log) *Log {
-		l = l.Clone()
+		l = l.unpackedCopy(allCells)
 		for i := range l.cells {
 			l.cells[i].sent = 0
 		}
@@ -289,34 +287,5 @@ func TestOmitRemovesOneTakeFromABackupOnly(t *testing.T) {
 		if !same(joined(live, backup), live) {
 			t.Errorf("without %v: the backup changes a log that has the take", take)
 		}
-	}
-}
-
-// BenchmarkMemory reports the heap for a log with all its cells, in each of which several nodes have takes. Run it with -benchtime 1x.
-func BenchmarkMemory(b *testing.B) {
-	heap := func() float64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return float64(m.HeapAlloc)
-	}
-	for _, nodes := range []uint64{1, 3, 5} {
-		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			for b.Loop() {
-				logs := make([]Log, 10_000)
-				before := heap()
-				for i := range logs {
-					for now := time.Duration(0); now < 2*time.Minute; now += time.Minute / 32 {
-						logs[i].Expire(minute, now)
-						for node := range nodes {
-							logs[i].Add(minute, now, Writer{node + 1, 1}, 1)
-						}
-					}
-				}
-				b.ReportMetric((heap()-before)/float64(len(logs)), "B/key")
-				runtime.KeepAlive(logs)
-			}
-			b.ReportMetric(0, "ns/op")
-		})
 	}
 }

@@ -14,23 +14,55 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 	if o.IsEmpty() {
 		return false, !l.IsEmpty()
 	}
-	i := 0
-	for j := range o.cells {
-		theirs := &o.cells[j]
-		for i < len(l.cells) && l.cells[i].start < theirs.start {
-			i++
-		}
-		if i == len(l.cells) || l.cells[i].start > theirs.start {
-			l.cells = slices.Insert(l.cells, i, cell{start: theirs.start, first: theirs.first, last: theirs.last})
+	if o.older != nil {
+		o = o.unpackedCopy(allCells)
+		defer o.release()
+	}
+	rest := o.cells
+	for len(rest) > 0 && len(rest) <= unpackedCells { // the usual update needs no unpacking
+		theirs := &rest[0]
+		if l.IsEmpty() || theirs.start > l.newest().start {
+			l.startCell(theirs.start, theirs.first, theirs.last)
 			learned = true
 		}
-		mine := &l.cells[i]
-		l.total -= mine.count()
+		mine := l.newest()
+		if mine.start != theirs.start {
+			mine = &l.cells[0]
+		}
+		if mine.start != theirs.start {
+			break
+		}
 		learned = mine.join(theirs) || learned
-		l.total += mine.count()
 		lacks = lacks || !mine.equal(theirs)
+		rest = rest[1:]
 	}
-	return learned, lacks || len(l.cells) > len(o.cells)
+	if len(rest) > 0 {
+		var before packed
+		if l.older != nil {
+			before = *l.older
+		}
+		u := l.unpack(rest[0].start)
+		i := 0
+		for j := range rest {
+			theirs := &rest[j]
+			for i < len(u.cells) && u.cells[i].start < theirs.start {
+				i++
+			}
+			if i == len(u.cells) || u.cells[i].start > theirs.start {
+				u.cells = slices.Insert(u.cells, i, cell{start: theirs.start, first: theirs.first, last: theirs.last})
+				learned = true
+			}
+			learned = u.cells[i].join(theirs) || learned
+			lacks = lacks || !u.cells[i].equal(theirs)
+		}
+		if learned || l.older == nil {
+			l.repack(u)
+		} else { // the records are still there
+			*l.older = before
+			u.release()
+		}
+	}
+	return learned, lacks || len(l.cells)+l.older.len() > len(o.cells)
 }
 
 // join merges a cell with the same start into c, and reports whether c has changed.
@@ -59,10 +91,13 @@ func (l *Log) Clone() *Log {
 	if l == nil {
 		return nil
 	}
-	clone := &Log{slices.Clone(l.cells), l.total}
-	for i := range clone.cells {
-		clone.cells[i].shares = slices.Clone(clone.cells[i].shares)
+	clone := new(Log)
+	if l.older != nil {
+		p := *l.older
+		p.records, p.writers = slices.Clone(p.records), slices.Clone(p.writers)
+		clone.older = &p
 	}
+	clone.setNewest(l.cells)
 	return clone
 }
 
@@ -73,11 +108,20 @@ func (l *Log) MarkSent(at time.Duration) {
 			l.cells[i].sent = at
 		}
 	}
+	if l.older != nil {
+		l.older.sent.collect(at)
+	}
 }
 
 // TakenBy returns a log with only the takes of one process, in the cells whose last take was not collected before since. After a take, that is all that
-// a peer needs to join.
+// a peer needs to join. If since is several cells ago, the log may have earlier takes too: see sentTimes.
 func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
+	if l.older != nil {
+		if from, found := l.older.sent.firstSince(since); found {
+			l = l.unpackedCopy(from)
+			defer l.release()
+		}
+	}
 	own := new(Log)
 	for i := range l.cells {
 		c := &l.cells[i]
@@ -93,7 +137,6 @@ func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
 		}
 		if len(part.shares) > 0 {
 			own.cells = append(own.cells, part)
-			own.total += part.net
 		}
 	}
 	return own
@@ -103,6 +146,10 @@ func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
 func (l *Log) Hash() (sum uint64) {
 	if l == nil {
 		return 0
+	}
+	if l.older != nil {
+		l = l.unpackedCopy(allCells)
+		defer l.release()
 	}
 	for i := range l.cells {
 		c := &l.cells[i]

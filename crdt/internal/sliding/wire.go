@@ -30,6 +30,10 @@ var errInvalid = errors.New("invalid cells of a sliding window")
 
 // Append appends the encoding of a log that is not empty.
 func (l *Log) Append(b []byte) []byte {
+	if l.older != nil {
+		l = l.unpackedCopy(allCells)
+		defer l.release()
+	}
 	var writers []Writer
 	for i := range l.cells {
 		for _, s := range l.cells[i].shares {
@@ -75,11 +79,12 @@ func Decode(b []byte) (*Log, error) {
 		fields.value()
 		last = tag
 	}
-	l := cells.log(writers.writers())
-	if fields.failed || writers.failed || cells.failed || l.IsEmpty() {
+	u := cells.log(writers.writers())
+	defer u.release()
+	if fields.failed || writers.failed || cells.failed || u.IsEmpty() {
 		return nil, errInvalid
 	}
-	return l, nil
+	return u.Clone(), nil // packed, because a node may keep it
 }
 
 // reader reads varints. After the first failure, it returns zeros.
@@ -131,21 +136,23 @@ func (r *reader) writers() (all []Writer) {
 	return all
 }
 
+// log returns a scratch log.
 func (r *reader) log(writers []Writer) *Log {
-	l := new(Log)
+	l := scratch.Get().(*Log)
 	var start time.Duration
+	var total int64
 	for r.more() {
 		gap := time.Duration(r.uint(uint64(maxStart - start)))
 		r.require(gap > 0 || l.IsEmpty())
 		start += gap
-		c := cell{start: start}
+		c := l.extend()
+		*c = cell{start: start, shares: c.shares[:0]}
 		c.first = c.start + time.Duration(r.uint(maxSpan))
 		c.last = c.first + time.Duration(r.uint(maxSpan))
 		c.cleared = int64(r.uint(maxAmount))
-		r.shares(&c, writers)
-		l.cells = append(l.cells, c)
-		l.total += c.count()
-		r.require(l.total <= maxAmount)
+		r.shares(c, writers)
+		total += c.count()
+		r.require(total <= maxAmount)
 	}
 	return l
 }
@@ -153,7 +160,6 @@ func (r *reader) log(writers []Writer) *Log {
 func (r *reader) shares(c *cell, writers []Writer) {
 	n := r.uint(uint64(min(len(writers), len(r.rest))))
 	r.require(n > 0)
-	c.shares = make([]share, 0, n)
 	for next := uint64(0); uint64(len(c.shares)) < n && !r.failed; {
 		index := r.uint(uint64(len(writers) - 1))
 		s := share{writers[index], int64(r.uint(maxAmount)), int64(r.uint(maxAmount))}
