@@ -22,6 +22,11 @@ const (
 	savedSlotBytes  = 12
 	restoreSlots    = 2 // in which a quota's bucket records a restore; see crdt.Bucket.Restored
 
+	// A sliding window grows without a new key, to about three times its first size. Its cells count as at least so many bytes, which is half of
+	// their largest size, and more for each of two peers. The rest fits above the threshold. Counting all would close limits whose keys are seldom used.
+	leastCellBytes, leastCellBytesPerPeer = 368, 112
+	unsavedCellBytes                      = 256 // of the heap of a busy window, what a backup does not need
+
 	overflowSeries = math.MaxUint32 // under which Measure counts the overflow buckets of all limits
 
 	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
@@ -114,10 +119,15 @@ func (e *entry) bytes() int64 {
 	return size
 }
 
-func (e *entry) footprint() footprint {
-	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes + crdt.CellBytes(&e.Bucket)/3}
+// footprint returns the size of a bucket, whose cells, if it has any, count as at least leastCells bytes.
+func (e *entry) footprint(leastCells int64) footprint {
+	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes}
+	if cells := crdt.CellBytes(&e.Bucket); cells > 0 {
+		f.saved += max(cells/5, cells-unsavedCellBytes)
+		f.later = max(0, leastCells-cells)
+	}
 	if e.IsQuota() {
-		f.later = restoreSlots * slotBytes
+		f.later += restoreSlots * slotBytes
 		if cap(e.Slots()) <= len(e.room) { // its own slot has to move out too
 			f.later += slotBytes
 		}
@@ -131,6 +141,8 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
 	sizes := memory.Sizes{Tables: map[memory.Table]int64{}}
+	peers := int64(max(0, len(s.cfg.View().Members)-1))
+	leastCells := leastCellBytes + min(peers, 2)*leastCellBytesPerPeer
 	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
 		sh, last := &s.shards[i], &m.shards[i]
@@ -141,7 +153,7 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
 		if all || i == m.turn || max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare {
-			last.buckets, last.bytes = buckets, sh.measure()
+			last.buckets, last.bytes = buckets, sh.measure(leastCells)
 		}
 		for id, bytes := range last.bytes {
 			bySeries[id] = bySeries[id].plus(bytes)
@@ -172,7 +184,7 @@ func (s *Store) Measure(all bool) memory.Sizes {
 }
 
 // measure returns the size of the shard's buckets by series.
-func (s *shard) measure() map[uint32]footprint {
+func (s *shard) measure(leastCells int64) map[uint32]footprint {
 	bytes := map[uint32]footprint{}
 	for from, more := uint32(0), true; more; from += stride {
 		more = s.walk(from, func(b row) {
@@ -180,7 +192,7 @@ func (s *shard) measure() map[uint32]footprint {
 			if limit.IsOverflow(b.key()) {
 				id = overflowSeries
 			}
-			bytes[id] = bytes[id].plus(b.footprint())
+			bytes[id] = bytes[id].plus(b.footprint(leastCells))
 		})
 	}
 	return bytes

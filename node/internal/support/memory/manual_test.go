@@ -55,10 +55,14 @@ func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
 	program := figure(t, sizing, "Double the total * and add # for the program")
 	margin := figure(t, sizing, "If you set a memory limit, add #% to the result")
 	notes := figure(t, sizing, "It adds up to # bytes to a quota's bucket")
-	for _, longer := range []int64{0, 255 - 16} { // the key's further bytes
-		quota := bucket{oneNode.heap + longer, oneNode.saved + longer, notes}
+	const longer = 255 - 16 // the further bytes of the longest key
+	seldom, busy := figure(t, sizing, "including room to grow | # bytes"), figure(t, sizing, "three and five | # bytes")
+	for _, b := range []bucket{
+		{oneNode.heap, oneNode.saved, notes}, {oneNode.heap + longer, oneNode.saved + longer, notes}, // quotas
+		{seldom, oneNode.saved + 30, 0}, {busy, busy * 2 / 3, 0}, // sliding windows
+	} {
 		for count := int64(1); count < 1e8; count *= 2 {
-			fits("the formula", (2*count*quota.heap+program)*(100+margin)/100, count, quota)
+			fits("the formula", (2*count*b.heap+program)*(100+margin)/100, count, b)
 		}
 	}
 }
