@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -24,6 +25,7 @@ type byPlan struct {
 	withheld  func(p crdt.Policy, d time.Duration) time.Duration // see Registry.withheldFrom
 	clients   []clientSize                                       // of all limits in the set
 	customs   customs
+	linked    atomic.Pointer[[]*Limit] // the other quotas of the limit's spending chains; see linkChains
 }
 
 func (p *byPlan) at(id uint16) *Limit {
@@ -69,7 +71,7 @@ func (l *Limit) PlanChanges() uint32 {
 // blocked. It refreshes the cache c if that is out of date, and does not change b.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
-		*c = Customer{l.standing(key), now}
+		*c = Customer{l.standingInChain(key), now}
 	}
 	var slots crdt.Milli
 	if l.Window != crdt.NoWindow && !l.Stale(b) {
@@ -145,11 +147,14 @@ func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool)
 	return l.custom(s, key, parts, 0), s.Blocked
 }
 
-// HasAccount reports whether a key's customer has a plan, an override or a grant. Such a key always gets its own bucket, never an overflow bucket.
-func (l *Limit) HasAccount(key string) bool { return Customer{Standing: l.standing(key)}.HasAccount() }
+// HasAccount reports whether a key's customer has a plan, an override or a grant. The grant may be for any quota of the limit's spending chains. Such a
+// key always gets its own bucket, never an overflow bucket.
+func (l *Limit) HasAccount(key string) bool {
+	return Customer{Standing: l.standingInChain(key)}.HasAccount()
+}
 
 // HasAccount is like Limit.HasAccount, but uses the status that the last call of Limit.Of has cached.
-func (c Customer) HasAccount() bool { return c.Flags&(plan.HasPlan|isCustom) != 0 }
+func (c Customer) HasAccount() bool { return c.Flags&(plan.HasPlan|isCustom|hasLinkedGrant) != 0 }
 
 // Slowest returns the plan variant with the lowest refill rate. Using it for a key whose plan is not known never overestimates the refill that a plan
 // gives.

@@ -115,6 +115,7 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 		limits = append(limits, l)
 	}
 	next := newInForce(set, limits, old, len(g.indices))
+	next.linkChains()
 	return next, g.addPlans(next, old)
 }
 

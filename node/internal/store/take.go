@@ -163,7 +163,7 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 		case !d.Wanted || d.Shared || d.hasOwnBucket():
 		case hasAccountRoom(d.Limit) && d.Limit.HasAccount(d.Key):
 			open(d, Admit)
-		case d.Limit.Strict && !d.Limit.Unlimited:
+		case d.Limit.Strict: // even an unlimited one, because its export would lack the usage in an overflow bucket
 			d.Wanted = false
 			d.row = row{}
 		default:
