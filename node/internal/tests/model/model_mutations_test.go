@@ -53,7 +53,7 @@ var mutations = []mutation{
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
 	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
 	{"forgive on a downgrade", "limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
-	{"admit accounts at max_buckets", "internal/store/evict.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
+	{"admit accounts at max_buckets", "internal/store/evict.go", " || hasAccountRoom(l) && l.HasAccount(key)", ""},
 	{"settle in the previous window", "reserve/estimate_steps.go", "s.Tokens, time.Unix", "0, time.Unix"},
 	{"erase usage", "internal/store/erase.go", "return e.At > 0 && (b.Touched", "return false && (b.Touched"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
@@ -112,7 +112,7 @@ var mutations = []mutation{
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
-	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
+	{"load the cells of a sliding window", cellsDir + "wire.go", "return u.Clone(), nil", "return new(Log), nil"},
 
 	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
 	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
