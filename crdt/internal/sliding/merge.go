@@ -16,7 +16,6 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 	}
 	if o.older != nil {
 		o = o.unpackedCopy(allCells)
-		defer o.release()
 	}
 	rest := o.cells
 	for len(rest) > 0 && len(rest) <= unpackedCells { // the usual update needs no unpacking
@@ -59,7 +58,6 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 			l.repack(u)
 		} else { // the records are still there
 			*l.older = before
-			u.release()
 		}
 	}
 	return learned, lacks || len(l.cells)+l.older.len() > len(o.cells)
@@ -119,7 +117,6 @@ func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
 	if l.older != nil {
 		if from, found := l.older.sent.firstSince(since); found {
 			l = l.unpackedCopy(from)
-			defer l.release()
 		}
 	}
 	own := new(Log)
@@ -149,7 +146,6 @@ func (l *Log) Hash() (sum uint64) {
 	}
 	if l.older != nil {
 		l = l.unpackedCopy(allCells)
-		defer l.release()
 	}
 	for i := range l.cells {
 		c := &l.cells[i]

@@ -19,7 +19,6 @@ func newTwin() twin { return twin{new(Log), new(plainLog)} }
 // plainCopy converts a log to the reference's type.
 func plainCopy(l *Log) *plainLog {
 	u := l.unpackedCopy(allCells)
-	defer u.release()
 	p := &plainLog{total: l.Total()}
 	for _, c := range u.cells {
 		p.cells = append(p.cells, plainCell(c))

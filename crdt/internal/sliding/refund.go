@@ -38,7 +38,6 @@ func (l *Log) Has(w Window, at time.Duration) bool {
 	}
 	if l.older != nil {
 		l = l.unpackedCopy(l.firstNear(at))
-		defer l.release()
 	}
 	return slices.ContainsFunc(l.cells, func(c cell) bool { return c.distance(at) <= w.margin() })
 }

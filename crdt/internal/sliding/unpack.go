@@ -3,30 +3,17 @@ package sliding
 import (
 	"math"
 	"slices"
-	"sync"
 	"time"
 )
 
 // unpackedCells is how many of a log's newest cells are not packed. A peer's update often arrives after the next cell has started.
 const unpackedCells = 2
 
+// usualWriters is the most shares of a cell for which unpack makes room in advance.
+const usualWriters = 4
+
 // allCells is a time before the start of any cell.
 const allCells time.Duration = math.MinInt64
-
-// scratch holds logs without packed cells, for the operations that need more than the newest cells.
-var scratch = sync.Pool{New: func() any { return new(Log) }}
-
-// release returns a log to scratch.
-func (l *Log) release() {
-	l.cells = l.cells[:0]
-	scratch.Put(l)
-}
-
-// extend adds a cell that the caller must overwrite. It may have memory for shares from an earlier use.
-func (l *Log) extend() *cell {
-	l.cells = slices.Grow(l.cells, 1)[:len(l.cells)+1]
-	return l.newest()
-}
 
 // set makes c a copy of o that shares no memory with it.
 func (c *cell) set(o *cell) {
@@ -35,20 +22,37 @@ func (c *cell) set(o *cell) {
 	c.shares = shares
 }
 
-// unpack returns a scratch log with the packed cells that start at from or later, followed by l.cells. l is invalid until repack.
+// unpack returns a temporary log with the packed cells that start at from or later, followed by l.cells. l is invalid until repack.
 func (l *Log) unpack(from time.Duration) *Log {
-	u := scratch.Get().(*Log)
-	for l.older.len() > 0 && l.older.newest >= from {
-		l.older.pop(u.extend())
+	count, writers := len(l.cells), 1
+	if p := l.older; p.len() > 0 && p.newest >= from {
+		count, writers = count+p.mostFrom(from), len(p.writers)
 	}
-	slices.Reverse(u.cells)
+	cells, shares := make([]cell, count, count+1), make([]share, count*min(writers, usualWriters))
+	each := len(shares) / max(1, count)
+	for i := range cells {
+		cells[i].shares = shares[i*each : i*each : (i+1)*each]
+	}
+	first := count - len(l.cells)
 	for i := range l.cells {
-		u.extend().set(&l.cells[i])
+		cells[first+i].set(&l.cells[i])
 	}
-	return u
+	for l.older.len() > 0 && l.older.newest >= from {
+		first--
+		l.older.pop(&cells[first])
+	}
+	return &Log{cells: cells[first:]}
 }
 
-// unpackedCopy is like unpack, but only reads l. The caller must release the result.
+// mostFrom returns an upper bound on the number of cells that start at from or later. There must be one.
+func (p *packed) mostFrom(from time.Duration) int {
+	if from < 0 || p.unit == 0 {
+		return p.cells
+	}
+	return int(min(uint64(p.cells), uint64(p.newest-from)/p.unit+1))
+}
+
+// unpackedCopy is like unpack, but only reads l.
 func (l *Log) unpackedCopy(from time.Duration) *Log {
 	view := Log{cells: l.cells}
 	if l.older != nil {
@@ -58,10 +62,9 @@ func (l *Log) unpackedCopy(from time.Duration) *Log {
 	return view.unpack(from)
 }
 
-// repack puts back the cells that unpack has returned, and releases them.
+// repack puts back the cells that unpack has returned.
 func (l *Log) repack(u *Log) {
 	l.setNewest(u.cells)
-	u.release()
 	if l.older.len() == 0 {
 		l.older = nil
 	}
@@ -102,7 +105,6 @@ func (l *Log) pack(cells []cell) {
 	p := l.older
 	if !p.fits(cells) {
 		u := (&Log{cells, p}).unpack(allCells)
-		defer u.release()
 		cells = u.cells
 		p.adapt(cells)
 	}

@@ -32,7 +32,6 @@ var errInvalid = errors.New("invalid cells of a sliding window")
 func (l *Log) Append(b []byte) []byte {
 	if l.older != nil {
 		l = l.unpackedCopy(allCells)
-		defer l.release()
 	}
 	var writers []Writer
 	for i := range l.cells {
@@ -79,12 +78,12 @@ func Decode(b []byte) (*Log, error) {
 		fields.value()
 		last = tag
 	}
-	u := cells.log(writers.writers())
-	defer u.release()
-	if fields.failed || writers.failed || cells.failed || u.IsEmpty() {
+	l := cells.log(writers.writers())
+	if fields.failed || writers.failed || cells.failed || l.IsEmpty() {
 		return nil, errInvalid
 	}
-	return u.Clone(), nil // packed, because a node may keep it
+	l.setNewest(l.cells) // packs it, because a node may keep it
+	return l, nil
 }
 
 // reader reads varints. After the first failure, it returns zeros.
@@ -136,17 +135,17 @@ func (r *reader) writers() (all []Writer) {
 	return all
 }
 
-// log returns a scratch log.
+// log returns a log without packed cells.
 func (r *reader) log(writers []Writer) *Log {
-	l := scratch.Get().(*Log)
+	l := new(Log)
 	var start time.Duration
 	var total int64
 	for r.more() {
 		gap := time.Duration(r.uint(uint64(maxStart - start)))
 		r.require(gap > 0 || l.IsEmpty())
 		start += gap
-		c := l.extend()
-		*c = cell{start: start, shares: c.shares[:0]}
+		l.cells = append(l.cells, cell{start: start})
+		c := l.newest()
 		c.first = c.start + time.Duration(r.uint(maxSpan))
 		c.last = c.first + time.Duration(r.uint(maxSpan))
 		c.cleared = int64(r.uint(maxAmount))
@@ -160,6 +159,7 @@ func (r *reader) log(writers []Writer) *Log {
 func (r *reader) shares(c *cell, writers []Writer) {
 	n := r.uint(uint64(min(len(writers), len(r.rest))))
 	r.require(n > 0)
+	c.shares = make([]share, 0, n)
 	for next := uint64(0); uint64(len(c.shares)) < n && !r.failed; {
 		index := r.uint(uint64(len(writers) - 1))
 		s := share{writers[index], int64(r.uint(maxAmount)), int64(r.uint(maxAmount))}

@@ -112,7 +112,7 @@ var mutations = []mutation{
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
-	{"load the cells of a sliding window", cellsDir + "wire.go", "return u.Clone(), nil", "return new(Log), nil"},
+	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
 	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
 	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
