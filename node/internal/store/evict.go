@@ -54,9 +54,22 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string, m Mode) bool {
 	case isFull(l):
 		return s.evictOne(sh, l, crdt.Token) || hasAccountRoom(l) && l.HasAccount(key)
 	case s.isClosed(l):
-		return s.evictOne(sh, l, 0) || m != Create || s.isKnown(sh, l, key)
+		return s.evictUnused(sh, l) || m != Create || s.isKnown(sh, l, key)
 	}
 	return true
+}
+
+// evictUnused is evictOne for a bucket without usage. After a failure it waits for the clock's next tick, because a flooded quota has none.
+func (s *Store) evictUnused(sh *shard, l *Limit) bool {
+	r, failedAt := l.Reading(), &sh.of(l.Index).noneUnusedAt
+	if r == *failedAt {
+		return false
+	}
+	if s.evictOne(sh, l, 0) {
+		return true
+	}
+	*failedAt = r
+	return false
 }
 
 // evictOne tries to evict a bucket of a limit whose key gains at most so much by that, and reports whether it did. Caller holds the shard's lock.

@@ -22,9 +22,9 @@ const (
 	savedSlotBytes  = 12
 	restoreSlots    = 2 // in which a quota's bucket records a restore; see crdt.Bucket.Restored
 
-	// A sliding window grows without a new key, to about three times its first size. Its cells count as at least so many bytes, which is half of
+	// A sliding window grows without a new key, to about three times its first size. Its cells count as at least so many bytes, which is over half of
 	// their largest size, and more for each of two peers. The rest fits above the threshold. Counting all would close limits whose keys are seldom used.
-	leastCellBytes, leastCellBytesPerPeer = 368, 112
+	leastCellBytes, leastCellBytesPerPeer = 570, 170
 	unsavedCellBytes                      = 256 // of the heap of a busy window, what a backup does not need
 
 	overflowSeries = math.MaxUint32 // under which Measure counts the overflow buckets of all limits
@@ -140,7 +140,7 @@ func (e *entry) footprint(leastCells int64) footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
-	sizes := memory.Sizes{Tables: map[memory.Table]int64{}}
+	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
 	peers := int64(max(0, len(s.cfg.View().Members)-1))
 	leastCells := leastCellBytes + min(peers, 2)*leastCellBytesPerPeer
 	bySeries := map[uint32]footprint{}

@@ -45,13 +45,13 @@ func isUnused(chunk *[chunkSize]entry) bool {
 	return true
 }
 
-// spare returns the number of free entries that still take memory. Caller holds the lock.
+// spare returns the number of free entries that still take memory, beyond the two chunks that every shard in use has. Caller holds the lock.
 func (s *shard) spare() int {
-	n := len(s.free)
+	n := len(s.free) - 2*chunkSize
 	for _, chunk := range s.chunks {
 		if chunk == &releasedChunk {
 			n -= chunkSize
 		}
 	}
-	return n
+	return max(0, n)
 }

@@ -28,12 +28,12 @@ func TestAShardReleasesAndReusesEmptyChunks(t *testing.T) {
 		}
 	}
 	s.shrink()
-	if s.spare() > 3*chunkSize || len(s.index) > chunkSize || find(stays).entry == nil || s.at(unsent.pos).dirty == clean {
+	if s.spare() > chunkSize || len(s.index) > chunkSize || find(stays).entry == nil || s.at(unsent.pos).dirty == clean {
 		t.Fatalf("%d spare entries and %d words of index are left, or an entry was lost", s.spare(), len(s.index))
 	}
 	for i := range count / 2 {
 		insert(fmt.Sprint("new", i))
-		if s.spare() > 3*chunkSize {
+		if s.spare() > chunkSize {
 			t.Fatalf("%d new buckets leave %d spare entries", i, s.spare())
 		}
 	}

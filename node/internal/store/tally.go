@@ -3,6 +3,7 @@ package store
 import (
 	"math"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -31,7 +32,9 @@ type Tally [outcomes]uint64
 // perLimit is kept in each shard, so that counting costs a take no shared cache line.
 type perLimit struct {
 	Tally
-	hand uint32 // the position in the shard at which makeRoom continues its search
+	hand uint32 // the position in the shard at which evictOne continues its search
+
+	noneUnusedAt crdt.Instant // see evictUnused
 }
 
 func (s *shard) of(index int) *perLimit {

@@ -41,10 +41,11 @@ type Budget struct {
 	measure func(all bool) Sizes
 
 	// Only Run uses these.
-	reserve  reserve
-	backlog  backlog
-	fullAt   time.Time
-	closedAt map[Table]time.Time
+	threshold int64 // at the last measurement
+	reserve   reserve
+	backlog   backlog
+	fullAt    time.Time
+	closedAt  map[Table]time.Time
 }
 
 // NewBudget returns a Budget for a process that should stay below the given number of bytes, and below its hard limit. With 0, it admits everything.
@@ -114,7 +115,7 @@ func (b *Budget) Run(ctx context.Context) {
 	if b.Max() == 0 {
 		return
 	}
-	most, wait := threshold(b.Max()), growingInterval
+	wait := growingInterval
 	for before := int64(0); ; {
 		select {
 		case <-time.After(wait):
@@ -123,9 +124,7 @@ func (b *Budget) Run(ctx context.Context) {
 			return
 		}
 		b.max.refresh()
-		if resized := threshold(b.Max()); resized != most { // the shares follow the sizes again, as after a start
-			most, b.reserve = resized, reserve{}
-		}
+		most := threshold(b.Max())
 		load := b.judge(b.sizes(false), most, time.Now())
 		wait = min(idleInterval, wait+growingInterval)
 		if load-before > most/500 {
@@ -147,6 +146,10 @@ func (b *Budget) judge(sizes Sizes, threshold int64, now time.Time) int64 {
 	tables := map[Table]int64{spare: sizes.countedSpare(threshold)}
 	maps.Copy(tables, sizes.Tables)
 	maps.DeleteFunc(tables, func(_ Table, bytes int64) bool { return bytes == 0 })
+	if sizes.IsStarting || threshold != b.threshold {
+		b.threshold = threshold
+		b.reserve.restart(tables, perByte)
+	}
 	b.reserve.update(tables, perByte, load)
 	b.percent.Store(int64(load * 100))
 	b.shortage.Store(b.shortageAt(load, now))
@@ -169,7 +172,7 @@ func (b *Budget) shortageAt(load float64, now time.Time) *Shortage {
 	s := &Shortage{closed: closed}
 	tables := b.reserve.bySize()
 	if isFull {
-		s.Grown, s.Largest = b.reserve.grownMost(), slices.Clone(tables[:min(3, len(tables))])
+		s.Grown, s.Largest = b.reserve.grownMost(closed), slices.Clone(tables[:min(3, len(tables))])
 	} else {
 		s.Grown, s.Largest = last.Grown, last.Largest
 	}

@@ -105,13 +105,35 @@ func TestFloodsOfAllLimitsEndWithTheReserve(t *testing.T) {
 	}
 }
 
-func TestRestartsGiveAFloodNoMoreRoom(t *testing.T) {
+func TestARestartClosesNoLargeLimit(t *testing.T) {
+	n := newNode(nil)
+	n.sizes.IsStarting = true
+	n.add(flood, 2700)
+	n.add(keys, 3000)
+	n.add(steady, 7300)
+	n.sizes.IsStarting = false
+	if room := n.fill(steady); room < testThreshold/12 {
+		t.Errorf("the large limit gets only %d bytes", room)
+	}
+}
+
+func TestSmallLimitsStayOpenWhenManyFloodsOvershoot(t *testing.T) {
+	n := newNode(nil)
+	for i := range 6 {
+		n.add(Buckets(fmt.Sprint(i)), testThreshold)
+	}
+	if room := n.fill(logins); room < testThreshold/30 {
+		t.Errorf("another limit gets only %d bytes", room)
+	}
+}
+
+func TestRestartsGiveAFloodLittleMoreRoom(t *testing.T) {
 	n := newNode(map[Table]int64{steady: 2000})
 	for range 20 {
 		n.fill(flood)
 		n = newNode(n.sizes.Tables)
 	}
-	if n.load() > 1.05 || !n.Admits(steady) || n.Shortage().Grown != flood {
+	if n.load() > 1.2 || !n.Admits(steady) || n.Shortage().Grown != flood {
 		t.Errorf("the load is %.2f, and the shortage %+v", n.load(), n.Shortage())
 	}
 }

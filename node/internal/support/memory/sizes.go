@@ -49,6 +49,8 @@ type Sizes struct {
 	Saved  int64 // the size of a backup
 	Later  int64 // what the tables can need in addition without a new key: after a restore, or once sliding windows are busy
 
+	IsStarting bool // the tables grow because stored data is loaded
+
 	Added Added
 	Lags  []time.Duration // of the replication to each running peer; see backlog.go
 }
