@@ -29,6 +29,22 @@ func (b *Bucket) LockedFor(d *Definition, r Instant) time.Duration {
 	return time.Duration(max(0, -b.filledAt(d, r)-Milli(b.sum))) * time.Millisecond
 }
 
+// provisionalSlot holds lockSlot's N as of the last provisional lockout. So any later lockout makes the two differ.
+var provisionalSlot = SlotID{Serial: 25}
+
+// MarkProvisional records that the latest lockout began while the key's plan may have been missing. It is for use within this module.
+func MarkProvisional(b *Bucket) {
+	lock, _ := b.Slot(lockSlot)
+	b.raiseTo(provisionalSlot, lock.N)
+}
+
+// IsProvisional reports whether MarkProvisional was called for the latest lockout. It is for use within this module.
+func IsProvisional(b *Bucket) bool {
+	mark, isMarked := b.Slot(provisionalSlot)
+	lock, _ := b.Slot(lockSlot)
+	return isMarked && mark.N == lock.N
+}
+
 // retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N both hold twice that
 // time, plus 1 while the client is still waiting, that is, until a request is allowed. Every change raises the value, so the slot merges by its
 // maximum. It does not affect the lockout.

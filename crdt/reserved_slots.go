@@ -29,6 +29,7 @@ var reservedSlots = []reservedSlot{
 	{Erased.Serial, shared, erasureClock, notRetained, copied, ifKeyIsNew},
 	{LastReset.Serial, shared, wallClock, whileReserved, copied, ifUnsettled},
 	{retrySlot.Serial, shared, retryClock, untilItsTime, copied, ifKeyIsNew},
+	{provisionalSlot.Serial, shared, noClock, notRetained, dropped, ifKeyIsNew},
 	{stepSlot.Serial, shared, stepClock, untilIdleAfter, copied, ifKeyIsNew},
 
 	{lastCredit.Serial, shared, wallClock, notRetained, copied, ifUnsettled},

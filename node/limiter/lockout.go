@@ -18,7 +18,7 @@ func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	}
 	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
 	defer b.Close()
-	if b.Bucket == nil {
+	if b.Bucket == nil || isVoid(l, &b) {
 		return 0, 0
 	} else if len(l.LockoutMore) > 0 {
 		step, _ = b.Steps(l.Locks.Reading())
@@ -33,6 +33,32 @@ func lockoutLeft(b *store.Handle) time.Duration {
 		return left
 	}
 	return 0
+}
+
+// A node that lacks data locks keys out as usual, because a store can be down for days. But unless a key has a larger allowance than the limit's
+// default, its plan may be among the missing data, and the lockout is provisional. It is void on every node that knows of a larger one.
+
+// isVoid reports whether the lockout in bucket b would have been prevented by a plan, override or top-up that has arrived since.
+func isVoid(l *Limit, b *store.Handle) bool {
+	return crdt.IsProvisional(b.Bucket) && exceedsDefault(l, b.Key())
+}
+
+// exceedsDefault reports whether a key's customer has a higher capacity or rate than the limit gives to others.
+func exceedsDefault(l *Limit, key string) bool {
+	if l.Sized() {
+		return false
+	}
+	own, usual := l.For(key), l.Default()
+	return own.Capacity > usual.Capacity || own.Rate.Above(usual.Rate)
+}
+
+// withdraw ends a void lockout, together with its retry time and its step.
+func withdraw(locks *Limit, b *crdt.Bucket, r crdt.Instant) {
+	b.Unlock(&locks.Definition, r)
+	b.EndWait()
+	if count, left := b.Steps(r); count > 0 {
+		b.SetSteps(r, count-1, left)
+	}
 }
 
 // A lockout must not deny a client that returns when Retry-After says. So a lockout's bucket also records the latest retry time that was announced.
@@ -123,6 +149,9 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
 		return
 	}
+	if isVoid(l, &b) {
+		withdraw(l.Locks, b.Bucket, r)
+	}
 	a.LockedFor = b.LockedFor(&l.Locks.Definition, r)
 	if a.LockedFor <= limit.TwoTicks { // otherwise a concurrent request has already started the lockout
 		a.LockedFor = nextLockout(l, b.Bucket, r, wait)
@@ -130,6 +159,9 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 			return
 		}
 		b.Lock(&l.Locks.Definition, r, a.LockedFor)
+		if n.start.Data().Missing != "" && !exceedsDefault(l, a.Key) {
+			crdt.MarkProvisional(b.Bucket)
+		}
 		if len(l.LockoutMore) > 0 {
 			b.AddStep(r, a.LockedFor)
 		}

@@ -101,7 +101,7 @@ func (n *Limiter) survey(force *limit.InForce, bucket func(*store.Handle, limit.
 				now.Debt = max(0, now.Debt-passedOn[l.Series][b.Key()])
 			}
 			bucket(b, now)
-		case lockoutLeft(b) > 0 && (l.Sized() || !l.For(b.Key()).Unlimited):
+		case lockoutLeft(b) > 0 && !isVoid(l, b) && (l.Sized() || !l.For(b.Key()).Unlimited):
 			locked(l, b.Key(), lockoutLeft(b))
 		}
 	})
