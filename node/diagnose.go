@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/diagnostics/status"
@@ -29,7 +28,7 @@ func (n *Node) memberFacts() *findings.State {
 		Node: n.cfg.Node, WaitsFor: n.life.waitsFor(v), Lease: n.cfg.Lease, Paused: n.pauses.recent(time.Now()),
 		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.membership.Voters(), OtherKey: n.gossip.OtherKey(),
 		Gossip:    n.gossipListener(),
-		IsStalled: n.life.status().Data() == lifecycle.Stalled, IsReceiving: v.Load.Source == protocol.Delivering,
+		IsStalled: n.life.status().Data() == lifecycle.Stalled, IsReceiving: isReceiving(v),
 	}
 	switch s.WaitsFor {
 	case lifecycle.Stores:
@@ -54,7 +53,7 @@ func (n *Node) memberFacts() *findings.State {
 		member := api.Member{
 			Node: m.Node, Region: m.Region, Address: m.Addr, State: state, Stopped: a.HasEnded(m.Node),
 			Voter: a.HasVote(m.Node), NeverVotes: m.NonVoter, WantedVoters: wanted,
-			LagMS: milliseconds(m.Lag), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version,
+			LagMS: milliseconds(reportedLag(m)), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version,
 		}
 		s.Members = append(s.Members, findings.Member{
 			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node),

@@ -34,6 +34,13 @@ func (c *lifeCycle) stored() lifecycle.Stored {
 	return s
 }
 
+// peers returns the argument for Machine.Load.
+func (c *lifeCycle) peers(v *gossip.View) lifecycle.Others {
+	n := c.node
+	a := n.refill.State.Load()
+	return lifecycle.Others{Source: c.source(v), IsSearching: !n.isolated() && n.gossip.Searching() != "", HasMetAll: a.Majority && a.ReachesAll(v)}
+}
+
 // source returns what the node can expect from its peers. Voters that have crashed before their first snapshot, and serve as a majority again,
 // must not stop serving when a missing member returns.
 func (c *lifeCycle) source(v *gossip.View) protocol.Source {
@@ -61,21 +68,28 @@ func (c *lifeCycle) tellCallers(v *gossip.View) {
 
 // missing says why the node's data is known to be partial, or returns "".
 func (c *lifeCycle) missing(v *gossip.View) string {
-	if c.status().Data() == lifecycle.HasData {
-		if isBehind(v) && v.Load.Items < v.Load.Total {
-			return "this node is still fetching the changes that it has missed"
-		}
-		return ""
-	}
-	stored := c.stored()
-	isCutShort := v.Load.Items < v.Load.Total || !c.node.refill.State.Load().Majority
-	switch {
-	case stored.LacksStore:
+	switch s := c.status(); {
+	case s.Gap() == lifecycle.UnreadStore:
 		return "this node has not read the snapshots in " + strings.Join(c.node.unreadStores(), " and ")
-	case v.Load.Source == protocol.Stalled, v.Load.Source == protocol.Unreachable && isCutShort && !stored.HasValues:
+	case s.Gap() == lifecycle.UnreadMembers:
 		return "this node has started without data, and has not received that of the other members"
+	case s.Data() == lifecycle.HasData && isBehind(v) && v.Load.Items < v.Load.Total:
+		return "this node is still fetching the changes that it has missed"
 	}
 	return ""
+}
+
+// isReceiving reports whether a peer is delivering what the node lacks, or what it has missed while it was away.
+func isReceiving(v *gossip.View) bool {
+	return v.Load.Source == protocol.Delivering || v.Load.IsCatchingUp
+}
+
+// reportedLag returns the replication lag that operators see. A sync that advances is none, however long it takes.
+func reportedLag(m *gossip.Member) time.Duration {
+	if m.IsSyncing {
+		return 0
+	}
+	return m.Lag
 }
 
 // skippedSources names the stores and peers that the start has gone on without, until they or a peer have delivered.
@@ -112,6 +126,8 @@ func (n *Node) restoreProgress() string {
 	for i, store := range n.storeHealth(stats) {
 		switch load := stats.Stores[i].Load; {
 		case load.HasEnded:
+		case load.Listed == 0 && stats.Stores[i].Name == "kv" && len(n.members()) == 0: // KV's budget depends on the number of members
+			parts = append(parts, "waiting to join the cluster")
 		case load.Listed == 0:
 			parts = append(parts, "waiting for "+store.Name)
 		default:
@@ -157,8 +173,8 @@ func (c *lifeCycle) metrics() []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "openclaw_loading", Help: "1 while the node loads its data, and declines calls.",
-		}, func() float64 { return oneIf(c.node.start.IsLoading()) }),
+			Name: "openclaw_loading", Help: "1 while the node loads its data, and declines calls, or while it fetches the changes that it has missed.",
+		}, func() float64 { return oneIf(c.node.start.IsLoading() || c.node.gossip.View().Load.IsCatchingUp) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "openclaw_load_stalled", Help: "1 if the node's disk or a reachable member has data that the node lacks, and nothing arrives.",
 		}, func() float64 { return oneIf(c.status().Data() == lifecycle.Stalled) }),

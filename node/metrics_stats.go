@@ -66,7 +66,7 @@ var (
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")
 	descDropped  = desc("gossip_frames_dropped_total", "Gossip frames dropped, by reason.", "reason")
 	descBytes    = desc("gossip_bytes_total", "Bytes of gossip frames sent and received.", "direction")
-	descLag      = desc("replication_lag_seconds", "Age of the oldest change that the peer has not acknowledged.", "peer")
+	descLag      = desc("replication_lag_seconds", "Age of the oldest change that the peer has not acknowledged. It is 0 while a full sync to the peer advances.", "peer")
 	descSkew     = desc("clock_skew_seconds", "Offset of the peer's wall clock from this node's. Positive if the peer is ahead.", "peer")
 	descRepaired = desc("replication_repairs_total", "Differences between nodes that anti-entropy found and repaired.")
 )

@@ -3,7 +3,6 @@ package node
 import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/lifecycle"
@@ -34,7 +33,7 @@ func (c *lifeCycle) conditions(v *gossip.View) lifecycle.Conditions {
 	a := n.refill.State.Load()
 	return lifecycle.Conditions{
 		ReadsStores: n.storage.Restoring(), IsJoining: v.Phase == gossip.Joining, IsHeldBack: v.IsHeldBack,
-		IsFetching:    v.Phase == gossip.Syncing || v.Load.Source == protocol.Delivering,
+		IsFetching:    v.Phase == gossip.Syncing || isReceiving(v),
 		RejectsLimits: n.CannotObey() != nil, AwaitsJWTKeys: !n.tokens.IsReady(),
 		Majority: a.Majority, RefillStopped: n.lacksMajority(), HasVote: a.HasVote(n.cfg.Node), NeverVotes: n.cfg.NoVote, HasStrict: n.HasStrict(),
 	}

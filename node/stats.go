@@ -39,7 +39,7 @@ func (n *Node) Stats() Stats {
 			s.UnreachableMembers++
 		}
 		if m.Node != v.Self {
-			s.Peers = append(s.Peers, PeerStats{Peer: m.Node, Lag: m.Lag, Skew: m.Skew})
+			s.Peers = append(s.Peers, PeerStats{Peer: m.Node, Lag: reportedLag(m), Skew: m.Skew})
 		}
 	}
 	s.ExpectedMembers += s.AliveMembers + s.UnreachableMembers

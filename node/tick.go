@@ -116,7 +116,7 @@ func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
 		if !stored.ReadsDisk {
 			c.node.files.ResumeShares(stored.HasCopy)
 		}
-		c.machine.Load(stored, c.source(v), !c.node.isolated() && c.node.gossip.Searching() != "")
+		c.machine.Load(stored, c.peers(v))
 		c.publish()
 	}
 	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {

@@ -8,12 +8,13 @@ import (
 // Data says where a node's data has come from, apart from its peers.
 type Data uint8
 
-// The values of Data. A node goes from ReadingData to one of the others. It may go on from NoData when a store responds after all.
+// The values of Data. A node goes from ReadingData to one of the others. It may go on from UnreadData when a store responds after all.
 const (
 	OwnData     Data = iota // it has read a complete copy from its own disk, or its first load has ended
 	ReadingData             // it is reading its disk, or it has no copy there and is reading shared stores
 	StoredData              // it had no copy, and has read one from the shared stores
-	NoData                  // it had no copy, and the stores are empty or could not be read
+	NoData                  // it had no copy, and the stores are empty
+	UnreadData              // it had no copy, and a store could not be read. It never offers what it has as a copy, so its peers stay incomplete too
 )
 
 // Source says what a node can expect from its peers during its first load.
@@ -35,6 +36,8 @@ type Load struct {
 	From   string // the member that is asked, while Source is Delivering or Stalled
 	Items  uint64 // how many items have arrived
 	Total  uint64 // about how many there are; 0: unknown
+
+	IsCatchingUp bool // the node has a copy, and the changes that it has missed keep arriving from an established member
 }
 
 // holding is what a node has to offer to a peer's first load, in ascending order. A sync is worth what its sender held when it was requested, so
@@ -58,6 +61,7 @@ type loadState struct {
 	steps      uint64    // how often a sync has advanced
 	holds      holding   // of this node
 	awaited    holding   // the most that a peer has held while this node waited for it
+	lastSource string    // the peer that it has waited for last
 	got        holding   // the most that a finished sync was worth
 	advancedAt time.Time // when the load last advanced, or began
 }
@@ -121,6 +125,7 @@ func (n *Node) updateLoad() {
 		l.From = ""
 	}
 	l.holds = n.holding(p)
+	l.IsCatchingUp = p == nil && n.isCatchingUp()
 }
 
 func (n *Node) awaitSource(p *peer) {
@@ -131,6 +136,7 @@ func (n *Node) awaitSource(p *peer) {
 	}
 	l.awaited = max(l.awaited, p.report.holds)
 	l.Source, l.From = Delivering, p.Node
+	l.lastSource = p.Node
 	if n.now.Sub(l.advancedAt) > syncTimeout {
 		l.Source = Stalled
 	}
@@ -143,13 +149,16 @@ func (n *Node) sourceWithoutPeer() Source {
 	if l.data == StoredData {
 		interrupted = l.awaited == holdsAll && n.sync.founders == 0
 	}
+	isRecent := n.now.Sub(l.advancedAt) < syncAlone
+	hasLeft := slices.ContainsFunc(n.entries, func(e Entry) bool { return e.Node == l.lastSource && e.State == Left })
+	interrupted = interrupted && (isRecent || hasLeft) // otherwise the source is silent, or has been forgotten or replaced
 	anySilent := slices.ContainsFunc(n.peers, n.silent)
 	switch {
 	case l.got >= holdsStored:
 		return Delivered
 	case l.data == OwnData:
 		return NotNeeded
-	case interrupted && l.Source == Delivering && n.sync.needed && n.now.Sub(l.advancedAt) < syncAlone:
+	case interrupted && l.Source == Delivering && n.sync.needed && isRecent:
 		return Delivering // the source may be back in a moment
 	case anySilent && n.now.Sub(n.sync.started) <= n.cfg.Lease:
 		return Searching
@@ -163,7 +172,7 @@ func (n *Node) sourceWithoutPeer() Source {
 // holdsArriving, or empty nodes would wait for each other.
 func (n *Node) holding(source *peer) holding {
 	l := &n.load
-	hasCopy := l.data != NoData || l.Source == Delivered || l.Source == NotNeeded
+	hasCopy := l.data == OwnData || l.data == StoredData || l.Source == Delivered || l.data == NoData && l.Source == NotNeeded
 	switch {
 	case l.data == ReadingData:
 		return holdsArriving

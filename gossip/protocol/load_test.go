@@ -160,6 +160,67 @@ func TestASourceThatLeavesHalfwayIsUnreachable(t *testing.T) {
 	c.run(10 * time.Second)
 	a.Leave(c.now, false)
 	l.reports(syncTimeout, Delivering, Unreachable)
+	c.run(time.Minute)
+	l.reports(0, Delivering, Unreachable)
+}
+
+func TestASourceThatIsReplacedHalfwayIsNotNeeded(t *testing.T) {
+	c, a := slowCluster(t, 1)
+	l := c.startWith("e", NoData)
+	c.run(10 * time.Second)
+	c.crash(a)
+	l.reports(syncTimeout, Delivering, Unreachable)
+	c.streamRate = 0
+	c.startWith("a", NoData, a.entries...)
+	l.reports(time.Minute, Delivering, Unreachable, NotNeeded)
+}
+
+func TestANodeThatLacksAStoreOffersNoCopy(t *testing.T) {
+	c := newCluster(t, 1)
+	a := c.startWith("a", UnreadData)
+	a.fill(10)
+	c.run(time.Second)
+	l := c.startWith("e", UnreadData)
+	l.reports(syncTimeout, Delivering, NotNeeded)
+	l.is(Synced, 10)
+	a.data = OwnData
+	l.reports(syncTimeout, Delivering, NotNeeded, Delivering, Delivered)
+}
+
+func TestAReturningNodeCatchesUpWhileItsSyncAdvances(t *testing.T) {
+	c, a := slowCluster(t, 1)
+	a.keepsChanging(0, 3)
+	l := c.startWith("e", OwnData)
+	want := func(when string, advances bool) {
+		t.Helper()
+		if got, served := l.View().Load.IsCatchingUp, a.View().Members[1].IsSyncing; got != advances || served != advances {
+			t.Errorf("%s: IsCatchingUp is %v, and IsSyncing %v", when, got, served)
+		}
+	}
+	c.run(syncTimeout + 5*time.Second)
+	want("during a slow sync", true)
+	c.streamRate = 1
+	c.run(catchUpTimeout + syncTimeout)
+	want("with only new changes", false)
+	c.streamRate = 0
+	c.run(time.Minute)
+	want("at the end", false)
+	l.is(Synced, manyItems)
+}
+
+func TestNodesThatRestartTogetherDoNotCatchUp(t *testing.T) {
+	c, a := slowCluster(t, 2)
+	c.nodes = nil
+	both := []*loader{c.startWith("a", OwnData, a.entries...), c.startWith("b", OwnData, a.entries...)}
+	for _, l := range both {
+		l.fill(manyItems)
+	}
+	c.run(syncTimeout + time.Second)
+	for _, l := range both {
+		if v := l.View(); !v.AwaitsSync || v.Load.IsCatchingUp {
+			t.Errorf("%s: %+v", l.name, v.Load)
+		}
+	}
 }
 
 func TestALoadWaitsForAPeerThatReadsItsStores(t *testing.T) {

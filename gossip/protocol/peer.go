@@ -97,7 +97,7 @@ func (p *peer) queueAll(now time.Time) {
 	p.backlog = queue{}
 	p.large = queue{}
 	p.scanSince, p.scanCursor = now, 0
-	p.serving = serving{since: now}
+	p.serving = serving{since: now, advancedAt: now}
 	p.droppedSince = time.Time{}
 }
 

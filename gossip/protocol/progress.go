@@ -40,7 +40,7 @@ func (n *Node) reportFor(p *peer) []byte {
 	r := report{holds: n.load.holds, progress: n.load.read + n.load.steps}
 	if p.syncing {
 		r.syncID = p.syncID
-		r.items = uint64(max(0, p.serving.scanned-p.owed()))
+		r.items = uint64(n.noteDelivered(p))
 		if p.serving.isCounted {
 			r.total = uint64(max(p.serving.total, p.serving.scanned))
 		}
@@ -100,6 +100,7 @@ func (n *Node) noteChunk(p *peer, items []byte, changed int) {
 // advance records that the sync from p has advanced, to this number of items.
 func (n *Node) advance(p *peer, items uint64) {
 	p.fetched.items, n.load.Items = items, items
+	n.sync.advancedAt = n.now
 	if n.lacks(p) {
 		n.load.advancedAt = n.now
 		n.load.steps++

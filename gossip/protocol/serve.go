@@ -10,6 +10,9 @@ type serving struct {
 	scanned int       // items queued so far
 	isDone  bool      // the peer has acknowledged all of them
 
+	delivered  int       // the most items that were acknowledged so far
+	advancedAt time.Time // when that number last rose, or the scan began
+
 	total     int    // items counted so far
 	cursor    uint64 // of the count, which runs ahead of the scan
 	isCounted bool
@@ -27,6 +30,16 @@ func (p *peer) owed() int {
 		}
 	}
 	return count
+}
+
+// noteDelivered returns how many items of its sync p has acknowledged, and records whether that has advanced.
+func (n *Node) noteDelivered(p *peer) int {
+	s := &p.serving
+	items := max(0, s.scanned-p.owed())
+	if items > s.delivered {
+		s.delivered, s.advancedAt = items, n.now
+	}
+	return items
 }
 
 // syncServed reports whether p has acknowledged everything that it asked for.

@@ -14,6 +14,7 @@ import (
 const (
 	syncPeerTimeout = 5 * time.Second  // another peer is asked if no items arrive for this long; see syncState.patience
 	syncTimeout     = 15 * time.Second // the node continues without its initial sync after this long; a first load, after this long without progress
+	catchUpTimeout  = 30 * time.Second // a sync counts as advancing for this long after its start or progress, because it arrives in large chunks
 	syncAlone       = 10 * time.Second // replaces syncTimeout if no peer is reachable
 	versionPatience = 2 * time.Second  // how long the end of a peer's sync is delayed while it has not announced a version
 	syncPreferred   = 3 * time.Second  // for this long after joining, only peers that have the cluster's state are asked
@@ -30,6 +31,8 @@ type syncState struct {
 	offered  founders  // the peer's founders at the time of the request
 	worth    holding   // what the peer held at that time
 	doneBy   string    // the peer whose sync has ended last
+
+	advancedAt time.Time // when the node joined, or a sync last got further than before; new changes and repeated items do not count
 
 	// patience is added to syncPeerTimeout for a peer that is heard. It grows with each change of peers, which starts over and would otherwise keep a
 	// slow sync from ending.
@@ -71,6 +74,13 @@ func (n *Node) startSync() {
 	n.phase = Syncing
 	n.phaseNote = "fetching state from other members"
 	n.sync.needed = true
+	n.sync.advancedAt = n.now
+}
+
+// isCatchingUp reports whether the initial sync advances. Its peer must have been established, or nodes that restart together would wait for each other.
+func (n *Node) isCatchingUp() bool {
+	s := &n.sync
+	return s.doneBy == "" && s.peer != nil && s.worth == holdsAll && !n.silent(s.peer) && n.now.Sub(s.advancedAt) <= catchUpTimeout
 }
 
 // endSyncing ends the phase Syncing if nothing is left to wait for.

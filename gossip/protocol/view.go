@@ -45,6 +45,7 @@ type Member struct {
 	Skew               time.Duration // the member's wall clock minus this node's, corrected by half the RTT
 	Version            int           // the announced Version, or 0 if none is known; package gossip remembers it while the member is down
 	NonVoter           bool          // this run of the member never votes
+	IsSyncing          bool          // this node is sending it all items, and that advances. Lag counts from the start of that
 }
 
 // View returns what this node knows as of its last call.
@@ -60,6 +61,7 @@ func (n *Node) View() *View {
 			m.RTT = p.rtt
 			m.Skew = p.skew - n.cfg.WallAhead
 			m.Version = p.version
+			m.IsSyncing = p.syncing && n.now.Sub(p.serving.advancedAt) <= catchUpTimeout
 			if since := p.waitingSince(); !since.IsZero() {
 				m.Lag = max(n.now.Sub(since), 1)
 			}

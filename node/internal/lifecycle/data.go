@@ -20,6 +20,24 @@ const (
 	HasData              // its disk had a complete copy, or a source has finished
 )
 
+// A Gap is a source of data that a node has gone on without. It needs no record of its own, because it follows from facts that last:
+//
+//   - The snapshots of a node without HasData are no copy, so after a restart it needs the same sources again.
+//   - What such a node offers to its peers is no copy either, so they need those sources too.
+//
+// It ends once any reachable member has read the source, or the source is no longer in the config or among the members.
+type Gap uint8
+
+// The values of Gap.
+const (
+	NoGap Gap = iota
+	UnreadStore
+	UnreadMembers // and no shared store has stood in for them
+)
+
+// Gap returns the source that the node lacked at the last Machine.Load.
+func (s Status) Gap() Gap { return s.gap }
+
 // Stored is how far a node is with its disk and its shared stores.
 type Stored struct {
 	ReadsDisk   bool // the snapshots, the journal or the Raft log
@@ -30,17 +48,24 @@ type Stored struct {
 	HasValues   bool // the primary store is a shared one, and has delivered data
 }
 
+// Others is what a node can expect from other nodes.
+type Others struct {
+	Source      protocol.Source
+	IsSearching bool // a cluster may exist which has not found this node yet, as when the node that all others join has lost its disk
+	HasMetAll   bool // the node reaches a majority and all members. A join address that stays silent is then taken for a spare one
+}
+
 // Data returns the result of the last Machine.Load.
 func (s Status) Data() Data { return s.data }
 
 // IsComplete reports whether the node will never wait for a peer or a shared store again.
 func (s Status) IsComplete() bool { return s.isComplete }
 
-// Load updates Status.Data from the state of the node's sources. isSearching says that a cluster may exist which has not found this node yet, as
-// when the node that all others join has lost its disk.
-func (m *Machine) Load(s Stored, peers protocol.Source, isSearching bool) {
+// Load updates Status.Data and Status.Gap from the state of the node's sources.
+func (m *Machine) Load(s Stored, p Others) {
+	peers := p.Source
 	hasReadAll := !s.ReadsDisk && !s.ReadsShared && !s.LacksStore && peers == protocol.NotNeeded
-	if s.HasCopy || peers == protocol.Delivered || hasReadAll && !isSearching {
+	if s.HasCopy || peers == protocol.Delivered || hasReadAll && !p.IsSearching {
 		m.status.isComplete = true
 	}
 	switch {
@@ -57,6 +82,20 @@ func (m *Machine) Load(s Stored, peers protocol.Source, isSearching bool) {
 	default:
 		m.status.data = NoSource
 	}
+	m.status.gap = NoGap
+	if m.status.data != HasData {
+		m.status.gap = gapOf(s, p)
+	}
+}
+
+func gapOf(s Stored, p Others) Gap {
+	switch {
+	case s.LacksStore:
+		return UnreadStore
+	case p.Source == protocol.Stalled, p.Source == protocol.Unreachable && !s.HasValues && !p.HasMetAll:
+		return UnreadMembers
+	}
+	return NoGap
 }
 
 // Offers returns what the node has for peers that ask it for data.
@@ -68,7 +107,9 @@ func (s Status) Offers(stored Stored) protocol.Data {
 		return protocol.OwnData
 	case stored.ReadsShared:
 		return protocol.ReadingData
-	case stored.HasValues && !stored.LacksStore:
+	case stored.LacksStore:
+		return protocol.UnreadData
+	case stored.HasValues:
 		return protocol.StoredData
 	}
 	return protocol.NoData

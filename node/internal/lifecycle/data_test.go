@@ -25,7 +25,7 @@ func TestDataFollowsItsSources(t *testing.T) {
 		"a new cluster has all its data": {Stored{}, protocol.NotNeeded, HasData},
 	} {
 		m := &Machine{status: Status{start: Serving}}
-		m.Load(c.stored, c.peers, false)
+		m.Load(c.stored, Others{Source: c.peers})
 		isReady := m.Status().WaitsFor(voter) == Nothing
 		if got := m.Status().Data(); got != c.want || isReady != (c.want == NoSource || c.want == HasData) {
 			t.Errorf("%s: %d, ready: %v; want %d", name, got, isReady, c.want)
@@ -36,8 +36,8 @@ func TestDataFollowsItsSources(t *testing.T) {
 func TestOnlyANodeThatNeverHadItsDataLoadsAgain(t *testing.T) {
 	for first, want := range map[protocol.Source]Data{protocol.Unreachable: Loading, protocol.NotNeeded: HasData} {
 		var m Machine
-		m.Load(Stored{}, first, false)
-		m.Load(Stored{}, protocol.Delivering, false)
+		m.Load(Stored{}, Others{Source: first})
+		m.Load(Stored{}, Others{Source: protocol.Delivering})
 		if got := m.Status().Data(); got != want {
 			t.Errorf("after source %d: %d, want %d", first, got, want)
 		}
@@ -46,10 +46,36 @@ func TestOnlyANodeThatNeverHadItsDataLoadsAgain(t *testing.T) {
 
 func TestAFounderLoadsIfItsFormerClusterFindsIt(t *testing.T) {
 	var m Machine
-	m.Load(Stored{}, protocol.NotNeeded, true)
+	m.Load(Stored{}, Others{Source: protocol.NotNeeded, IsSearching: true})
 	alone := m.Status()
-	m.Load(Stored{}, protocol.Delivering, false)
+	m.Load(Stored{}, Others{Source: protocol.Delivering})
 	if alone.Data() != HasData || alone.Offers(Stored{}) != protocol.NoData || m.Status().Data() != Loading {
 		t.Errorf("alone: %+v, then: %+v", alone, m.Status())
+	}
+}
+
+func TestAGapLastsUntilItsSourceIsReadOrGone(t *testing.T) {
+	silent, none := Others{Source: protocol.Unreachable}, Others{Source: protocol.NotNeeded}
+	for name, c := range map[string]struct {
+		stored Stored
+		peers  Others
+		want   Gap
+	}{
+		"a store is down":                {Stored{LacksStore: true}, none, UnreadStore},
+		"a peer has read it":             {Stored{LacksStore: true}, Others{Source: protocol.Delivered}, NoGap},
+		"it is read, or not configured":  {Stored{}, none, NoGap},
+		"a member is down":               {Stored{}, silent, UnreadMembers},
+		"a store stands in for it":       {Stored{HasValues: true}, silent, NoGap},
+		"only a join address is missing": {Stored{}, Others{Source: protocol.Unreachable, HasMetAll: true}, NoGap},
+	} {
+		var m Machine
+		m.Load(Stored{LacksStore: true}, silent)
+		m.Load(c.stored, c.peers)
+		if got := m.Status().Gap(); got != c.want {
+			t.Errorf("%s: the gap is %d, want %d", name, got, c.want)
+		}
+		if offer := m.Status().Offers(c.stored); c.want == UnreadStore && offer != protocol.UnreadData {
+			t.Errorf("%s: the node offers %d", name, offer)
+		}
 	}
 }

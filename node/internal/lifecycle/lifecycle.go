@@ -38,6 +38,7 @@ type Status struct {
 	isBlocked bool  // the wait for a vote is suspended until there is a majority
 
 	data       Data
+	gap        Gap
 	isComplete bool
 }
 

@@ -22,7 +22,7 @@ var (
 // in returns a machine that has entered a phase of the start at the time began.
 func in(phase Phase) *Machine {
 	m := &Machine{Lease: 3 * time.Second, Round: 200 * time.Millisecond}
-	m.Load(Stored{HasCopy: true}, protocol.Searching, false)
+	m.Load(Stored{HasCopy: true}, Others{Source: protocol.Searching})
 	for range phase {
 		m.Step(began, complete)
 	}

@@ -57,7 +57,7 @@ func (f *Files) readShares(saved savedShares) {
 	s.isRestart = true
 }
 
-// IsBriefRestart reports whether an earlier run on this disk was serving a short time ago.
+// IsBriefRestart reports whether an earlier run on this disk was serving with all its data a short time ago.
 func (f *Files) IsBriefRestart() bool {
 	f.shares.mu.Lock()
 	defer f.shares.mu.Unlock()
@@ -81,13 +81,14 @@ func (f *Files) ResumeShares(isComplete bool) {
 	s.saved, s.away = savedShares{}, 0
 }
 
-// noteShares updates what the next write saves, and reports whether a share has changed. A share that this run gets before it has caught up is not
+// noteShares updates what the next write saves, and reports whether a share has changed. A share that this run gets before it has caught up, or while data is missing, is not
 // saved, because the node lacks the usage that goes with it.
 func (f *Files) noteShares() (changed bool) {
 	s := &f.shares
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.resumed.IsZero() {
+	isIncomplete := private.Of(f.cfg.Limiter).StartGate().Data().Missing != ""
+	if s.resumed.IsZero() || isIncomplete {
 		return false
 	}
 	caughtUp := f.cfg.Limiter.CaughtUp()

@@ -2,6 +2,7 @@ package persistence
 
 import (
 	"context"
+	"crypto/sha512"
 	"errors"
 	"fmt"
 	"net/http"
@@ -220,5 +221,36 @@ func TestStatusCoversALoadingNode(t *testing.T) {
 			o.Want("GET /v1/status", `"incomplete: .*from 3 of 3.*not_ready.*segments from.*"reported_by":\["edge-2"]`)
 		}
 		s.AwaitReady()
+	})
+}
+
+func TestAReturningNodeDecidesButIsNotReadyDuringItsSync(t *testing.T) {
+	const keys = 20_000
+	key := func(i int) string { return fmt.Sprintf("%x", sha512.Sum512(fmt.Append(nil, i))) } // gossip cannot compress it
+	harness.Story(t, 3, "limits: [{name: trial, capacity: 10, window: lifetime}]\n", func(net *memnet.Network, nodes []*harness.Operator) {
+		back := nodes[2]
+		back.MustTake("trial", "early", 1)
+		back.Stop()
+		for i := range keys {
+			nodes[0].MustTake("trial", key(i), 7)
+		}
+		time.Sleep(5 * time.Second)
+		net.Default(memnet.Link{Delay: time.Millisecond, StreamRate: 15_000})
+		back.Launch()
+		time.Sleep(40 * time.Second)
+		back.Want("GET /readyz", "^503 .*fetching state")
+		back.Want("POST /v1/take/trial/early", `^200 .*"remaining":8`)
+		if !strings.Contains(back.Server().Page(), "\nopenclaw_loading 1") {
+			t.Error("the alerts do not know that the node is loading")
+		}
+		for _, o := range nodes[:2] {
+			if f, ok := findingOf(o, "replication_lag"); ok {
+				t.Errorf("a healthy sync is reported: %+v", f)
+			}
+		}
+		back.AwaitReady()
+		for i := range keys {
+			back.ExpectLevel("once it is ready", "trial", key(i), 3, 0)
+		}
 	})
 }
