@@ -87,8 +87,8 @@ func (f *Files) noteShares() (changed bool) {
 	s := &f.shares
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	isIncomplete := private.Of(f.cfg.Limiter).StartGate().Data().Missing != ""
-	if s.resumed.IsZero() || isIncomplete {
+	data := private.Of(f.cfg.Limiter).StartGate().Data()
+	if s.resumed.IsZero() || data.IsLoading || data.Missing != "" {
 		return false
 	}
 	caughtUp := f.cfg.Limiter.CaughtUp()
