@@ -173,7 +173,7 @@ func (g *gap) loseDisks(machines ...*sim.Machine) {
 
 // restart restarts nodes together, on their disks.
 func (g *gap) restart(machines ...*sim.Machine) {
-	g.watch(3 * gapSnapshots) // a crash may lose the lockouts since the last snapshot
+	g.watch(3*gapSnapshots + 2*storeTimeout) // a crash may lose the lockouts since the last snapshot, which a hung store delays
 	for _, m := range machines {
 		g.end(m)
 	}
@@ -210,6 +210,9 @@ func (g *gap) setStore(state string, machines ...*sim.Machine) {
 	}
 }
 
+// storeTimeout ends a call that hangs. Package snapshot leaves that to each store's client.
+const storeTimeout = 5 * time.Second
+
 // storeLink is one machine's connection to a shared store.
 type storeLink struct {
 	persist.Store
@@ -217,6 +220,8 @@ type storeLink struct {
 }
 
 func (s *storeLink) do(ctx context.Context, op string, call func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
 	for s.state.Load() == storeHangs {
 		select {
 		case <-time.After(time.Second):
