@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/openclaw/edge/persist/datafile"
+	"github.com/openclaw/edge/persist/internal/cause"
 )
 
 // All nodes together make at most callBurst calls at once and callsPerSecond after that: 1,100 in five minutes. A twelfth of the 1,200
@@ -109,7 +110,15 @@ func (b *budget) save(stopped bool) {
 }
 
 // wait blocks until a call may be made. If that would be after the deadline of ctx, it immediately returns an error and the time at which to retry.
+// If ctx ends before the number of members is known, the error is cause.ErrNotJoined.
 func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
+	for !b.knowsShare() {
+		select {
+		case <-time.After(membersEvery):
+		case <-ctx.Done():
+			return time.Time{}, cause.ErrNotJoined
+		}
+	}
 	for {
 		if err := ctx.Err(); err != nil {
 			return time.Time{}, err
@@ -128,6 +137,14 @@ func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// knowsShare reports whether the number of members has ever been known.
+func (b *budget) knowsShare() bool {
+	n := b.members()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return n > 0 || b.limiter != nil
 }
 
 // take consumes one call from the budget and returns 0, or returns how long to wait for one.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/internal/cause"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
@@ -289,6 +290,16 @@ func TestTheBudgetIsSharedByMembers(t *testing.T) {
 		members = 1
 		if n := spends(t, b, time.Minute); n < 178 || n > 181 {
 			t.Errorf("alone again: %d in a minute", n)
+		}
+	})
+}
+
+func TestACallBeforeTheJoinNamesItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := clientOf(t, nil, func() int { return 0 }).List(ctx, ""); !errors.Is(err, cause.ErrNotJoined) {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -42,7 +42,6 @@ var replies = []struct {
 	{"ERR AUTH", persist.Denied, "the server has no password for this user; correct or remove the user and password in the Redis URL"},
 	{"NOPERM", persist.Denied, rights},
 	{"ERR The user executing the script can't run this command", persist.Denied, rights},
-	{"LOADING", persist.Failed, "the server is still loading its data; no action is needed"},
 	{"READONLY", persist.Failed, "the server is a replica; point the Redis URL at the master or at Sentinel"},
 	{"OOM", persist.Failed, "the server is out of memory; raise maxmemory, and keep the eviction policy noeviction or a volatile one"},
 	{"CLUSTERDOWN", persist.Failed, "part of the Redis Cluster is down"},

@@ -18,6 +18,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/internal/cause"
 )
 
 // Config says where Redis is.
@@ -127,6 +128,9 @@ func (r *Store) Close() error {
 // fail wraps err in a persist.Error that tells the operator what to do. It redacts passwords as a precaution, although no go-redis error is known to
 // contain one.
 func (r *Store) fail(op string, err error) *persist.Error {
+	if goredis.HasErrorPrefix(err, "LOADING") {
+		return &persist.Error{Store: "redis", Op: op, Kind: persist.Failed, Err: fmt.Errorf("%s: LOADING: %w", r.address, cause.ErrLoading)}
+	}
 	kind, advice := classify(err, r.opts)
 	text := fmt.Errorf("%s: %w: %s", r.address, err, advice)
 	for _, secret := range []string{r.opts.Password, r.opts.SentinelPassword} {

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/internal/cause"
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/redis"
 	"github.com/openclaw/edge/testnet/stores"
@@ -428,4 +429,16 @@ func TestAGetHasMoreTimeAfterAFailure(t *testing.T) {
 			t.Errorf("%q, want %q", notes.pipelines, want)
 		}
 	})
+}
+
+type loadingReply struct{ error }
+
+func (loadingReply) RedisError() {}
+
+// The password occurs in the address, so that redacting it could lose the cause.
+func TestLoadingIsReportedAsItsOwnCause(t *testing.T) {
+	r := openRedis(t, "redis://:127@127.0.0.1:1", false)
+	if err := r.fail("list", loadingReply{errors.New("LOADING Redis is loading the dataset in memory")}); !errors.Is(err, cause.ErrLoading) {
+		t.Error(err)
+	}
 }

@@ -2,19 +2,24 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/internal/cause"
 )
 
 // LoadPatience is how long Load waits for a store that delivers nothing, and for a shared store that is not needed.
 const LoadPatience = 30 * time.Second
 
+// loadingPause is the interval between calls of a store that is loading. It is short, because a node that is still reading its disk waits too.
+const loadingPause = 200 * time.Millisecond
+
 // Load is Restore without a deadline: it reads each store for as long as that advances. StoreStats.Load shows the progress.
 //
 // The context shared, which must end when ctx does, applies to the stores that other nodes use too. isNeeded reports whether the caller depends on those
-// for its data. If it does, a store that has listed values is asked again after an error.
+// for its data. If it does, a store that has listed values, or has said that it is loading, is asked again after an error.
 func (m *Manager) Load(ctx, shared context.Context, isNeeded func() bool) (persist.Restored, error) {
 	return m.restore(ctx, func(r role) error {
 		defer m.updateStats(func(*persist.Stats) { m.targets[r].stats.Load.HasEnded, m.targets[r].awaited = true, nil })
@@ -34,16 +39,22 @@ func (m *Manager) loadStore(ctx context.Context, r role, isNeeded func() bool) e
 		defer giveUp()
 		m.awaitPatience(ctx, r, isNeeded)
 	})
+	isLoading := false // it stays set, because a server that loads may also miss a timeout
 	for {
 		before := m.loadOf(r)
 		err := m.readStore(ctx, r, func() {})
 		after := m.loadOf(r)
-		isFutile := after.Listed == 0 || m.isLocal(r) && after.Read == before.Read
+		isLoading = isLoading || errors.Is(err, cause.ErrLoading)
+		isFutile := after.Listed == 0 && !isLoading || m.isLocal(r) && after.Read == before.Read
 		if err == nil || isFutile || !isNeeded() {
 			return err
 		}
+		pause := time.Second
+		if after.Listed == 0 {
+			pause = loadingPause
+		}
 		select {
-		case <-time.After(time.Second):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return err
 		}

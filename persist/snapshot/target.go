@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/internal/cause"
 )
 
 // role is what a store is used for. See Config.
@@ -118,6 +119,9 @@ func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Co
 	defer cancel()
 	begin := time.Now()
 	err := f(ctx, t.store)
+	if errors.Is(err, cause.ErrNotJoined) {
+		return err
+	}
 	m.cfg.Observe(t.store.Name(), op, resultOf(err), time.Since(begin))
 	m.noteHealth(r, op, err)
 	if e := longestPause(err); e != nil && e.Until.After(t.pausedUntil) {
