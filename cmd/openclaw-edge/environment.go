@@ -35,6 +35,7 @@ var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT|PORT_\d+_
 var padding = regexp.MustCompile(`^EDGE_|_(ADDR|ADDRESS|NAME)$`)
 
 // misspelledVariables returns a warning for each variable of environ that nothing reads, and that resembles one of the node's which is not set.
+// Call it after config.Read, which keeps the text of a pipe.
 func misspelledVariables(environ []string, configFile string) (warnings []string) {
 	const prefix = "OPENCLAW_"
 	text, _ := config.ReadFile(configFile) // config.Read reports the error

@@ -200,10 +200,10 @@ func start(args []string) int {
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
 func (r *checkReport) check(file, against string, strict bool) error {
 	loadEnvironment(file)
+	c, warnings, err := config.Read(file)
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		r.warn(os.Stderr, "warning: "+w)
 	}
-	c, warnings, err := config.Read(file)
 	for _, w := range append(warnings, c.LevelWarnings()...) {
 		r.warn(os.Stderr, w)
 	}

@@ -21,13 +21,13 @@ const maxFile = 1 << 20 // a thousand limits have some 200 kB
 
 // Read is the defaults, overlaid with what the file at path says; path "" means the
 // defaults alone. The error has a line FILE:LINE:COLUMN: … for each mistake; the
-// warnings look the same.
+// warnings look the same. A pipe is read once, and later calls use the same text.
 func Read(path string) (c Config, warnings []string, err error) {
 	c = Default()
 	if path == "" {
 		return c, nil, nil
 	}
-	text, err := ReadFile(path)
+	text, err := readConfig(path)
 	if err != nil {
 		return c, nil, fmt.Errorf("config: %w", err)
 	}
@@ -40,7 +40,7 @@ func Read(path string) (c Config, warnings []string, err error) {
 
 // ReadLimits returns the limits and plans of a config file. It ignores the other sections, so the keys and certificates that they name need not exist.
 func ReadLimits(path string) ([]crdt.Definition, error) {
-	text, err := ReadFile(path)
+	text, err := readConfig(path)
 	if err != nil {
 		return nil, fmt.Errorf("config: %w", err)
 	}
@@ -59,7 +59,7 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 // sections name need not exist.
 func ReadPolicy(path string) (c Config, warnings []string, err error) {
 	c = Default()
-	text, err := ReadFile(path)
+	text, err := readConfig(path)
 	if err != nil {
 		return c, nil, fmt.Errorf("config: %w", err)
 	}
@@ -91,7 +91,12 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 }
 
 // ReadFile is a file's text as its author sees it, however an editor has saved it.
-func ReadFile(path string) (text []byte, err error) { return readText(path, maxFile) }
+func ReadFile(path string) (text []byte, err error) {
+	if text, ok := pipedText(path); ok {
+		return text, nil
+	}
+	return readText(path, maxFile)
+}
 
 func readText(path string, maxBytes int) (text []byte, err error) {
 	f, err := os.Open(path)
@@ -141,7 +146,7 @@ func reasonOnly(err error) error {
 // ReadWithoutSecrets is like Read, but does not read the environment variables, key files and certificates that the file names. The result lacks
 // their values, so it describes a node but cannot start one.
 func ReadWithoutSecrets(path string) (c Config, warnings []string, err error) {
-	text, err := ReadFile(path)
+	text, err := readConfig(path)
 	if err != nil {
 		return Default(), nil, fmt.Errorf("config: %w", err)
 	}
