@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/gofrs/flock"
 )
 
 const (
@@ -53,11 +57,28 @@ func findLocalNode(ctx context.Context, f *flags) *localNode {
 		if f.Addr == autoAddr && f.DataDir == "" && n.url() != defaultAddr {
 			isMeant = !hasNode(ctx, defaultAddr)
 		}
-		if isMeant && n.isListening(ctx) { // a crash leaves the file behind
+		if isMeant && n.isListening(ctx) && !n.isAbandoned() { // a crash leaves the file behind
 			return n
 		}
 	}
 	return nil
+}
+
+// namesDataDir reports whether the user has chosen a data directory. The image sets the variable also in containers that run only a command.
+func (f *flags) namesDataDir() bool {
+	if f.DataDir != serviceDataDir || os.Getenv("OPENCLAW_DATA_DIR") != serviceDataDir {
+		return f.DataDir != ""
+	}
+	files, err := os.ReadDir(serviceDataDir)
+	return err != nil || len(files) > 0
+}
+
+// noNodeIn explains why a data directory leads to no node.
+func noNodeIn(dir string) error {
+	if _, err := os.ReadFile(filepath.Join(dir, "addresses.json")); errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("cannot find the node's address: %w\nRun this command as the node's user or as root, or set --addr", err)
+	}
+	return fmt.Errorf("no running node was found in the data directory %s; start that node, correct --data-dir or OPENCLAW_DATA_DIR, or set --addr to the node's address", dir)
 }
 
 // hasNode tells a node from another program by its response to an unknown path.
@@ -117,6 +138,15 @@ func (n *localNode) isListening(ctx context.Context) bool {
 		return os.IsTimeout(err) // a hung node
 	}
 	return conn.Close() == nil
+}
+
+// isAbandoned reports whether it is certain that no process holds the directory's lock, so that whatever listens at the address is another program.
+// Call it only if something listens, because a node that starts at this very moment would find the lock taken.
+func (n *localNode) isAbandoned() bool {
+	lock := flock.New(filepath.Join(n.dir, "lock"), flock.SetFlag(os.O_RDONLY))
+	defer lock.Close()
+	isFree, _ := lock.TryRLock() // false if the file cannot be read
+	return isFree
 }
 
 // trust makes c accept the node's own certificate. Unless the flags name a client certificate or a CA, it also serves for mutual TLS.

@@ -3,6 +3,7 @@ package ctl
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -87,4 +88,62 @@ func TestTheDataDirectoryLeadsToNoOtherServer(t *testing.T) {
 	if n := readLocalNode("."); n != nil {
 		t.Errorf("another machine is used: %+v", n)
 	}
+}
+
+func TestADataDirectoryWithoutItsNodeLeadsToNoOtherNode(t *testing.T) {
+	write := inEmptyShell(t)
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("another node got the request") }))
+	defer other.Close()
+	defaultAddr = other.URL
+	expectNoNode := func(dir string) {
+		t.Helper()
+		for _, command := range []string{"health --ready", "status", "plan block org=acme abuse", "backup edge.backup"} {
+			expectOutput(t, command+" --data-dir "+dir, 1, "no running node was found in the data directory "+dir)
+		}
+		expectOutput(t, "keygen --data-dir "+dir, 0, "")
+	}
+	expectNoNode("misspelled")
+	write("lock", "")
+	expectNoNode(".") // it has stopped
+	write("addresses.json", `{"http": "127.0.0.1:1"}`)
+	expectNoNode(".") // it has crashed
+	write("addresses.json", fmt.Sprintf(`{"http": %q}`, other.Listener.Addr()))
+	expectNoNode(".") // the other node has taken its port
+}
+
+func TestASessionFindsANodeThatStartsLater(t *testing.T) {
+	write := inEmptyShell(t)
+	s, err := newSession(t.Context(), &flags{Addr: autoAddr, DataDir: "data", Timeout: time.Minute}, io.Discard, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write("edge.yaml", "limits: [{name: api, capacity: 5, refill_rate: 1}]")
+	_, _, stop := startNode(t, ".")
+	defer stop()
+	if _, _, err := s.call("POST", "/-/snapshot"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestACommandNamesTheNodeThatItChose(t *testing.T) {
+	write := inEmptyShell(t)
+	write("edge.yaml", "limits: [{name: api, capacity: 5, refill_rate: 1}]")
+	_, at, stop := startNode(t, ".")
+	defer stop()
+	if err := os.Symlink("data", "openclaw-data"); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(command, want string) {
+		t.Helper()
+		var out, errs bytes.Buffer
+		if code := run(t.Context(), strings.Fields(command), &out, &errs); code != 0 || errs.String() != want || strings.Contains(out.String(), "using") {
+			t.Errorf("%s: exit %d, output %q, errors %q, want %q", command, code, &out, &errs, want)
+		}
+	}
+	expect("health", "openclaw-edge: using the node at http://"+at.HTTP+", whose data directory is openclaw-data\n")
+	expect("health --data-dir data", "")
+	expect("health --addr "+at.HTTP, "")
+	expect("completion bash", "")
+	defaultAddr = "http://" + at.HTTP
+	expect("health", "")
 }

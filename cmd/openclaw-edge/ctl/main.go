@@ -25,7 +25,7 @@ import (
 )
 
 type flags struct {
-	Addr    string        `env:"OPENCLAW_ADDR" default:"auto" placeholder:"URL|HOST:PORT" help:"Address of the node's HTTP API (default ${default}). \"auto\" is the node at http://127.0.0.1:8080, or else the one in a default data directory. With --data-dir, the node there comes first."`
+	Addr    string        `env:"OPENCLAW_ADDR" default:"auto" placeholder:"URL|HOST:PORT" help:"Address of the node's HTTP API (default ${default}). \"auto\" is the node at http://127.0.0.1:8080, or else the one in a default data directory. With --data-dir, it is only the node there."`
 	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"Output format: table, json, or csv for \"usage --all\" and \"plan list\" (default ${default})."`
 	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Timeout for each request (default ${default})."`
 	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"The node's data directory, which has its address and operator.token (default: ./openclaw-data or /var/lib/openclaw-edge, for a node on this machine)."`

@@ -37,7 +37,9 @@ type session struct {
 
 	warnedOfPartial bool // an export has many pages
 
-	base    string // http://HOST:PORT
+	flags   *flags
+	base    string // http://HOST:PORT; "" while no node runs in --data-dir
+	notice  string // names a node that the user has not chosen; printed before the first request
 	timeout time.Duration
 	who     *identity
 	tokens  tokens
@@ -45,28 +47,44 @@ type session struct {
 }
 
 func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, error) {
+	s := &session{
+		ctx: ctx, out: out, errs: errs, json: f.Output == "json", csv: f.Output == "csv",
+		flags: f, actor: f.Actor, timeout: f.Timeout,
+	}
+	s.live, s.liveErrs = !s.json && isTerminal(out), isTerminal(errs)
+	return s, s.chooseNode()
+}
+
+// chooseNode sets the address and the credentials of the node that the flags mean. A missing node is no error here, because some commands need none.
+func (s *session) chooseNode() error {
+	f := s.flags
 	scheme := "http://"
 	if f.TLSCA != "" || f.TLSCert != "" {
 		scheme = "https://"
 	}
 	addr, dir := f.Addr, f.DataDir
-	local := findLocalNode(ctx, f)
+	local := findLocalNode(s.ctx, f)
 	switch {
 	case local != nil:
 		dir = local.dir
 		if addr == autoAddr || local.Fingerprint != "" {
 			addr = local.url()
 		}
+		if f.Addr == autoAddr && f.DataDir == "" && "http://"+local.HTTP != defaultAddr {
+			s.notice = fmt.Sprintf("using the node at %s, whose data directory is %s", addr, dir)
+		}
+	case addr == autoAddr && f.namesDataDir():
+		return nil
 	case addr == autoAddr:
 		addr = defaultAddr
 	}
 	base, err := baseURL(addr, scheme)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	config, who, err := f.tls()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if local != nil && local.Fingerprint != "" {
 		local.trust(config, who)
@@ -81,13 +99,26 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 		}
 		return http.ProxyFromEnvironment(r)
 	}
-	s := &session{
-		ctx: ctx, out: out, errs: errs, json: f.Output == "json", csv: f.Output == "csv",
-		base: base, actor: f.Actor, timeout: f.Timeout, who: who, tokens: findTokens(dir, base),
-	}
+	s.base, s.who, s.tokens = base, who, findTokens(dir, base)
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	s.live, s.liveErrs = !s.json && isTerminal(out), isTerminal(errs)
-	return s, nil
+	return nil
+}
+
+// requireNode precedes each request. It looks for a missing node again, because observe may start before its node.
+func (s *session) requireNode() error {
+	if s.base == "" {
+		if err := s.chooseNode(); err != nil {
+			return err
+		}
+	}
+	if s.base == "" {
+		return noNodeIn(s.flags.DataDir)
+	}
+	if s.notice != "" {
+		fmt.Fprintln(s.errs, "openclaw-edge:", s.notice)
+		s.notice = ""
+	}
+	return nil
 }
 
 func isTerminal(w io.Writer) bool {
@@ -167,6 +198,9 @@ func (s *session) do(r request) (status int, body []byte, err error) {
 
 // send sends a request with its token.
 func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
+	if err := s.requireNode(); err != nil {
+		return nil, err
+	}
 	if s.confirm && r.method != http.MethodGet {
 		r.path = withConfirm(r.path)
 	}
