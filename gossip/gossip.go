@@ -58,7 +58,7 @@ type Config struct {
 	FoundAfter time.Duration // how long a node without a roster tries its seeds before it founds a cluster; default 10s
 
 	// Voters returns how many voters the cluster is meant to have, or 0 if that is unknown. A node without a roster founds no cluster until
-	// more than half of them have met, and FoundAfter counts from then. Optional.
+	// more than half of them have met over TCP and UDP, and FoundAfter counts from then. Optional.
 	Voters func() int
 
 	// Metadata returns up to 256 bytes that all members get from Gossip.Metadata. It is called once in each RoundWAN, and should rarely change.
