@@ -55,16 +55,14 @@ func (s *server) listenOnDemand(ctx context.Context) error {
 
 // open listens until stop is called.
 func (s *server) open(ctx context.Context) (stop func() error, err error) {
+	if err := s.bindAll(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var g errgroup.Group
-	stop = func() error {
+	s.listen(ctx, &g, nil)
+	return func() error {
 		cancel()
 		return g.Wait()
-	}
-	s.bound = nil
-	if err := s.listen(ctx, &g, nil); err != nil {
-		s.unbind()
-		return nil, errors.Join(err, stop())
-	}
-	return stop, nil
+	}, nil
 }

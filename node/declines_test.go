@@ -51,11 +51,16 @@ func startHeld(t *testing.T) heldNode {
 	}
 	n.start.Open()
 	n.start.Set(startup.Data{IsStarting: true, IsLoading: true})
+	serve, release, err := n.openFrontEnds()
+	if err != nil {
+		t.Fatal(err)
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer close(bound)
 		defer os.RemoveAll(dir)
-		if err := n.serve(t.Context()); err != nil {
+		defer release()
+		if err := serve(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})

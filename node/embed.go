@@ -224,13 +224,9 @@ var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 // node's own listeners.
 func (n *Node) Metrics() prometheus.Collector { return n.counts }
 
-// follow applies changes of the config file until ctx is done. An embedded node calls it instead of Node.serve, because it has no listeners or signal
+// follow applies changes of the config file until ctx is done. An embedded node calls it instead of server.serve, because it has no listeners or signal
 // handlers.
-func (n *Node) follow(ctx context.Context) error {
-	reload, err := newReloader(n)
-	if err != nil {
-		return err
-	}
+func (n *Node) follow(ctx context.Context, reload *reloader) error {
 	if n.cfg.Started != nil {
 		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/private"
@@ -38,8 +37,14 @@ type server struct {
 	certs   *certificates // nil: plain text
 	envoy   *envoy.Service
 	gate    *access.Gate
-	conns   *connmem.Pool  // nil without --max-memory
-	bound   []net.Listener // to close if another one cannot be bound
+	conns   *connmem.Pool // nil without --max-memory
+	ports   ports
+}
+
+// ports holds the listeners that bindAll has bound. Those that the node does not have are nil.
+type ports struct {
+	api, metrics, socket, redis net.Listener
+	grpc                        *grpcDoor
 }
 
 // Bounds of one connection; how many there may be: node/listen. A take is answered in microseconds:
@@ -90,7 +95,26 @@ func (s *server) shown() api.Stats {
 	return all
 }
 
-// serve binds the HTTP, gRPC and metrics listeners, writes addresses.json, watches the file, and
+// openFrontEnds does everything for the front ends that can fail on the node's settings: it reads the tokens, certificates and config file, and binds
+// the ports. Run calls it before gossip starts, so that such a failure changes no roster. The caller must call release, whether or not serve has run.
+func (n *Node) openFrontEnds() (serve func(context.Context) error, release func(), err error) {
+	if n.cfg.NoListen && !n.cfg.ServeAPI {
+		reload, err := newReloader(n)
+		return func(ctx context.Context) error { return n.follow(ctx, reload) }, func() {}, err
+	}
+	s, err := newServer(n)
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.defersAPI() {
+		return s.serve, func() {}, nil
+	}
+	return s.serve, s.unbind, s.bindAll()
+}
+
+func (s *server) defersAPI() bool { return s.node.cfg.NoListen && s.node.cfg.DeferAPI }
+
+// serve answers on the listeners, writes addresses.json, watches the file, and
 // returns when ctx is done and all of that has stopped, or when a listener failed. An embedded node with ServeAPI leaves
 // metrics, gRPC, signals and systemd to its program.
 //
@@ -104,33 +128,62 @@ func (s *server) shown() api.Stats {
 //	connections      closing idle ones     with ctx; absent without --max-memory
 //	watch            the file, SIGHUP      with ctx
 //	watchdog         systemd's timer       with ctx; absent without systemd
-func (n *Node) serve(ctx context.Context) error {
-	if n.cfg.NoListen && !n.cfg.ServeAPI {
-		return n.follow(ctx)
-	}
-	s, err := newServer(n)
-	if err != nil {
-		return err
-	}
+func (s *server) serve(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	context.AfterFunc(ctx, n.start.Stop)
+	context.AfterFunc(ctx, s.node.start.Stop)
 	watch := s.reload.watcher()
 	g.Go(func() error { return watch(ctx) })
 	if s.conns != nil {
 		g.Go(func() error { s.conns.Run(ctx); return nil })
 	}
-	if n.cfg.NoListen && n.cfg.DeferAPI {
+	if s.defersAPI() {
 		g.Go(func() error { return s.listenOnDemand(ctx) })
-	} else if err := s.listen(ctx, g, n.cfg.Started); err != nil {
-		s.unbind()
-		g.Go(func() error { return err })
+	} else {
+		s.listen(ctx, g, s.node.cfg.Started)
 	}
 	return g.Wait()
 }
 
+// bindAll binds all listeners or none, and checks that their addresses can be written to the data directory.
+func (s *server) bindAll() (err error) {
+	cfg, p := &s.node.cfg, &s.ports
+	defer func() {
+		if err != nil {
+			s.unbind()
+		}
+	}()
+	if p.api, err = s.bind(cfg.HTTP, listen.API, "address with --http"); err != nil {
+		return err
+	}
+	if p.metrics, err = s.bindMetrics(); err != nil {
+		return err
+	}
+	if p.grpc, err = s.listenGRPC(); err != nil {
+		return err
+	}
+	if p.socket, err = s.bindSocket(); err != nil {
+		return err
+	}
+	if cfg.Redis != "" {
+		if p.redis, err = s.bind(cfg.Redis, listen.Redis, "address with --redis"); err != nil {
+			return err
+		}
+	}
+	return checkWritable(cfg.DataDir)
+}
+
+// unbind closes the listeners, unless their servers have done so.
 func (s *server) unbind() {
-	for _, l := range s.bound {
-		l.Close()
+	p := s.ports
+	s.ports = ports{}
+	for _, l := range []net.Listener{p.api, p.metrics, p.socket, p.redis} {
+		if l != nil {
+			l.Close()
+		}
+	}
+	if p.grpc != nil {
+		p.grpc.listener.Close()
+		p.grpc.server.Stop() // ends its workers
 	}
 }
 
@@ -141,7 +194,6 @@ func (s *server) bind(address string, share listen.Share, help string) (net.List
 		return nil, fmt.Errorf("%w; choose another %s", err, help)
 	}
 	l.(connmem.Port).CountIn(s.conns, s.certs != nil)
-	s.bound = append(s.bound, l)
 	return l, nil
 }
 
@@ -162,30 +214,14 @@ func (s *server) bindSocket() (l net.Listener, err error) {
 			return nil, fmt.Errorf("http: %w; choose another path with --http-socket", err)
 		}
 		l.(connmem.Port).CountIn(s.conns, false)
-		s.bound = append(s.bound, l)
 	}
 	return l, nil
 }
 
-// listen binds the listeners, and starts what serves and stops them. started may be nil.
-func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(config.Addresses)) error {
-	cfg := &s.node.cfg
-	api, err := s.bind(cfg.HTTP, listen.API, "address with --http")
-	if err != nil {
-		return err
-	}
-	metrics, err := s.bindMetrics()
-	if err != nil {
-		return err
-	}
-	grpc, err := s.listenGRPC()
-	if err != nil {
-		return err
-	}
-	socket, err := s.bindSocket()
-	if err != nil {
-		return err
-	}
+// listen starts what serves and stops the bound listeners. started may be nil.
+func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(config.Addresses)) {
+	cfg, p := &s.node.cfg, s.ports
+	api, metrics, socket, grpc := p.api, p.metrics, p.socket, p.grpc
 	bound := config.Addresses{HTTP: api.Addr().String(), Gossip: s.node.gossipAddr()}
 	if metrics != nil {
 		bound.Metrics = metrics.Addr().String()
@@ -193,21 +229,14 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	if grpc != nil {
 		bound.GRPC = grpc.listener.Addr().String()
 	}
-	if cfg.Redis != "" {
-		l, err := s.bind(cfg.Redis, listen.Redis, "address with --redis")
-		if err != nil {
-			return err
-		}
-		bound.Redis = l.Addr().String()
-		g.Go(func() error { return s.serveRedis(ctx, l) })
+	if p.redis != nil {
+		bound.Redis = p.redis.Addr().String()
+		g.Go(func() error { return s.serveRedis(ctx, p.redis) })
 	}
 	forget, err := writeAddresses(cfg.DataDir, bound, s.certs)
-	if storage.IsDiskUnavailable(err) {
-		s.node.log.Error("cannot write addresses.json", "err", err)
-		forget, err = func() {}, nil
-	}
 	if err != nil {
-		return err
+		s.node.log.Error("cannot write addresses.json", "err", err)
+		forget = func() {}
 	}
 	if grpc != nil {
 		g.Go(grpc.serve)
@@ -255,7 +284,6 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	}
 	s.node.notifySystemd(daemon.SdNotifyReady)
 	g.Go(func() error { return s.node.watchdog(ctx) })
-	return nil
 }
 
 // fastPath serves simple requests for decisions itself, unless the config turns that off. It returns the other connections for net/http.
