@@ -101,7 +101,8 @@ func (n *Node) facts() *findings.State {
 
 	s.Shortage = n.shortage()
 
-	s.Join = n.gossip.Seeds()
+	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
+	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
 	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
 	if names := n.needRestart.Load(); names != nil {
 		s.NeedRestart = *names

@@ -68,6 +68,7 @@ func diagnose(s *State) []finding {
 	case s.isResuming():
 		d.add(s.resuming())
 	default:
+		d.checkJoins()
 		if isStarted {
 			d.checkMembers()
 			d.checkVoters()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/internal/obstacle"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
@@ -65,6 +66,18 @@ func noLeader(s *State) {
 
 func delayed(s *State) {
 	s.Outage = &Outage{Cause: "the voters are still loading", IsDelayed: true}
+}
+
+// fourth adds an obstacle at the address of a fourth node in the join list.
+func fourth(s *State, cause obstacle.Cause) {
+	s.Obstacles = append(s.Obstacles, obstacle.Obstacle{Cause: cause, Name: "sa-1:7946", Addr: "203.0.113.4:7946", Advertised: "10.0.0.2:7946"})
+}
+
+func wantFour(s *State) {
+	s.WantedVoters = 4
+	for i := range s.Members {
+		s.Members[i].WantedVoters = 4
+	}
 }
 
 // lasting returns the findings for a state that has lasted for two minutes.
@@ -136,6 +149,17 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"gossip is on loopback", func(s *State) { alone(s); s.Gossip = "127.0.0.1:7946" }, "only_member", 0, "--gossip .* us-1:7946 can reach.*loopback", ""},
 		{"all nodes are on loopback", func(s *State) { alone(s); s.Gossip, s.Join = "[::1]:1", []string{"localhost:2"} }, "only_member", 0, "", "loopback"},
 		{"too few voters", func(s *State) { s.Members = s.Members[:us] }, "too_few_voters", 0, "2, while gossip.voters is 3", ""},
+		{"a spare address", func(s *State) { fourth(s, obstacle.Silent); fourth(s, obstacle.OtherCluster); fourth(s, obstacle.NoUDP) }, "", 1, "", ""},
+		{"an added node is silent", func(s *State) { wantFour(s); fourth(s, obstacle.Silent) }, "not_joined too_few_voters", 1, "none responds at sa-1:7946", ""},
+		{"it has another key", func(s *State) { fourth(s, obstacle.OtherKey) }, "cannot_join", 1, `gossip key differs.*sa-1:7946 \(203.0.113.4:7946\)`, "UDP"},
+		{"it has another cluster name", func(s *State) { wantFour(s); fourth(s, obstacle.OtherCluster) }, "cannot_join too_few_voters", 1, "cluster name of sa-1", "key"},
+		{"a member's UDP is blocked", func(s *State) {
+			lose(s, us)
+			s.Obstacles = []obstacle.Obstacle{{Cause: obstacle.NoUDP, Node: "us-1", Addr: "10.0.0.3:7946"}}
+		}, "cannot_join members_missing", 0, "UDP is blocked between this node and us-1", ""},
+		{"others reach that member", func(s *State) { s.Obstacles = []obstacle.Obstacle{{Cause: obstacle.NoUDP, Node: "us-1"}} }, "", 1, "", ""},
+		{"its own name is private", func(s *State) { s.WaitsFor, s.Advertise = lifecycle.Peers, "eu-1:7946"; fourth(s, obstacle.OwnAddress) },
+			"cannot_join not_ready", 1, "eu-1:7946 resolves to the private address 10.0.0.2:7946", "blocked"},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},
 		{"two clocks", func(s *State) { lose(s, ap); s.Members[us].ClockSkewMS = -3000 }, "members_missing clock_skew", 0, "clocks of eu-1 and us-1 are 3s apart", "this machine"},

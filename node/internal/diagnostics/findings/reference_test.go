@@ -26,6 +26,7 @@ These IDs appear in ~GET /v1/status~, ~GET /v1/cluster~ and the log's ~finding~ 
 // meanings explains each finding. The IDs and severities on the page come from the source code.
 var meanings = map[string]string{
 	"callers_rejected":   "Requests [keep failing](../operations/troubleshooting.md#callers-are-rejected) for a wrong token or an unknown limit.",
+	"cannot_join":        "A running node [cannot join](../operations/troubleshooting.md#a-node-is-missing-from-the-cluster).",
 	"clock_skew":         fmt.Sprintf("Clocks differ by more than %d ms.", maxSkew.Milliseconds()),
 	"config_drift":       "The config file differs from the active limits.",
 	"config_rejected":    "The config file could not be reloaded.",
@@ -43,6 +44,7 @@ var meanings = map[string]string{
 	"memory_full":        "This node is near `--max-memory`, and [closes the limits that fill it](sizing.md#limit-the-memory).",
 	"no_log":             "A voter gets no Raft log from the leader.",
 	"no_majority":        "This node reaches too few voters.",
+	"not_joined":         "Members are lacking, and a join address is silent.",
 	"not_ready":          "This node is starting or stopping. More severe if it cannot join or apply the cluster's limits.",
 	"older_release":      "Some members run an older release.",
 	"only_member":        "This node is alone despite its join list.",

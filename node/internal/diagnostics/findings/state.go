@@ -5,6 +5,7 @@
 //	diagnose.go  the list of findings, and the words that they share
 //	ready.go     why a node is not ready
 //	members.go   missing members and clocks
+//	joining.go   nodes that cannot join
 //	sizes.go     members with much less memory than their peers
 //	links.go     broken links between running members
 //	voters.go    how many voters may fail, and strict limits
@@ -19,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/internal/obstacle"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle"
@@ -44,6 +46,10 @@ type State struct {
 	WantedVoters int      // gossip.voters, or 0
 	Join         []string // the join list
 	OtherKey     []string // the nodes that use a different gossip key
+
+	Cluster   string
+	Advertise string // as configured
+	Obstacles []obstacle.Obstacle
 
 	Outage *Outage // nil unless the node denies all requests to strict limits
 

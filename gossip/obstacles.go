@@ -1,0 +1,250 @@
+package gossip
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/internal/obstacle"
+)
+
+// This file finds out why a node that is running stays out of reach. Nothing here changes how nodes join.
+
+const (
+	joinEvidenceLasts    = seedsEvery + 15*time.Second // until the next join of a seed has ended
+	refusalEvidenceLasts = 6 * time.Second             // a node that cannot join tries more often than this
+	maxEvidence          = 256                         // addresses; anybody can cause a refusal
+	pingTries            = 3
+)
+
+// evidence is the latest observation for each address.
+type evidence struct {
+	examining sync.Map // set of the addresses that examine is busy with
+
+	mu     sync.Mutex // guards byAddr
+	byAddr map[string]observation
+}
+
+type observation struct {
+	obstacle.Obstacle
+	at    time.Time
+	lasts time.Duration
+}
+
+func (e *evidence) note(o observation) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.byAddr == nil {
+		e.byAddr = map[string]observation{}
+	}
+	key := cmp.Or(o.Addr, o.Name)
+	delete(e.byAddr, key)
+	if o.Cause != obstacle.None && len(e.byAddr) < maxEvidence {
+		e.byAddr[key] = o
+	}
+}
+
+// current returns the observations that have not expired, by address, and forgets the others.
+func (e *evidence) current() map[string]observation {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.byAddr, func(_ string, o observation) bool { return time.Since(o.at) > o.lasts })
+	return maps.Clone(e.byAddr)
+}
+
+// noteRefusal records that memberlist has refused a packet or stream from an address. One without a cluster name, as from a port scan, is ignored.
+func (e *evidence) noteRefusal(why protocol.Drop, line, from string) {
+	source, err := netip.ParseAddrPort(from)
+	if err != nil {
+		return
+	}
+	o := observation{obstacle.Obstacle{Addr: source.Addr().Unmap().String()}, time.Now(), refusalEvidenceLasts}
+	switch {
+	case why == dropKey: // memberlist checks the cluster name first
+		o.Cause = obstacle.OtherKey
+	case strings.Contains(line, "unacceptable label") && !strings.Contains(line, `label ""`):
+		o.Cause = obstacle.OtherCluster
+	default:
+		return
+	}
+	e.note(o)
+}
+
+// noteLookup records whether an entry of the join list resolves.
+func (e *evidence) noteLookup(name string, err error) {
+	o := observation{obstacle.Obstacle{Name: name}, time.Now(), refusalEvidenceLasts}
+	if err != nil {
+		o.Cause = obstacle.Unresolved
+	}
+	if _, notIP := netip.ParseAddrPort(name); notIP != nil {
+		e.note(o)
+	}
+}
+
+// examine records what is in the way at a, where a join has just ended with joinErr.
+func (r *runner) examine(ctx context.Context, name string, a netip.AddrPort, joinErr error) {
+	o := observation{obstacle.Obstacle{Addr: a.String(), Name: name}, time.Now(), joinEvidenceLasts}
+	if _, busy := r.evidence.examining.LoadOrStore(a, true); busy {
+		return
+	}
+	defer r.evidence.examining.Delete(a)
+	switch {
+	case r.hasReached(o.at, func(m Member) bool { return m.Addr == o.Addr }):
+	case joinErr != nil:
+		o.Cause = r.causeOfFailure(ctx, a, joinErr)
+	case r.pingOften(ctx, "", a):
+		if o.Node, o.Advertised = r.misplacedAt(ctx, a); o.Node != "" {
+			o.Cause = obstacle.PeerAddress
+		}
+	case r.isPrivateTo(a):
+		o.Cause, o.Advertised = obstacle.OwnAddress, r.addr()
+	default:
+		o.Cause = obstacle.NoUDP
+	}
+	if ctx.Err() == nil {
+		r.evidence.note(o)
+	}
+}
+
+// causeOfFailure classifies the error of a join by its text, because memberlist does not wrap it.
+func (r *runner) causeOfFailure(ctx context.Context, a netip.AddrPort, joinErr error) obstacle.Cause {
+	says := func(text string) bool { return strings.Contains(joinErr.Error(), text) }
+	for _, refusal := range refusals {
+		if refusal.why == dropKey && says(refusal.text) {
+			return obstacle.OtherKey
+		}
+	}
+	switch {
+	case r.ping(ctx, "", a):
+		return obstacle.NoTCP
+	case slices.ContainsFunc([]string{"EOF", "connection reset", "broken pipe", protocol.ErrGarbage.Error()}, says):
+		return obstacle.OtherCluster
+	}
+	return obstacle.Silent
+}
+
+func (r *runner) pingOften(ctx context.Context, name string, a netip.AddrPort) bool {
+	for range pingTries {
+		if r.ping(ctx, name, a) {
+			return true
+		}
+	}
+	return false
+}
+
+// misplacedAt returns the node that responds at a, and the address that it advertises, if it does not respond there.
+func (r *runner) misplacedAt(ctx context.Context, a netip.AddrPort) (node, advertised string) {
+	nodes := r.liveNodes()
+	for _, m := range r.g.View().Members {
+		nodes[memberName(m.Node, m.Writer)] = m.Addr
+	}
+	if slices.Contains(slices.Collect(maps.Values(nodes)), a.String()) {
+		return "", ""
+	}
+	maps.DeleteFunc(nodes, func(name, _ string) bool {
+		return nodeName(name) == r.g.cfg.Node || r.hasReached(time.Now(), func(m Member) bool { return m.Node == nodeName(name) })
+	})
+	for _, name := range slices.Collect(maps.Keys(nodes))[:min(len(nodes), maxWitnesses)] {
+		own, err := netip.ParseAddrPort(nodes[name])
+		if err == nil && r.ping(ctx, name, a) && !r.pingOften(ctx, name, own) {
+			return nodeName(name), nodes[name]
+		}
+	}
+	return "", ""
+}
+
+// isPrivateTo reports whether this node advertises a private address that peer is unlikely to reach: the peer has a public address, or this machine
+// reaches it through another network.
+func (r *runner) isPrivateTo(peer netip.AddrPort) bool {
+	own, err := netip.ParseAddrPort(r.addr())
+	if err != nil || !own.Addr().IsPrivate() {
+		return false
+	}
+	if peer.Addr().IsGlobalUnicast() && !peer.Addr().IsPrivate() {
+		return true
+	}
+	toSelf, _ := sourceFor(own) // another address if own is forwarded to this machine
+	toPeer, ok := sourceFor(peer)
+	return ok && toSelf == own.Addr() && toPeer != own.Addr()
+}
+
+// hasReached reports whether a member that matches has responded since a lease before t.
+func (r *runner) hasReached(t time.Time, matches func(Member) bool) bool {
+	return slices.ContainsFunc(r.g.View().Members, func(m Member) bool { return matches(m) && t.Sub(m.ProvenAt) < r.g.cfg.Lease })
+}
+
+// Obstacles returns what is in the way at the addresses where this node reaches no member, sorted by address. It is for use within this module.
+func (g *Gossip) Obstacles() (found []obstacle.Obstacle) {
+	if g.Addr() == "" {
+		return nil
+	}
+	r := g.runner.Load()
+	observed := r.evidence.current()
+	all := slices.Collect(maps.Values(observed))
+	names := map[string]string{}
+	r.search.mu.Lock()
+	seeds := r.search.seeds
+	r.search.mu.Unlock()
+	for _, e := range seeds {
+		if _, ok := observed[e.name]; !ok && len(e.addrs) == 0 {
+			all = append(all, observation{Obstacle: obstacle.Obstacle{Cause: obstacle.Unresolved, Name: e.name}})
+		}
+		for _, a := range e.addrs {
+			names[a.String()] = e.name
+		}
+	}
+	for _, a := range r.unanswered(seeds) {
+		if _, ok := observed[a.String()]; !ok {
+			all = append(all, observation{Obstacle: obstacle.Obstacle{Cause: obstacle.Silent, Addr: a.String()}, at: time.Now()})
+		}
+	}
+
+	for _, o := range all {
+		if !slices.Contains(g.Seeds(), o.Name) {
+			o.Name = names[o.Addr]
+		}
+		if r.applies(&o) {
+			found = append(found, o.Obstacle)
+		}
+	}
+	slices.SortFunc(found, func(a, b obstacle.Obstacle) int {
+		return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.Name, b.Name))
+	})
+	return found
+}
+
+// applies reports whether an observation still matters, and fills in the member that it is about.
+func (r *runner) applies(o *observation) bool {
+	isRefusal := o.Addr != "" && hostOf(o.Addr) == o.Addr
+	isAbout := func(m Member) bool { return m.Node == o.Node || m.Addr == o.Addr }
+	if r.hasReached(o.at, isAbout) {
+		return false
+	}
+	for _, m := range r.g.View().Members {
+		isSource := isRefusal && hostOf(m.Addr) == o.Addr && time.Since(m.ProvenAt) >= r.g.cfg.Lease
+		if isAbout(m) || isSource {
+			o.Node = m.Node
+		}
+	}
+	switch o.Cause {
+	case obstacle.Silent, obstacle.Unresolved:
+		return o.Name != "" && o.Node == ""
+	case obstacle.OtherCluster: // a proxy in front of a member that is down closes connections too
+		return isRefusal || o.Name != "" && o.Node == ""
+	}
+	return isRefusal || o.Name != "" || o.Node != ""
+}
+
+// hostOf returns the IP address in addr, which need not have a port.
+func hostOf(addr string) string {
+	if a, err := netip.ParseAddrPort(addr); err == nil {
+		return a.Addr().String()
+	}
+	return addr
+}

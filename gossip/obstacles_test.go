@@ -1,0 +1,87 @@
+package gossip_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/internal/obstacle"
+)
+
+func withKey(b byte) func(*gossip.Config) {
+	return func(cfg *gossip.Config) { cfg.Keys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
+}
+
+// causes returns the causes of a node's obstacles, each once.
+func causes(n *node) (all []obstacle.Cause) {
+	for _, o := range n.Obstacles() {
+		all = append(all, o.Cause)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func TestBothSidesKnowWhyANodeCannotJoin(t *testing.T) {
+	const first, added = "203.0.113.1:7946", "203.0.113.2:7946"
+	for name, s := range map[string]struct {
+		mistake     func(*cluster, *gossip.Config)
+		own, others obstacle.Cause
+		isUnlisted  bool // the added node is not in the join list of the first
+	}{
+		"another key":           {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: obstacle.OtherKey, others: obstacle.OtherKey},
+		"another key, unlisted": {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: obstacle.OtherKey, others: obstacle.OtherKey, isUnlisted: true},
+		"no key":                {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Keys = nil }, own: obstacle.OtherKey, others: obstacle.OtherKey},
+		"another cluster":       {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Cluster = "other" }, own: obstacle.OtherCluster, others: obstacle.OtherCluster},
+		"no UDP in":             {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(first, added) }, own: obstacle.NoUDP, others: obstacle.NoUDP},
+		"no UDP out, unlisted":  {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(added, first) }, own: obstacle.NoUDP, others: obstacle.NoUDP, isUnlisted: true},
+		"no TCP": {mistake: func(c *cluster, _ *gossip.Config) {
+			c.net.CutTCP(first, added)
+			c.net.CutTCP(added, first)
+		}, own: obstacle.NoTCP, others: obstacle.NoTCP},
+		"a private address": {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Advertise = address(1) }, own: obstacle.OwnAddress, others: obstacle.PeerAddress},
+	} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 1, 0, func(t *testing.T, c *cluster, _ []*node) {
+				a := c.start(first, c.config(0))
+				c.whole(1)
+				if !s.isUnlisted {
+					a.SetSeeds([]string{first, added})
+				}
+				cfg := c.config(1)
+				cfg.Seeds = []string{first}
+				s.mistake(c, &cfg)
+				b := c.start(added, cfg)
+				time.Sleep(45 * time.Second)
+				for range 60 {
+					time.Sleep(time.Second)
+					if !slices.Equal(causes(b), []obstacle.Cause{s.own}) || !slices.Equal(causes(a), []obstacle.Cause{s.others}) {
+						t.Fatalf("the added node has %+v, and the first %+v", b.Obstacles(), a.Obstacles())
+					}
+				}
+
+				c.crash(b)
+				c.net.HealAll()
+				cfg = c.config(1)
+				cfg.Seeds = []string{first}
+				c.start(added, cfg)
+				c.until(20*time.Second, "the repair ends the obstacle", func() bool { return len(a.View().Members) == 2 && len(a.Obstacles()) == 0 })
+			}, withKey(1))
+		})
+	}
+}
+
+func TestANodeThatIsDownIsNoObstacle(t *testing.T) {
+	story(t, 1, 3, func(t *testing.T, c *cluster, ns []*node) {
+		ns[0].SetSeeds([]string{address(1), address(2), address(3)})
+		c.crash(ns[2])
+		want := []obstacle.Obstacle{{Cause: obstacle.Silent, Addr: address(3), Name: address(3)}}
+		for range 90 {
+			time.Sleep(time.Second)
+			if got := ns[0].Obstacles(); !slices.Equal(got, want) {
+				t.Fatalf("got %+v, want only the spare address", got)
+			}
+		}
+	})
+}

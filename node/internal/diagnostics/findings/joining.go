@@ -1,0 +1,125 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/internal/obstacle"
+	"github.com/openclaw/edge/node/internal/lifecycle"
+)
+
+// joinPatience is longer than a join takes, and than gossip remembers a single refused packet.
+const joinPatience = 10 * time.Second
+
+// checkJoins reports the nodes that cannot join this one, or that it cannot join. Neither finding has an alert, because a healthy rollout may cause them.
+func (d *diagnosis) checkJoins() {
+	blocked := finding{id: "cannot_join", severity: warning, after: joinPatience}
+	absent := finding{id: "not_joined", severity: warning, after: joinPatience + settling, isLogged: true}
+	for _, group := range d.relevantObstacles() {
+		f := &blocked
+		if group[0].Cause == obstacle.Silent || group[0].Cause == obstacle.Unresolved {
+			f = &absent
+		}
+		problem, action := d.explain(group)
+		f.problem = strings.TrimPrefix(f.problem+"; "+problem, "; ")
+		f.action = strings.TrimPrefix(f.action+"; "+action, "; ")
+		for _, o := range group {
+			if o.Node != "" && !slices.Contains(f.nodes, o.Node) {
+				f.nodes = append(f.nodes, o.Node)
+			}
+		}
+	}
+	for _, f := range []finding{blocked, absent} {
+		if f.problem != "" {
+			d.add(f)
+		}
+	}
+}
+
+// relevantObstacles returns the obstacles that keep a node out, grouped by cause.
+func (s *State) relevantObstacles() (groups [][]obstacle.Obstacle) {
+	isJoining := s.WaitsFor == lifecycle.Peers || s.WaitsFor == lifecycle.Admission
+	isAlone := len(s.Members) == 1 && len(s.Join) > 0 && s.WantedVoters != 1
+	expectsMore := isJoining || isAlone || len(s.where(func(m *Member) bool { return !m.NeverVotes })) < s.WantedVoters
+	for _, o := range s.Obstacles {
+		m := s.member(o.Node)
+		switch {
+		case m.Linked, s.isRepeated(o):
+			continue
+		case o.Cause == obstacle.OtherKey:
+			if s.Majority && !m.NeverVotes && slices.Contains(s.OtherKey, o.Node) { // see other_key
+				continue
+			}
+		case o.Node == "" && !expectsMore: // a spare address, or a second one of a member
+			continue
+		}
+		i := slices.IndexFunc(groups, func(g []obstacle.Obstacle) bool { return g[0].Cause == o.Cause })
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], o)
+	}
+	return groups
+}
+
+// isRepeated reports whether another obstacle says the same more exactly: with the port, or at the address in the join list.
+func (s *State) isRepeated(o obstacle.Obstacle) bool {
+	return slices.ContainsFunc(s.Obstacles, func(other obstacle.Obstacle) bool {
+		host, _, _ := net.SplitHostPort(other.Addr)
+		hasPort := o.Addr != "" && host == o.Addr && other.Cause == o.Cause
+		isListed := o.Name == "" && other.Cause == obstacle.PeerAddress && other.Advertised == o.Addr
+		return hasPort || isListed
+	})
+}
+
+// explain returns the words for obstacles with the same cause.
+func (s *State) explain(group []obstacle.Obstacle) (problem, action string) {
+	var places []string
+	for _, o := range group {
+		places = append(places, place(o))
+	}
+	first, where := group[0], list(places)
+	switch first.Cause {
+	case obstacle.Unresolved:
+		return "these names in the join list do not resolve: " + where, "correct gossip.join, or create the DNS records"
+	case obstacle.OtherKey:
+		return "the gossip key differs between this node and " + where,
+			"give the node that cannot join the gossip key of the cluster, then run openclaw-edge reload there"
+	case obstacle.OtherCluster:
+		return fmt.Sprintf("the cluster name of %s is not %q, or that is not a gossip port", where, s.Cluster),
+			"check the port in gossip.join; set the same cluster in all config files, and restart the node that cannot join"
+	case obstacle.NoUDP:
+		return "UDP is blocked between this node and " + where + ", although TCP works",
+			fmt.Sprintf("open the gossip port for UDP in both directions; if it is open, check that %s leads to %s, or set --advertise there",
+				cmp.Or(s.member(s.Node).Address, s.Advertise, "the address in its log"), s.Node)
+	case obstacle.NoTCP:
+		return "TCP is blocked from this node to " + where + ", although UDP works", openTCP
+	case obstacle.PeerAddress:
+		return fmt.Sprintf("%s responds, but advertises %s, where this node does not reach it", places[0], first.Advertised),
+			"set --advertise on " + first.Node + " to an IP address that all nodes reach; a name may resolve to a private address on its own machine"
+	case obstacle.OwnAddress:
+		problem = s.Node + " advertises the private address " + first.Advertised
+		if s.Advertise != "" && s.Advertise != first.Advertised {
+			problem = s.Advertise + " resolves to the private address " + first.Advertised + " on its own machine"
+		}
+		return problem + ", and no response from " + where + " arrives there, although TCP works",
+			"set --advertise on " + s.Node + " to an IP address that all nodes reach, and restart it; if they do reach this one, open the gossip port for UDP"
+	default:
+		return "a node is expected, but none responds at " + where,
+			"start it, or wait until it has started; check that address and its --gossip, and open the gossip port for UDP and TCP; " +
+				"if it is not needed, remove it from gossip.join and lower gossip.voters"
+	}
+}
+
+// place names where an obstacle is, as the operator knows it.
+func place(o obstacle.Obstacle) string {
+	name := cmp.Or(o.Node, o.Name)
+	if name == "" || o.Addr == "" || name == o.Addr {
+		return cmp.Or(name, o.Addr)
+	}
+	return name + " (" + o.Addr + ")"
+}
