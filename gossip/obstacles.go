@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/internal/obstacle"
 )
 
-// This file finds out why a node that is running stays out of reach. Nothing here changes how nodes join.
+// This file finds out why a node that is running stays out of reach.
 
 const (
 	joinEvidenceLasts    = seedsEvery + 15*time.Second // until the next join of a seed has ended
@@ -172,6 +172,17 @@ func (r *runner) isPrivateTo(peer netip.AddrPort) bool {
 	toSelf, _ := sourceFor(own) // another address if own is forwarded to this machine
 	toPeer, ok := sourceFor(peer)
 	return ok && toSelf == own.Addr() && toPeer != own.Addr()
+}
+
+// heardOnly returns the addresses of the members whose frames arrive, but that acknowledge none. Only a join shows what is in the way there.
+func (r *runner) heardOnly() (addrs []string) {
+	v := r.g.View()
+	for _, m := range v.Members {
+		if v.At.Sub(m.HeardAt) <= r.g.cfg.Lease && v.At.Sub(m.ProvenAt) > r.g.cfg.Lease {
+			addrs = append(addrs, m.Addr)
+		}
+	}
+	return addrs
 }
 
 // hasReached reports whether a member that matches has responded since a lease before t.

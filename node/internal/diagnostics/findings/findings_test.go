@@ -149,7 +149,11 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"gossip is on loopback", func(s *State) { alone(s); s.Gossip = "127.0.0.1:7946" }, "only_member", 0, "--gossip .* us-1:7946 can reach.*loopback", ""},
 		{"all nodes are on loopback", func(s *State) { alone(s); s.Gossip, s.Join = "[::1]:1", []string{"localhost:2"} }, "only_member", 0, "", "loopback"},
 		{"too few voters", func(s *State) { s.Members = s.Members[:us] }, "too_few_voters", 0, "2, while gossip.voters is 3", ""},
-		{"a spare address", func(s *State) { fourth(s, obstacle.Silent); fourth(s, obstacle.OtherCluster); fourth(s, obstacle.NoUDP) }, "", 1, "", ""},
+		{"a spare address", func(s *State) {
+			fourth(s, obstacle.Silent)
+			fourth(s, obstacle.OtherCluster)
+			fourth(s, obstacle.NoUDP)
+		}, "", 1, "", ""},
 		{"an added node is silent", func(s *State) { wantFour(s); fourth(s, obstacle.Silent) }, "not_joined too_few_voters", 1, "none responds at sa-1:7946", ""},
 		{"it has another key", func(s *State) { fourth(s, obstacle.OtherKey) }, "cannot_join", 1, `gossip key differs.*sa-1:7946 \(203.0.113.4:7946\)`, "UDP"},
 		{"it has another cluster name", func(s *State) { wantFour(s); fourth(s, obstacle.OtherCluster) }, "cannot_join too_few_voters", 1, "cluster name of sa-1", "key"},

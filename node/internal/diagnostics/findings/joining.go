@@ -93,7 +93,11 @@ func (s *State) explain(group []obstacle.Obstacle) (problem, action string) {
 		return fmt.Sprintf("the cluster name of %s is not %q, or that is not a gossip port", where, s.Cluster),
 			"check the port in gossip.join; set the same cluster in all config files, and restart the node that cannot join"
 	case obstacle.NoUDP:
-		return "UDP is blocked between this node and " + where + ", although TCP works",
+		problem = "UDP is blocked between this node and " + where + ", although TCP works"
+		if !s.Majority && s.Advertise != "" { // responses to a ping go to the advertised address
+			problem += ", or " + s.Advertise + " does not lead to this node"
+		}
+		return problem,
 			fmt.Sprintf("open the gossip port for UDP in both directions; if it is open, check that %s leads to %s, or set --advertise there",
 				cmp.Or(s.member(s.Node).Address, s.Advertise, "the address in its log"), s.Node)
 	case obstacle.NoTCP:
