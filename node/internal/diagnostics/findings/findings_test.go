@@ -164,6 +164,8 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"others reach that member", func(s *State) { s.Obstacles = []obstacle.Obstacle{{Cause: obstacle.NoUDP, Node: "us-1"}} }, "", 1, "", ""},
 		{"its own name is private", func(s *State) { s.WaitsFor, s.Advertise = lifecycle.Peers, "eu-1:7946"; fourth(s, obstacle.OwnAddress) },
 			"cannot_join not_ready", 1, "eu-1:7946 resolves to the private address 10.0.0.2:7946", "blocked"},
+		{"all names are private", func(s *State) { cutOff(s); s.Advertise = "eu-1:7946"; fourth(s, obstacle.OwnAddress) },
+			"no_majority cannot_join", -1, "eu-1:7946 resolves to the private address", ""},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},
 		{"two clocks", func(s *State) { lose(s, ap); s.Members[us].ClockSkewMS = -3000 }, "members_missing clock_skew", 0, "clocks of eu-1 and us-1 are 3s apart", "this machine"},

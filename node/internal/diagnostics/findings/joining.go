@@ -54,6 +54,7 @@ func (s *State) relevantObstacles() (groups [][]obstacle.Obstacle) {
 			if s.Majority && !m.NeverVotes && slices.Contains(s.OtherKey, o.Node) { // see other_key
 				continue
 			}
+		case o.Cause == obstacle.OwnAddress && !s.Majority: // the members may all be listed, under addresses as private as this one
 		case o.Node == "" && !expectsMore: // a spare address, or a second one of a member
 			continue
 		}
