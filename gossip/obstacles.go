@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/openclaw/edge/gossip/obstacle"
 	"github.com/openclaw/edge/gossip/protocol"
-	"github.com/openclaw/edge/internal/obstacle"
 )
 
 // This file finds out why a node that is running stays out of reach.

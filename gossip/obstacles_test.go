@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/internal/obstacle"
+	"github.com/openclaw/edge/gossip/obstacle"
 )
 
 func withKey(b byte) func(*gossip.Config) {

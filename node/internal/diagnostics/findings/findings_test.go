@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/internal/obstacle"
+	"github.com/openclaw/edge/gossip/obstacle"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/internal/obstacle"
+	"github.com/openclaw/edge/gossip/obstacle"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/internal/obstacle"
+	"github.com/openclaw/edge/gossip/obstacle"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle"

@@ -1,4 +1,5 @@
 // Package obstacle describes what keeps two nodes from gossiping. Package gossip observes that, and package findings has the words.
+// It is for use within this module.
 package obstacle
 
 // Obstacle is what a node has observed at one address. It may be harmless, as at a spare address in the join list.
