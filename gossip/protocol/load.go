@@ -172,7 +172,8 @@ func (n *Node) sourceWithoutPeer() Source {
 // holdsArriving, or empty nodes would wait for each other.
 func (n *Node) holding(source *peer) holding {
 	l := &n.load
-	hasCopy := l.data == OwnData || l.data == StoredData || l.Source == Delivered || l.data == NoData && l.Source == NotNeeded
+	isNew := l.data == NoData && l.Source == NotNeeded // no store or member has any data
+	hasCopy := l.data == OwnData || l.data == StoredData || l.Source == Delivered || isNew
 	switch {
 	case l.data == ReadingData:
 		return holdsArriving

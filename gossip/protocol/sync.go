@@ -80,7 +80,8 @@ func (n *Node) startSync() {
 // isCatchingUp reports whether the initial sync advances. Its peer must have been established, or nodes that restart together would wait for each other.
 func (n *Node) isCatchingUp() bool {
 	s := &n.sync
-	return s.doneBy == "" && s.peer != nil && s.worth == holdsAll && !n.silent(s.peer) && n.now.Sub(s.advancedAt) <= catchUpTimeout
+	isInitial := s.doneBy == "" && s.peer != nil
+	return isInitial && s.worth == holdsAll && !n.silent(s.peer) && n.now.Sub(s.advancedAt) <= catchUpTimeout
 }
 
 // endSyncing ends the phase Syncing if nothing is left to wait for.

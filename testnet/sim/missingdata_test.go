@@ -186,7 +186,8 @@ func (g *gap) restart(machines ...*sim.Machine) {
 // goOnWithout lets callers use the nodes while the source is missing. One or all of the nodes may restart meanwhile.
 func (g *gap) goOnWithout() {
 	for round := range gapRounds {
-		if running := g.runningMembers(); round > 0 {
+		running := g.runningMembers()
+		if round > 0 {
 			g.restart(oneOf(g.strictCluster, nil, running, []*sim.Machine{oneOf(g.strictCluster, running...)})...)
 		}
 		g.watch(35 * time.Second) // a node decides after at most 30 s

@@ -99,7 +99,9 @@ func (s *session) chooseNode() error {
 		}
 		return http.ProxyFromEnvironment(r)
 	}
-	s.base, s.who, s.tokens = base, who, findTokens(dir, base)
+	s.base = base
+	s.who = who
+	s.tokens = findTokens(dir, base)
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return nil
 }

@@ -36,31 +36,38 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 		rest = rest[1:]
 	}
 	if len(rest) > 0 {
-		var before packed
-		if l.older != nil {
-			before = *l.older
-		}
-		u := l.unpack(rest[0].start)
-		i := 0
-		for j := range rest {
-			theirs := &rest[j]
-			for i < len(u.cells) && u.cells[i].start < theirs.start {
-				i++
-			}
-			if i == len(u.cells) || u.cells[i].start > theirs.start {
-				u.cells = slices.Insert(u.cells, i, cell{start: theirs.start, first: theirs.first, last: theirs.last})
-				learned = true
-			}
-			learned = u.cells[i].join(theirs) || learned
-			lacks = lacks || !u.cells[i].equal(theirs)
-		}
-		if learned || l.older == nil {
-			l.repack(u)
-		} else { // the records are still there
-			*l.older = before
-		}
+		hasChanged, hasMore := l.joinUnpacked(rest)
+		learned, lacks = learned || hasChanged, lacks || hasMore
 	}
 	return learned, lacks || len(l.cells)+l.older.len() > len(o.cells)
+}
+
+// joinUnpacked is Join for cells that may belong among the packed ones. Its result lacks concerns only those cells.
+func (l *Log) joinUnpacked(cells []cell) (learned, lacks bool) {
+	var before packed
+	if l.older != nil {
+		before = *l.older
+	}
+	u := l.unpack(cells[0].start)
+	i := 0
+	for j := range cells {
+		theirs := &cells[j]
+		for i < len(u.cells) && u.cells[i].start < theirs.start {
+			i++
+		}
+		if i == len(u.cells) || u.cells[i].start > theirs.start {
+			u.cells = slices.Insert(u.cells, i, cell{start: theirs.start, first: theirs.first, last: theirs.last})
+			learned = true
+		}
+		learned = u.cells[i].join(theirs) || learned
+		lacks = lacks || !u.cells[i].equal(theirs)
+	}
+	if learned || l.older == nil {
+		l.repack(u)
+	} else { // the records are still there
+		*l.older = before
+	}
+	return learned, lacks
 }
 
 // join merges a cell with the same start into c, and reports whether c has changed.

@@ -108,7 +108,7 @@ func encode(res *decision.Result, opts Options) *list {
 		if opts.Legacy {
 			l.addLegacy(res, t, opts)
 		}
-	} else if t != nil && (t.Chain.Unlimited || t.Undecided) && !res.Allowed && !t.Never() { // an unlimited quota has no room for the key, or an earlier one in its chain cannot be spent for now
+	} else if t != nil && !res.Allowed && isHeldUp(t) {
 		l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 	}
 	if warnings := res.Warnings(); warnings != nil {
@@ -148,6 +148,9 @@ func resetTime(a *limiter.Ask, now time.Time) int64 {
 	}
 	return full.Add(time.Second - 1).Unix()
 }
+
+// isHeldUp reports whether an unlimited quota has no room for the key, or an earlier one in its chain cannot be spent for now.
+func isHeldUp(a *limiter.Ask) bool { return (a.Chain.Unlimited || a.Undecided) && !a.Never() }
 
 // isShown reports whether a limit appears in response headers. Shadow and unlimited limits have no capacity to report, and are hidden. So is a ban, until it denies.
 func isShown(a *limiter.Ask) bool {

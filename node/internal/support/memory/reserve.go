@@ -68,7 +68,9 @@ func (r *reserve) update(sizes map[Table]int64, perByte, load float64) {
 		}
 		sum = kept
 	}
-	r.sizes, r.growth, r.used = sizes, growth, used/max(sum, recentGrowth/100)
+	r.sizes = sizes
+	r.growth = growth
+	r.used = used / max(sum, recentGrowth/100)
 }
 
 // share returns how much of the reserve a table has used.

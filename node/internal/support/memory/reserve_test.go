@@ -63,7 +63,8 @@ func TestAFloodClosesOnlyItsLimitAtTheThreshold(t *testing.T) {
 		if load := n.load(); load < 0.99 || load > 1.02 {
 			t.Errorf("beside %d bytes, the flood ends at a load of %.2f", earlier, load)
 		}
-		if s := n.Shortage(); s == nil || s.Grown != flood || len(s.Full) != 1 || !n.Admits(steady) || !n.Admits(Ratings) {
+		othersAreOpen := n.Admits(steady) && n.Admits(Ratings)
+		if s := n.Shortage(); s == nil || s.Grown != flood || len(s.Full) != 1 || !othersAreOpen {
 			t.Errorf("beside %d bytes, the shortage is %+v", earlier, s)
 		}
 	}
