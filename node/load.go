@@ -38,7 +38,23 @@ func (c *lifeCycle) stored() lifecycle.Stored {
 func (c *lifeCycle) peers(v *gossip.View) lifecycle.Others {
 	n := c.node
 	a := n.refill.State.Load()
-	return lifecycle.Others{Source: c.source(v), IsSearching: !n.isolated() && n.gossip.Searching() != "", HasMetAll: a.Majority && a.ReachesAll(v)}
+	return lifecycle.Others{
+		Source:      c.source(v),
+		IsSearching: !n.isolated() && n.gossip.Searching() != "",
+		HasMetAll:   a.Majority && a.ReachesAll(v),
+		LacksVoters: c.lacksVoters(v),
+	}
+}
+
+// lacksVoters implements lifecycle.Others.LacksVoters. Members that have left or were forgotten count as met.
+func (c *lifeCycle) lacksVoters(v *gossip.View) bool {
+	met := 0
+	for i := range v.Known {
+		if !v.Known[i].NonVoter {
+			met++
+		}
+	}
+	return met < c.node.membership.Voters() && !c.node.isolated()
 }
 
 // source returns what the node can expect from its peers. Voters that have crashed before their first snapshot, and serve as a majority again,
@@ -57,7 +73,7 @@ func (c *lifeCycle) offer() (protocol.Data, uint64) {
 		return protocol.OwnData, 0
 	}
 	stored, values := c.node.storage.Stored()
-	return c.status().Offers(stored), values
+	return c.status().Offers(stored, lifecycle.Others{LacksVoters: c.lacksVoters(c.node.gossip.View())}), values
 }
 
 // tellCallers updates the gate through which all calls pass.
@@ -73,6 +89,8 @@ func (c *lifeCycle) missing(v *gossip.View) string {
 		return "this node has not read the snapshots in " + strings.Join(c.node.unreadStores(), " and ")
 	case s.Gap() == lifecycle.UnreadMembers:
 		return "this node has started without data, and has not received that of the other members"
+	case s.Gap() == lifecycle.UnmetVoters:
+		return "this node has started without data, and has not met all voters, which may have some; start them, or lower gossip.voters"
 	case s.Data() == lifecycle.HasData && isBehind(v) && v.Load.Items < v.Load.Total:
 		return "this node is still fetching the changes that it has missed"
 	}
@@ -98,7 +116,10 @@ func (c *lifeCycle) skippedSources(v *gossip.View) (names []string) {
 		return nil
 	}
 	names = c.node.unreadStores()
-	if v.Load.Source == protocol.Unreachable || isBehind(v) {
+	switch {
+	case c.status().Gap() == lifecycle.UnmetVoters:
+		names = append(names, "the voters in gossip.voters that have not joined yet")
+	case v.Load.Source == protocol.Unreachable || isBehind(v):
 		names = append(names, "the other members")
 	}
 	return names

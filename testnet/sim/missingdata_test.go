@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -74,6 +75,37 @@ func TestStartsWithoutTheOnlyCopy(t *testing.T) {
 				g.isLost, g.members = true, empty
 				w := g.operator(empty[0], "POST", "/-/forget/"+holder.Name+"?force=true", "")
 				g.note("%s is forgotten: %d %s", holder.Name, w.Code, w.Body)
+			}
+		})
+	})
+}
+
+// Two of three nodes lose their disks while the third is down. They know it only as an address in their join list, and start a cluster.
+func TestStartsWithoutMeetingTheOnlyCopy(t *testing.T) {
+	seeds.Run(t, 6, func(t *testing.T, seed uint64) {
+		playGap(t, seed, 3, nil, func(g *gap) {
+			all := g.inRandomOrder()
+			holder, empty := all[0], all[1:]
+			g.loseDisks(empty...)
+			g.end(holder)
+			for _, m := range empty {
+				g.boot(m)
+			}
+			g.goOnWithout()
+			switch seed % 3 {
+			case 0:
+				g.note("%s is replaced by an empty node", holder.Name)
+				g.isLost = true
+				holder.Wipe()
+				g.boot(holder)
+			case 1:
+				g.boot(holder)
+			case 2:
+				g.note("gossip.voters is lowered")
+				g.isLost, g.members, g.voters = true, empty, len(empty)
+				for _, m := range empty {
+					nodetest.SetVoters(m.Node, g.voters)
+				}
 			}
 		})
 	})

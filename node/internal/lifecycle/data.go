@@ -33,6 +33,7 @@ const (
 	NoGap Gap = iota
 	UnreadStore
 	UnreadMembers // and no shared store has stood in for them
+	UnmetVoters   // empty nodes cannot tell a new cluster from one whose only copy is on a voter that they have never met
 )
 
 // Gap returns the source that the node lacked at the last Machine.Load.
@@ -45,7 +46,8 @@ type Stored struct {
 	HasCopy     bool // the disk has been read, and has the result of a completed load
 	ReadsShared bool
 	LacksStore  bool // the primary store, or another one that is known to have values, has not been read
-	HasValues   bool // the primary store is a shared one, and has delivered data
+	IsShared    bool // the primary store is a shared one
+	HasValues   bool // it is, and has delivered data
 }
 
 // Others is what a node can expect from other nodes.
@@ -53,7 +55,11 @@ type Others struct {
 	Source      protocol.Source
 	IsSearching bool // a cluster may exist which has not found this node yet, as when the node that all others join has lost its disk
 	HasMetAll   bool // the node reaches a majority and all members. A join address that stays silent is then taken for a spare one
+	LacksVoters bool // fewer voters than gossip.voters have ever been members
 }
+
+// awaitsVoters reports whether a voter that has not joined yet may have data that no store has.
+func awaitsVoters(s Stored, p Others) bool { return p.LacksVoters && !s.IsShared }
 
 // Data returns the result of the last Machine.Load.
 func (s Status) Data() Data { return s.data }
@@ -65,6 +71,7 @@ func (s Status) IsComplete() bool { return s.isComplete }
 func (m *Machine) Load(s Stored, p Others) {
 	peers := p.Source
 	hasReadAll := !s.ReadsDisk && !s.ReadsShared && !s.LacksStore && peers == protocol.NotNeeded
+	hasReadAll = hasReadAll && !awaitsVoters(s, p)
 	if s.HasCopy || peers == protocol.Delivered || hasReadAll && !p.IsSearching {
 		m.status.isComplete = true
 	}
@@ -94,12 +101,14 @@ func gapOf(s Stored, p Others) Gap {
 		return UnreadStore
 	case p.Source == protocol.Stalled, p.Source == protocol.Unreachable && !s.HasValues && !p.HasMetAll:
 		return UnreadMembers
+	case awaitsVoters(s, p):
+		return UnmetVoters
 	}
 	return NoGap
 }
 
 // Offers returns what the node has for peers that ask it for data.
-func (s Status) Offers(stored Stored) protocol.Data {
+func (s Status) Offers(stored Stored, others Others) protocol.Data {
 	switch {
 	case stored.ReadsDisk:
 		return protocol.ReadingData
@@ -107,7 +116,7 @@ func (s Status) Offers(stored Stored) protocol.Data {
 		return protocol.OwnData
 	case stored.ReadsShared:
 		return protocol.ReadingData
-	case stored.LacksStore:
+	case stored.LacksStore, awaitsVoters(stored, others):
 		return protocol.UnreadData
 	case stored.HasValues:
 		return protocol.StoredData

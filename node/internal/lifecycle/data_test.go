@@ -49,7 +49,7 @@ func TestAFounderLoadsIfItsFormerClusterFindsIt(t *testing.T) {
 	m.Load(Stored{}, Others{Source: protocol.NotNeeded, IsSearching: true})
 	alone := m.Status()
 	m.Load(Stored{}, Others{Source: protocol.Delivering})
-	if alone.Data() != HasData || alone.Offers(Stored{}) != protocol.NoData || m.Status().Data() != Loading {
+	if alone.Data() != HasData || alone.Offers(Stored{}, Others{}) != protocol.NoData || m.Status().Data() != Loading {
 		t.Errorf("alone: %+v, then: %+v", alone, m.Status())
 	}
 }
@@ -67,6 +67,9 @@ func TestAGapLastsUntilItsSourceIsReadOrGone(t *testing.T) {
 		"a member is down":               {Stored{}, silent, UnreadMembers},
 		"a store stands in for it":       {Stored{HasValues: true}, silent, NoGap},
 		"only a join address is missing": {Stored{}, Others{Source: protocol.Unreachable, HasMetAll: true}, NoGap},
+		"a voter has never joined":       {Stored{}, Others{Source: protocol.NotNeeded, LacksVoters: true}, UnmetVoters},
+		"an empty store stands in":       {Stored{IsShared: true}, Others{Source: protocol.NotNeeded, LacksVoters: true}, NoGap},
+		"voters are being added":         {Stored{}, Others{Source: protocol.Delivered, LacksVoters: true}, NoGap},
 	} {
 		var m Machine
 		m.Load(Stored{LacksStore: true}, silent)
@@ -74,7 +77,7 @@ func TestAGapLastsUntilItsSourceIsReadOrGone(t *testing.T) {
 		if got := m.Status().Gap(); got != c.want {
 			t.Errorf("%s: the gap is %d, want %d", name, got, c.want)
 		}
-		if offer := m.Status().Offers(c.stored); c.want == UnreadStore && offer != protocol.UnreadData {
+		if offer := m.Status().Offers(c.stored, c.peers); (c.want == UnreadStore || c.want == UnmetVoters) && offer != protocol.UnreadData {
 			t.Errorf("%s: the node offers %d", name, offer)
 		}
 	}

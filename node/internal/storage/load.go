@@ -49,6 +49,7 @@ func (s *Service) SkipShared() { s.skipShared() }
 // Stored returns how far the snapshots have been read, and the number of values so far.
 func (s *Service) Stored() (stored lifecycle.Stored, values uint64) {
 	stats := s.Stats()
+	stored.IsShared = s.stores.Shared
 	for i, store := range stats.Stores {
 		load, isRead := store.Load, !slices.Contains(stats.Unread, store.Name)
 		if own := s.ownStore(); own != nil && own.Name() == store.Name {
