@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/openclaw/edge/gossip/obstacle"
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
@@ -23,6 +22,28 @@ const (
 	pingTries            = 3
 )
 
+// Obstacle is what a node has observed at one address. It may be harmless, as at a spare address in the join list. It is for use within this module.
+type Obstacle struct {
+	Cause string // such as "other_key"; a later release may change the set of causes
+	Addr  string // IP address and port; only the IP address of a node that has contacted this one; "" if Name does not resolve
+	Name  string // the entry of the join list that has this address, if any
+	Node  string // the node at this address, if known
+
+	Advertised string // with "peer_address" and "own_address": the address that does not work
+}
+
+// The causes of an Obstacle. Package findings has the words for each. It matches the values, so that these names need not be public.
+const (
+	causeSilent       = "silent"        // nothing responds at an address in the join list
+	causeUnresolved   = "unresolved"    // a name in the join list has no address
+	causeOtherKey     = "other_key"     // a node with this cluster's name has another gossip key
+	causeOtherCluster = "other_cluster" // a node of another cluster, or another program
+	causeNoUDP        = "no_udp"        // TCP works, but a ping gets no response
+	causeNoTCP        = "no_tcp"        // a ping gets a response, but TCP does not work
+	causePeerAddress  = "peer_address"  // the node responds, but not at the address that it advertises
+	causeOwnAddress   = "own_address"   // like no_udp, while this node advertises a private address outside the network of the other one
+)
+
 // evidence is the latest observation for each address.
 type evidence struct {
 	examining sync.Map // set of the addresses that examine is busy with
@@ -32,7 +53,7 @@ type evidence struct {
 }
 
 type observation struct {
-	obstacle.Obstacle
+	Obstacle
 	at    time.Time
 	lasts time.Duration
 }
@@ -45,7 +66,7 @@ func (e *evidence) note(o observation) {
 	}
 	key := cmp.Or(o.Addr, o.Name)
 	delete(e.byAddr, key)
-	if o.Cause != obstacle.None && len(e.byAddr) < maxEvidence {
+	if o.Cause != "" && len(e.byAddr) < maxEvidence {
 		e.byAddr[key] = o
 	}
 }
@@ -64,12 +85,12 @@ func (e *evidence) noteRefusal(why protocol.Drop, line, from string) {
 	if err != nil {
 		return
 	}
-	o := observation{obstacle.Obstacle{Addr: source.Addr().Unmap().String()}, time.Now(), refusalEvidenceLasts}
+	o := observation{Obstacle{Addr: source.Addr().Unmap().String()}, time.Now(), refusalEvidenceLasts}
 	switch {
 	case why == dropKey: // memberlist checks the cluster name first
-		o.Cause = obstacle.OtherKey
+		o.Cause = causeOtherKey
 	case strings.Contains(line, "unacceptable label") && !strings.Contains(line, `label ""`):
-		o.Cause = obstacle.OtherCluster
+		o.Cause = causeOtherCluster
 	default:
 		return
 	}
@@ -78,9 +99,9 @@ func (e *evidence) noteRefusal(why protocol.Drop, line, from string) {
 
 // noteLookup records whether an entry of the join list resolves.
 func (e *evidence) noteLookup(name string, err error) {
-	o := observation{obstacle.Obstacle{Name: name}, time.Now(), refusalEvidenceLasts}
+	o := observation{Obstacle{Name: name}, time.Now(), refusalEvidenceLasts}
 	if err != nil {
-		o.Cause = obstacle.Unresolved
+		o.Cause = causeUnresolved
 	}
 	if _, notIP := netip.ParseAddrPort(name); notIP != nil {
 		e.note(o)
@@ -89,7 +110,7 @@ func (e *evidence) noteLookup(name string, err error) {
 
 // examine records what is in the way at a, where a join has just ended with joinErr.
 func (r *runner) examine(ctx context.Context, name string, a netip.AddrPort, joinErr error) {
-	o := observation{obstacle.Obstacle{Addr: a.String(), Name: name}, time.Now(), joinEvidenceLasts}
+	o := observation{Obstacle{Addr: a.String(), Name: name}, time.Now(), joinEvidenceLasts}
 	if _, busy := r.evidence.examining.LoadOrStore(a, true); busy {
 		return
 	}
@@ -100,12 +121,12 @@ func (r *runner) examine(ctx context.Context, name string, a netip.AddrPort, joi
 		o.Cause = r.causeOfFailure(ctx, a, joinErr)
 	case r.pingOften(ctx, "", a):
 		if o.Node, o.Advertised = r.misplacedAt(ctx, a); o.Node != "" {
-			o.Cause = obstacle.PeerAddress
+			o.Cause = causePeerAddress
 		}
 	case r.isPrivateTo(a):
-		o.Cause, o.Advertised = obstacle.OwnAddress, r.addr()
+		o.Cause, o.Advertised = causeOwnAddress, r.addr()
 	default:
-		o.Cause = obstacle.NoUDP
+		o.Cause = causeNoUDP
 	}
 	if ctx.Err() == nil {
 		r.evidence.note(o)
@@ -113,20 +134,20 @@ func (r *runner) examine(ctx context.Context, name string, a netip.AddrPort, joi
 }
 
 // causeOfFailure classifies the error of a join by its text, because memberlist does not wrap it.
-func (r *runner) causeOfFailure(ctx context.Context, a netip.AddrPort, joinErr error) obstacle.Cause {
+func (r *runner) causeOfFailure(ctx context.Context, a netip.AddrPort, joinErr error) string {
 	says := func(text string) bool { return strings.Contains(joinErr.Error(), text) }
 	for _, refusal := range refusals {
 		if refusal.why == dropKey && says(refusal.text) {
-			return obstacle.OtherKey
+			return causeOtherKey
 		}
 	}
 	switch {
 	case r.ping(ctx, "", a):
-		return obstacle.NoTCP
+		return causeNoTCP
 	case slices.ContainsFunc([]string{"EOF", "connection reset", "broken pipe", protocol.ErrGarbage.Error()}, says):
-		return obstacle.OtherCluster
+		return causeOtherCluster
 	}
-	return obstacle.Silent
+	return causeSilent
 }
 
 func (r *runner) pingOften(ctx context.Context, name string, a netip.AddrPort) bool {
@@ -191,7 +212,7 @@ func (r *runner) hasReached(t time.Time, matches func(Member) bool) bool {
 }
 
 // Obstacles returns what is in the way at the addresses where this node reaches no member, sorted by address. It is for use within this module.
-func (g *Gossip) Obstacles() (found []obstacle.Obstacle) {
+func (g *Gossip) Obstacles() (found []Obstacle) {
 	if g.Addr() == "" {
 		return nil
 	}
@@ -204,7 +225,7 @@ func (g *Gossip) Obstacles() (found []obstacle.Obstacle) {
 	r.search.mu.Unlock()
 	for _, e := range seeds {
 		if _, ok := observed[e.name]; !ok && len(e.addrs) == 0 {
-			all = append(all, observation{Obstacle: obstacle.Obstacle{Cause: obstacle.Unresolved, Name: e.name}})
+			all = append(all, observation{Obstacle: Obstacle{Cause: causeUnresolved, Name: e.name}})
 		}
 		for _, a := range e.addrs {
 			names[a.String()] = e.name
@@ -212,7 +233,7 @@ func (g *Gossip) Obstacles() (found []obstacle.Obstacle) {
 	}
 	for _, a := range r.unanswered(seeds) {
 		if _, ok := observed[a.String()]; !ok {
-			all = append(all, observation{Obstacle: obstacle.Obstacle{Cause: obstacle.Silent, Addr: a.String()}, at: time.Now()})
+			all = append(all, observation{Obstacle: Obstacle{Cause: causeSilent, Addr: a.String()}, at: time.Now()})
 		}
 	}
 
@@ -224,7 +245,7 @@ func (g *Gossip) Obstacles() (found []obstacle.Obstacle) {
 			found = append(found, o.Obstacle)
 		}
 	}
-	slices.SortFunc(found, func(a, b obstacle.Obstacle) int {
+	slices.SortFunc(found, func(a, b Obstacle) int {
 		return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.Name, b.Name))
 	})
 	return found
@@ -244,9 +265,9 @@ func (r *runner) applies(o *observation) bool {
 		}
 	}
 	switch o.Cause {
-	case obstacle.Silent, obstacle.Unresolved:
+	case causeSilent, causeUnresolved:
 		return o.Name != "" && o.Node == ""
-	case obstacle.OtherCluster: // a proxy in front of a member that is down closes connections too
+	case causeOtherCluster: // a proxy in front of a member that is down closes connections too
 		return isRefusal || o.Name != "" && o.Node == ""
 	}
 	return isRefusal || o.Name != "" || o.Node != ""

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/gossip/obstacle"
 )
 
 func withKey(b byte) func(*gossip.Config) {
@@ -15,7 +14,7 @@ func withKey(b byte) func(*gossip.Config) {
 }
 
 // causes returns the causes of a node's obstacles, each once.
-func causes(n *node) (all []obstacle.Cause) {
+func causes(n *node) (all []string) {
 	for _, o := range n.Obstacles() {
 		all = append(all, o.Cause)
 	}
@@ -27,20 +26,20 @@ func TestBothSidesKnowWhyANodeCannotJoin(t *testing.T) {
 	const first, added = "203.0.113.1:7946", "203.0.113.2:7946"
 	for name, s := range map[string]struct {
 		mistake     func(*cluster, *gossip.Config)
-		own, others obstacle.Cause
+		own, others string
 		isUnlisted  bool // the added node is not in the join list of the first
 	}{
-		"another key":           {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: obstacle.OtherKey, others: obstacle.OtherKey},
-		"another key, unlisted": {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: obstacle.OtherKey, others: obstacle.OtherKey, isUnlisted: true},
-		"no key":                {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Keys = nil }, own: obstacle.OtherKey, others: obstacle.OtherKey},
-		"another cluster":       {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Cluster = "other" }, own: obstacle.OtherCluster, others: obstacle.OtherCluster},
-		"no UDP in":             {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(first, added) }, own: obstacle.NoUDP, others: obstacle.NoUDP},
-		"no UDP out, unlisted":  {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(added, first) }, own: obstacle.NoUDP, others: obstacle.NoUDP, isUnlisted: true},
+		"another key":           {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: "other_key", others: "other_key"},
+		"another key, unlisted": {mistake: func(_ *cluster, cfg *gossip.Config) { withKey(2)(cfg) }, own: "other_key", others: "other_key", isUnlisted: true},
+		"no key":                {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Keys = nil }, own: "other_key", others: "other_key"},
+		"another cluster":       {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Cluster = "other" }, own: "other_cluster", others: "other_cluster"},
+		"no UDP in":             {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(first, added) }, own: "no_udp", others: "no_udp"},
+		"no UDP out, unlisted":  {mistake: func(c *cluster, _ *gossip.Config) { c.net.CutUDP(added, first) }, own: "no_udp", others: "no_udp", isUnlisted: true},
 		"no TCP": {mistake: func(c *cluster, _ *gossip.Config) {
 			c.net.CutTCP(first, added)
 			c.net.CutTCP(added, first)
-		}, own: obstacle.NoTCP, others: obstacle.NoTCP},
-		"a private address": {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Advertise = address(1) }, own: obstacle.OwnAddress, others: obstacle.PeerAddress},
+		}, own: "no_tcp", others: "no_tcp"},
+		"a private address": {mistake: func(_ *cluster, cfg *gossip.Config) { cfg.Advertise = address(1) }, own: "own_address", others: "peer_address"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			story(t, 1, 0, func(t *testing.T, c *cluster, _ []*node) {
@@ -56,7 +55,7 @@ func TestBothSidesKnowWhyANodeCannotJoin(t *testing.T) {
 				time.Sleep(45 * time.Second)
 				for range 60 {
 					time.Sleep(time.Second)
-					if !slices.Equal(causes(b), []obstacle.Cause{s.own}) || !slices.Equal(causes(a), []obstacle.Cause{s.others}) {
+					if !slices.Equal(causes(b), []string{s.own}) || !slices.Equal(causes(a), []string{s.others}) {
 						t.Fatalf("the added node has %+v, and the first %+v", b.Obstacles(), a.Obstacles())
 					}
 				}
@@ -76,7 +75,7 @@ func TestANodeThatIsDownIsNoObstacle(t *testing.T) {
 	story(t, 1, 3, func(t *testing.T, c *cluster, ns []*node) {
 		ns[0].SetSeeds([]string{address(1), address(2), address(3)})
 		c.crash(ns[2])
-		want := []obstacle.Obstacle{{Cause: obstacle.Silent, Addr: address(3), Name: address(3)}}
+		want := []gossip.Obstacle{{Cause: "silent", Addr: address(3), Name: address(3)}}
 		for range 90 {
 			time.Sleep(time.Second)
 			if got := ns[0].Obstacles(); !slices.Equal(got, want) {

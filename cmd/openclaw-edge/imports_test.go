@@ -11,11 +11,10 @@ import (
 // above them. crdt, gossip and persist do not know each other, but for crdt/wire and persist/datafile.
 var layers = map[string][]string{
 	"crdt":    {"crdt/..."},
-	"gossip":  {"gossip/protocol", "gossip/obstacle", "persist/datafile"},
+	"gossip":  {"gossip/protocol", "persist/datafile"},
 	"persist": {"persist/...", "crdt/wire"},
 
 	"gossip/protocol": {},
-	"gossip/obstacle": {},
 
 	"node/api":       {"node/internal/request/key", "node/internal/request/forwarded", "node/internal/request/param"},
 	"node/config":    {"node/internal/request/netset", "node/internal/settings/datachange", "node/internal/request/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/settings/mistake", "node/internal/settings/ratetext", "node/internal/request/jwks", "node/internal/settings/compat"},
@@ -45,7 +44,7 @@ var layers = map[string][]string{
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
-	"node/internal/diagnostics/findings": {"gossip/obstacle", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
+	"node/internal/diagnostics/findings": {"gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
 	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/gossip/obstacle"
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
@@ -69,8 +69,8 @@ func delayed(s *State) {
 }
 
 // fourth adds an obstacle at the address of a fourth node in the join list.
-func fourth(s *State, cause obstacle.Cause) {
-	s.Obstacles = append(s.Obstacles, obstacle.Obstacle{Cause: cause, Name: "sa-1:7946", Addr: "203.0.113.4:7946", Advertised: "10.0.0.2:7946"})
+func fourth(s *State, cause string) {
+	s.Obstacles = append(s.Obstacles, gossip.Obstacle{Cause: cause, Name: "sa-1:7946", Addr: "203.0.113.4:7946", Advertised: "10.0.0.2:7946"})
 }
 
 func wantFour(s *State) {
@@ -150,21 +150,21 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"all nodes are on loopback", func(s *State) { alone(s); s.Gossip, s.Join = "[::1]:1", []string{"localhost:2"} }, "only_member", 0, "", "loopback"},
 		{"too few voters", func(s *State) { s.Members = s.Members[:us] }, "too_few_voters", 0, "2, while gossip.voters is 3", ""},
 		{"a spare address", func(s *State) {
-			fourth(s, obstacle.Silent)
-			fourth(s, obstacle.OtherCluster)
-			fourth(s, obstacle.NoUDP)
+			fourth(s, "silent")
+			fourth(s, "other_cluster")
+			fourth(s, "no_udp")
 		}, "", 1, "", ""},
-		{"an added node is silent", func(s *State) { wantFour(s); fourth(s, obstacle.Silent) }, "not_joined too_few_voters", 1, "none responds at sa-1:7946", ""},
-		{"it has another key", func(s *State) { fourth(s, obstacle.OtherKey) }, "cannot_join", 1, `gossip key differs.*sa-1:7946 \(203.0.113.4:7946\)`, "UDP"},
-		{"it has another cluster name", func(s *State) { wantFour(s); fourth(s, obstacle.OtherCluster) }, "cannot_join too_few_voters", 1, "cluster name of sa-1", "key"},
+		{"an added node is silent", func(s *State) { wantFour(s); fourth(s, "silent") }, "not_joined too_few_voters", 1, "none responds at sa-1:7946", ""},
+		{"it has another key", func(s *State) { fourth(s, "other_key") }, "cannot_join", 1, `gossip key differs.*sa-1:7946 \(203.0.113.4:7946\)`, "UDP"},
+		{"it has another cluster name", func(s *State) { wantFour(s); fourth(s, "other_cluster") }, "cannot_join too_few_voters", 1, "cluster name of sa-1", "key"},
 		{"a member's UDP is blocked", func(s *State) {
 			lose(s, us)
-			s.Obstacles = []obstacle.Obstacle{{Cause: obstacle.NoUDP, Node: "us-1", Addr: "10.0.0.3:7946"}}
+			s.Obstacles = []gossip.Obstacle{{Cause: "no_udp", Node: "us-1", Addr: "10.0.0.3:7946"}}
 		}, "cannot_join members_missing", 0, "UDP is blocked between this node and us-1", ""},
-		{"others reach that member", func(s *State) { s.Obstacles = []obstacle.Obstacle{{Cause: obstacle.NoUDP, Node: "us-1"}} }, "", 1, "", ""},
-		{"its own name is private", func(s *State) { s.WaitsFor, s.Advertise = lifecycle.Peers, "eu-1:7946"; fourth(s, obstacle.OwnAddress) },
+		{"others reach that member", func(s *State) { s.Obstacles = []gossip.Obstacle{{Cause: "no_udp", Node: "us-1"}} }, "", 1, "", ""},
+		{"its own name is private", func(s *State) { s.WaitsFor, s.Advertise = lifecycle.Peers, "eu-1:7946"; fourth(s, "own_address") },
 			"cannot_join not_ready", 1, "eu-1:7946 resolves to the private address 10.0.0.2:7946", "blocked"},
-		{"all names are private", func(s *State) { cutOff(s); s.Advertise = "eu-1:7946"; fourth(s, obstacle.OwnAddress) },
+		{"all names are private", func(s *State) { cutOff(s); s.Advertise = "eu-1:7946"; fourth(s, "own_address") },
 			"no_majority cannot_join", -1, "eu-1:7946 resolves to the private address", ""},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},

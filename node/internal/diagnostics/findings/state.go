@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/gossip/obstacle"
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle"
@@ -49,7 +49,7 @@ type State struct {
 
 	Cluster   string
 	Advertise string // as configured
-	Obstacles []obstacle.Obstacle
+	Obstacles []gossip.Obstacle
 
 	Outage *Outage // nil unless the node denies all requests to strict limits
 
