@@ -29,20 +29,24 @@ func (b *Bucket) LockedFor(d *Definition, r Instant) time.Duration {
 	return time.Duration(max(0, -b.filledAt(d, r)-Milli(b.sum))) * time.Millisecond
 }
 
-// provisionalSlot holds lockSlot's N as of the last provisional lockout. So any later lockout makes the two differ.
-var provisionalSlot = SlotID{Serial: 25}
+// These notes describe the last provisional lockout.
+var (
+	provisionalSlot  = SlotID{Serial: 25} // lockSlot's N as of that lockout, so any later lockout makes the two differ
+	provisionalSince = SlotID{Serial: 26} // when it began, in Unix milliseconds
+)
 
-// MarkProvisional records that the latest lockout began while the key's plan may have been missing. It is for use within this module.
-func MarkProvisional(b *Bucket) {
-	lock, _ := b.Slot(lockSlot)
-	b.raiseTo(provisionalSlot, lock.N)
+// MarkProvisional records that the latest lockout began at a time when the key's plan may have been missing. It is for use within this module.
+func MarkProvisional(b *Bucket, began time.Time) {
+	b.raiseTo(provisionalSlot, b.lockEnd())
+	b.raiseTo(provisionalSince, began.UnixMilli())
 }
 
-// IsProvisional reports whether MarkProvisional was called for the latest lockout. It is for use within this module.
-func IsProvisional(b *Bucket) bool {
-	mark, isMarked := b.Slot(provisionalSlot)
-	lock, _ := b.Slot(lockSlot)
-	return isMarked && mark.N == lock.N
+// ProvisionalSince returns the time that MarkProvisional has recorded for the latest lockout, or 0. It is for use within this module.
+func ProvisionalSince(b *Bucket) Stamp {
+	if b.timeOf(provisionalSlot) != b.lockEnd() {
+		return 0
+	}
+	return StampAt(time.UnixMilli(b.timeOf(provisionalSince)))
 }
 
 // retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N both hold twice that

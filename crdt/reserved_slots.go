@@ -30,6 +30,7 @@ var reservedSlots = []reservedSlot{
 	{LastReset.Serial, shared, wallClock, whileReserved, copied, ifUnsettled},
 	{retrySlot.Serial, shared, retryClock, untilItsTime, copied, ifKeyIsNew},
 	{provisionalSlot.Serial, shared, noClock, notRetained, dropped, ifKeyIsNew},
+	{provisionalSince.Serial, shared, wallClock, notRetained, dropped, ifKeyIsNew},
 	{stepSlot.Serial, shared, stepClock, untilIdleAfter, copied, ifKeyIsNew},
 
 	{lastCredit.Serial, shared, wallClock, notRetained, copied, ifUnsettled},

@@ -48,7 +48,7 @@ func TestReleasedBatchHasEveryReservedSlot(t *testing.T) {
 	folded.compactFully()
 	folded.AddOwner(Owner{Claim: 1})
 	folded.MarkOwned()
-	MarkProvisional(&lock)
+	MarkProvisional(&lock, time.UnixMilli(1))
 	all := slices.Concat(quota.slots, lock.slots, aside.slots, folded.slots)
 	for _, row := range reservedSlots {
 		i := slices.IndexFunc(all, func(s Slot) bool { return min(s.Serial, topUps) == row.serial && (s.Writer != 0) == row.perWriter })

@@ -11,16 +11,18 @@ import (
 )
 
 // lockout returns how long a key is still locked out of a limit, and the position of its last lockout in the limit's list of durations, counted from
-// 1. step is 0 if no lockout is remembered, or if the limit has only one duration.
+// 1. step is 0 if no lockout is remembered, or if the limit has only one duration. It withdraws a void lockout.
 func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	if l.Locks == nil || l.Shadow || l.Unlimited {
 		return 0, 0
 	}
 	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
 	defer b.Close()
-	if b.Bucket == nil || isVoid(l, &b) {
+	if b.Bucket == nil {
 		return 0, 0
-	} else if len(l.LockoutMore) > 0 {
+	}
+	withdrawIfVoid(l, &b)
+	if len(l.LockoutMore) > 0 {
 		step, _ = b.Steps(l.Locks.Reading())
 	}
 	return lockoutLeft(&b), min(step, 1+len(l.LockoutMore))
@@ -36,29 +38,35 @@ func lockoutLeft(b *store.Handle) time.Duration {
 }
 
 // A node that lacks data locks keys out as usual, because a store can be down for days. But unless a key has a larger allowance than the limit's
-// default, its plan may be among the missing data, and the lockout is provisional. It is void on every node that knows of a larger one.
+// default, its plan may be among the missing data, and the lockout is provisional. It is void if a larger allowance arrives that is older than the
+// lockout. A newer one has no effect, as on any other lockout.
 
-// isVoid reports whether the lockout in bucket b would have been prevented by a plan, override or top-up that has arrived since.
+// isVoid reports whether the lockout in bucket b would have been prevented by a plan, override or top-up that was missing when it began.
 func isVoid(l *Limit, b *store.Handle) bool {
-	return crdt.IsProvisional(b.Bucket) && exceedsDefault(l, b.Key())
+	began := crdt.ProvisionalSince(b.Bucket)
+	return began != 0 && !l.Sized() && exceedsDefault(limit.AsOf(l, b.Key(), began))
 }
 
-// exceedsDefault reports whether a key's customer has a higher capacity or rate than the limit gives to others.
-func exceedsDefault(l *Limit, key string) bool {
-	if l.Sized() {
-		return false
-	}
-	own, usual := l.For(key), l.Default()
+// exceedsDefault reports whether a variant of a limit has a higher capacity or rate than the default one.
+func exceedsDefault(own *Limit) bool {
+	usual := own.Default()
 	return own.Capacity > usual.Capacity || own.Rate.Above(usual.Rate)
 }
 
-// withdraw ends a void lockout, together with its retry time and its step.
-func withdraw(locks *Limit, b *crdt.Bucket, r crdt.Instant) {
-	b.Unlock(&locks.Definition, r)
+// withdrawIfVoid ends a void lockout, together with its retry time and its step, and reports whether it did. Ignoring the lockout would not do: it
+// would apply again once the plan is assigned anew, because an account keeps only the time of the last assignment.
+func withdrawIfVoid(l *Limit, b *store.Handle) bool {
+	if !isVoid(l, b) {
+		return false
+	}
+	r := l.Locks.Reading()
+	b.Lock(&l.Locks.Definition, r, time.Millisecond) // supersedes the provisional lockout, so that only one step is taken back
+	b.Unlock(&l.Locks.Definition, r)
 	b.EndWait()
 	if count, left := b.Steps(r); count > 0 {
 		b.SetSteps(r, count-1, left)
 	}
+	return true
 }
 
 // A lockout must not deny a client that returns when Retry-After says. So a lockout's bucket also records the latest retry time that was announced.
@@ -149,9 +157,6 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
 		return
 	}
-	if isVoid(l, &b) {
-		withdraw(l.Locks, b.Bucket, r)
-	}
 	a.LockedFor = b.LockedFor(&l.Locks.Definition, r)
 	if a.LockedFor <= limit.TwoTicks { // otherwise a concurrent request has already started the lockout
 		a.LockedFor = nextLockout(l, b.Bucket, r, wait)
@@ -159,8 +164,8 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 			return
 		}
 		b.Lock(&l.Locks.Definition, r, a.LockedFor)
-		if n.start.Data().Missing != "" && !exceedsDefault(l, a.Key) {
-			crdt.MarkProvisional(b.Bucket)
+		if n.start.Data().Missing != "" && !l.Sized() && !exceedsDefault(l.For(a.Key)) {
+			crdt.MarkProvisional(b.Bucket, n.Now())
 		}
 		if len(l.LockoutMore) > 0 {
 			b.AddStep(r, a.LockedFor)

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // Customer identifies a customer by a key name, such as org, and the key's normalized value.
@@ -20,17 +19,24 @@ type Customer struct{ Key, Value string }
 // Only this node makes the adjustment, and only once. Other nodes receive the adjusted buckets through gossip, or through the returned batches of at
 // most max bytes each. The result changed holds the keys of the adjusted buckets.
 func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, changed map[string]bool, err error) {
-	force := n.store.InForce()
+	limits, lockoutOwners := n.plannedLimits()
 	before := map[bucketName]*Limit{}
-	n.eachRefillingBucket(force, customers, func(b *store.Handle) {
+	var adapted []bucketOf
+	changed = map[string]bool{}
+	n.eachBucketOf(limits, customers, func(b *store.Handle) {
+		if l := lockoutOwners[b.Limit.Series]; l != nil {
+			if withdrawIfVoid(l, b) { // the change may overwrite what makes it void
+				adapted = append(adapted, bucketOf{l.Locks, b.Key()})
+				changed[b.Key()] = true
+			}
+			return
+		}
 		b.Advance(&b.Limit.Definition, b.Limit.Reading())
 		before[bucketName{b.Limit.Name, b.Key()}] = b.Limit
 	})
 	if err := change(); err != nil {
 		return nil, nil, err
 	}
-	var adapted []bucketOf
-	changed = map[string]bool{}
 	for name, was := range before {
 		b := n.store.Open(was, name.key, store.Find)
 		if b.Limit.Capacity != was.Capacity || b.Limit.Rate != was.Rate {
@@ -44,12 +50,31 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 	return n.pack(max, adapted...), changed, nil
 }
 
-// eachRefillingBucket calls visit for each token bucket of the given customers, except those of caller-sized limits, which plans do not affect.
-// Finding the buckets of a composite key requires a scan of the whole table.
-func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer, visit func(*store.Handle)) {
+// plannedLimits returns the token bucket limits and the hidden lockout limits, and the configured limit of each hidden one by its series. It omits
+// caller-sized limits, which plans do not affect.
+func (n *Limiter) plannedLimits() (limits []*Limit, lockoutOwners map[uint32]*Limit) {
+	lockoutOwners = map[uint32]*Limit{}
+	for _, l := range n.store.InForce().All {
+		if l.Sized() {
+			continue
+		}
+		if l.Rate != (crdt.Rate{}) {
+			limits = append(limits, l)
+		}
+		if l.Locks != nil {
+			limits = append(limits, l.Locks)
+			lockoutOwners[l.Locks.Series] = l
+		}
+	}
+	return limits, lockoutOwners
+}
+
+// eachBucketOf calls visit for each bucket that the given customers have in limits. Finding the buckets of a composite key requires a scan of the
+// whole table.
+func (n *Limiter) eachBucketOf(limits []*Limit, customers []Customer, visit func(*store.Handle)) {
 	searched := map[uint32]bool{}
-	for _, l := range force.All {
-		if l.Rate == (crdt.Rate{}) || l.Sized() || l.Held.Load() == 0 {
+	for _, l := range limits {
+		if l.Held.Load() == 0 {
 			continue
 		}
 		for _, c := range customers {
