@@ -56,6 +56,7 @@ type observation struct {
 	Obstacle
 	at    time.Time
 	lasts time.Duration
+	view  *View // at the time of a refusal; nil for other observations
 }
 
 func (e *evidence) note(o observation) {
@@ -80,12 +81,12 @@ func (e *evidence) current() map[string]observation {
 }
 
 // noteRefusal records that memberlist has refused a packet or stream from an address. One without a cluster name, as from a port scan, is ignored.
-func (e *evidence) noteRefusal(why protocol.Drop, line, from string) {
+func (r *runner) noteRefusal(why protocol.Drop, line, from string) {
 	source, err := netip.ParseAddrPort(from)
 	if err != nil {
 		return
 	}
-	o := observation{Obstacle{Addr: source.Addr().Unmap().String()}, time.Now(), refusalEvidenceLasts}
+	o := observation{Obstacle: Obstacle{Addr: source.Addr().Unmap().String()}, at: time.Now(), lasts: refusalEvidenceLasts, view: r.g.View()}
 	switch {
 	case why == dropKey: // memberlist checks the cluster name first
 		o.Cause = causeOtherKey
@@ -94,12 +95,12 @@ func (e *evidence) noteRefusal(why protocol.Drop, line, from string) {
 	default:
 		return
 	}
-	e.note(o)
+	r.evidence.note(o)
 }
 
 // noteLookup records whether an entry of the join list resolves.
 func (e *evidence) noteLookup(name string, err error) {
-	o := observation{Obstacle{Name: name}, time.Now(), refusalEvidenceLasts}
+	o := observation{Obstacle: Obstacle{Name: name}, at: time.Now(), lasts: refusalEvidenceLasts}
 	if err != nil {
 		o.Cause = causeUnresolved
 	}
@@ -110,7 +111,7 @@ func (e *evidence) noteLookup(name string, err error) {
 
 // examine records what is in the way at a, where a join has just ended with joinErr.
 func (r *runner) examine(ctx context.Context, name string, a netip.AddrPort, joinErr error) {
-	o := observation{Obstacle{Addr: a.String(), Name: name}, time.Now(), joinEvidenceLasts}
+	o := observation{Obstacle: Obstacle{Addr: a.String(), Name: name}, at: time.Now(), lasts: joinEvidenceLasts}
 	if _, busy := r.evidence.examining.LoadOrStore(a, true); busy {
 		return
 	}
@@ -253,9 +254,9 @@ func (g *Gossip) Obstacles() (found []Obstacle) {
 
 // applies reports whether an observation still matters, and fills in the member that it is about.
 func (r *runner) applies(o *observation) bool {
-	isRefusal := o.Addr != "" && hostOf(o.Addr) == o.Addr
+	isRefusal := o.view != nil
 	isAbout := func(m Member) bool { return m.Node == o.Node || m.Addr == o.Addr }
-	if r.hasReached(o.at, isAbout) {
+	if r.hasReached(o.at, isAbout) || isRefusal && r.isRepaired(o) {
 		return false
 	}
 	for _, m := range r.g.View().Members {
@@ -271,6 +272,17 @@ func (r *runner) applies(o *observation) bool {
 		return isRefusal || o.Name != "" && o.Node == ""
 	}
 	return isRefusal || o.Name != "" || o.Node != ""
+}
+
+// isRepaired reports whether a member on the machine that was refused has begun to respond since. One that responded before is only a neighbor
+// of the refused node.
+func (r *runner) isRepaired(refusal *observation) bool {
+	return r.hasReached(refusal.at, func(m Member) bool {
+		wasReached := slices.ContainsFunc(refusal.view.Members, func(old Member) bool {
+			return old.Node == m.Node && refusal.view.At.Sub(old.ProvenAt) < r.g.cfg.Lease
+		})
+		return hostOf(m.Addr) == refusal.Addr && m.Node != r.g.cfg.Node && !wasReached
+	})
 }
 
 // hostOf returns the IP address in addr, which need not have a port.

@@ -71,6 +71,44 @@ func TestBothSidesKnowWhyANodeCannotJoin(t *testing.T) {
 	}
 }
 
+func TestACorrectedKeyEndsTheObstacleOnceTheNodesReachEachOther(t *testing.T) {
+	const first, added = "203.0.113.1:7946", "203.0.113.2:7946"
+	for name, neighbor := range map[string]string{"on its own machine": "203.0.113.3:7946", "beside a member": "203.0.113.2:7947"} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 1, 0, func(t *testing.T, c *cluster, _ []*node) {
+				a := c.start(first, c.config(0))
+				c.whole(1)
+				cfg := c.config(1)
+				cfg.Seeds = []string{first}
+				c.start(neighbor, cfg)
+				c.whole(2)
+				cfg = c.config(2)
+				cfg.Seeds = []string{first}
+				right := cfg.Keys
+				withKey(2)(&cfg)
+				b := c.start(added, cfg)
+				for range 30 {
+					time.Sleep(100 * time.Millisecond)
+					if !slices.Equal(causes(a), []string{"other_key"}) {
+						t.Fatalf("with the wrong key, the first node has %+v", a.Obstacles())
+					}
+				}
+
+				if err := b.SetKeys(right); err != nil {
+					t.Fatal(err)
+				}
+				reaches := func(n *node, addr string) bool {
+					return slices.ContainsFunc(n.View().Members, func(m gossip.Member) bool { return m.Addr == addr && !m.ProvenAt.IsZero() })
+				}
+				c.until(20*time.Second, "the nodes reach each other", func() bool { return reaches(a, added) && reaches(b, first) })
+				if left := slices.Concat(a.Obstacles(), b.Obstacles()); len(left) > 0 {
+					t.Errorf("these obstacles remain: %+v", left)
+				}
+			}, withKey(1))
+		})
+	}
+}
+
 func TestANodeThatIsDownIsNoObstacle(t *testing.T) {
 	story(t, 1, 3, func(t *testing.T, c *cluster, ns []*node) {
 		ns[0].SetSeeds([]string{address(1), address(2), address(3)})
