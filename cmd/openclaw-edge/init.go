@@ -19,7 +19,10 @@ type initCmd struct {
 	KVNamespace string   `name:"kv-namespace" placeholder:"ID" help:"KV namespace for --kv-account."`
 	RedisURL    string   `name:"redis-url" placeholder:"URL" help:"Save snapshots to this Redis, with the password in the variable REDIS_PASSWORD. With KV, it is the fallback."`
 	NoTLS       bool     `name:"no-tls" help:"Create no certificates, and use plain HTTP until you set up TLS yourself."`
-	Renew       bool     `help:"Issue new certificates with the same CA."`
+	CertName    []string `name:"cert-name" placeholder:"NAME" help:"Add this DNS name or IP address to all certificates, such as that of a load balancer."`
+	Renew       bool     `help:"Issue new certificates, from the newest CA."`
+	NewCA       bool     `name:"new-ca" help:"Add a CA to ca.pem. Once all callers trust it, pass --renew."`
+	RetireCA    bool     `name:"retire-ca" help:"Remove the older CAs from ca.pem, after --renew."`
 	Remove      []string `placeholder:"HOST" help:"Take these nodes out of all lists. Their directories stay."`
 }
 
@@ -32,8 +35,8 @@ func (*initCmd) Help() string {
     DIR/ca.key       the CA's key, which goes to no other machine
     DIR/monitoring/  /etc/prometheus, with the alerts and the dashboard
 
-Later runs remember the nodes and flags, and keep all secrets and edits. They create missing files, update the lists of nodes, and copy an edited
-edge.yaml to the other nodes' directories. Of a node's own flags, only --metrics-port applies.`
+Later runs remember the nodes and flags, and keep all secrets and edits. They validate an edited config, secret or list, copy it to the other
+nodes' directories, and update the alert rules. Of a node's own flags, only --metrics-port applies.`
 }
 
 func (*initCmd) Examples() string {
@@ -60,7 +63,9 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 			return fmt.Errorf("--%s does not apply to init; edit the generated files instead", flag.Name)
 		}
 	}
-	report, err := setup.Run(setup.Options{Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Renew: c.Renew}, time.Now())
+	report, err := setup.Run(setup.Options{
+		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
+	}, time.Now())
 	fmt.Print(report.Text)
 	for _, w := range report.Warnings {
 		fmt.Fprintln(os.Stderr, "warning:", w)

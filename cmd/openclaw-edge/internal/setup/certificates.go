@@ -28,38 +28,36 @@ const (
 
 func (g *generator) certificates() error {
 	if g.Settings.NoTLS {
-		if g.renew {
-			return fmt.Errorf("--renew: %s was created with --no-tls, and has no CA", g.dir.root)
+		if g.options.changesCertificates() {
+			return fmt.Errorf("%s was created with --no-tls, and has no CA", g.dir.root)
 		}
 		return nil
 	}
-	if _, exists := g.dir.read(caFile); !exists && g.isNew() {
-		if err := g.createCA(); err != nil {
-			return err
-		}
-	}
-	ca, err := g.certificate(caFile)
+	t, err := g.authorities()
 	if err != nil {
 		return err
 	}
-	g.expires = ca.NotAfter
-	caText, _ := g.dir.read(caFile)
 	for _, n := range g.Nodes {
-		g.dir.create(n.file(caFile), caText, public) // for curl and proxies on that machine
-		if err := g.certify(n, ca); err != nil {
+		if err := g.certify(n, t); err != nil {
 			return err
 		}
 		cert, err := g.certificate(n.file(certFile))
 		if err != nil {
 			return err
 		}
-		if cert.NotAfter.Before(g.expires) {
+		if err := g.checkTrust(t, n, cert); err != nil {
+			return err
+		}
+		if g.expires.IsZero() || cert.NotAfter.Before(g.expires) {
 			g.expires = cert.NotAfter
 		}
 	}
-	if ca.NotAfter.Sub(g.now) < certLifetime {
-		g.warn("the CA expires on %s, and no certificate outlasts it; move to another CA before then", date(ca.NotAfter))
-	} else if g.expires.Sub(g.now) < renewWithin {
+	switch {
+	case t.signer == nil:
+		g.warn("%v", g.lacksKey())
+	case t.signer.NotAfter.Sub(g.now) < certLifetime:
+		g.warn("the CA expires on %s, and no certificate outlasts it; replace it with --new-ca before then", date(t.signer.NotAfter))
+	case g.expires.Sub(g.now) < renewWithin:
 		g.warn("a certificate is valid only until %s; pass --renew", date(g.expires))
 	}
 	return nil
@@ -67,86 +65,72 @@ func (g *generator) certificates() error {
 
 func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-func (g *generator) createCA() error {
-	key, err := g.key(caKeyFile)
-	if err != nil {
-		return err
-	}
-	ca := &x509.Certificate{
-		// The random part lets a client trust two clusters with the same name.
-		Subject:               pkix.Name{Organization: []string{g.Settings.Cluster}, CommonName: fmt.Sprintf("OpenClaw Edge CA %.4x", random())},
-		NotBefore:             g.now.Add(-clockSkew),
-		NotAfter:              g.now.Add(caLifetime),
-		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-		BasicConstraintsValid: true,
-		IsCA:                  true,
-		MaxPathLenZero:        true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)
-	if err != nil {
-		return err
-	}
-	g.dir.write(caFile, encodePEM("CERTIFICATE", der), public)
-	return nil
-}
-
-// certify issues a node's certificate if it is missing, lacks its key, or is to be renewed. It keeps one from another CA.
-func (g *generator) certify(n node, ca *x509.Certificate) error {
+// certify issues a node's certificate if it is missing, lacks its key or a name, or is to be renewed. It keeps one from another CA.
+func (g *generator) certify(n node, t *trust) error {
 	if _, exists := g.dir.read(n.file(certFile)); !exists {
-		return g.issue(n, namesOf(n))
-	}
-	if _, err := g.pair(n.file(certFile), n.file(keyFile)); err == nil && !g.renew {
-		return nil
+		// Loopback is for proxies and health checks on the node's machine.
+		return g.issue(n, t, slices.Concat([]string{n.Host, "localhost", "127.0.0.1", "::1"}, g.Names))
 	}
 	old, err := g.certificate(n.file(certFile))
 	if err != nil {
 		return err
 	}
-	if old.CheckSignatureFrom(ca) == nil {
-		return g.issue(n, old)
+	_, keyErr := g.withKey(old, n.file(keyFile))
+	lacksName := slices.ContainsFunc(g.Names, func(name string) bool { return old.VerifyHostname(name) != nil })
+	switch {
+	case keyErr == nil && !lacksName && !g.options.Renew:
+		return nil
+	case t.hasSigned(old):
+		return g.issue(n, t, slices.Concat(namesIn(old), g.Names))
+	case keyErr != nil && g.isChanged(n.file(certFile)):
+		return fmt.Errorf("%s does not match %s: %w", g.dir.path(n.file(certFile)), keyFile, keyErr)
 	}
 	g.warn("%s is from another CA, so init does not renew it", g.dir.path(n.file(certFile)))
 	return nil
 }
 
-// namesOf includes loopback, for proxies and health checks on the node's machine.
-func namesOf(n node) *x509.Certificate {
-	names := &x509.Certificate{}
-	for i, host := range []string{n.Host, "localhost", "127.0.0.1", "::1"} {
-		switch ip := net.ParseIP(host); {
-		case i > 0 && host == n.Host:
-		case ip != nil:
-			names.IPAddresses = append(names.IPAddresses, ip)
-		default:
-			names.DNSNames = append(names.DNSNames, host)
-		}
+func namesIn(cert *x509.Certificate) []string {
+	names := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
+		names = append(names, ip.String())
 	}
 	return names
 }
 
 // issue keeps the node's key. A renewal then replaces one file, and a running node never sees a mismatched pair.
-func (g *generator) issue(n node, names *x509.Certificate) error {
-	ca, err := g.pair(caFile, caKeyFile)
-	if err != nil {
-		return fmt.Errorf("a certificate for %s needs the key of %s in %s; restore it from a backup: %w", n.Host, caFile, g.dir.path(caKeyFile), err)
+func (g *generator) issue(n node, t *trust, names []string) error {
+	if t.signer == nil {
+		return g.lacksKey()
 	}
-	if g.now.After(ca.Leaf.NotAfter) {
-		return fmt.Errorf("%s expired on %s, and cannot issue certificates", g.dir.path(caFile), date(ca.Leaf.NotAfter))
+	if g.now.After(t.signer.NotAfter) {
+		return fmt.Errorf("the CA expired on %s, and cannot issue certificates; replace it with --new-ca", date(t.signer.NotAfter))
+	}
+	ca, err := g.withKey(t.signer, caKeyFile)
+	if err != nil {
+		return err
 	}
 	key, err := g.key(n.file(keyFile))
 	if err != nil {
 		return err
 	}
-	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
+	cert := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: n.name()},
-		DNSNames:              names.DNSNames,
-		IPAddresses:           names.IPAddresses,
 		NotBefore:             g.now.Add(-clockSkew),
-		NotAfter:              slices.MinFunc([]time.Time{g.now.Add(certLifetime), ca.Leaf.NotAfter}, time.Time.Compare),
+		NotAfter:              slices.MinFunc([]time.Time{g.now.Add(certLifetime), t.signer.NotAfter}, time.Time.Compare),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, // commands present it under tls.client_ca
 		BasicConstraintsValid: true,
-	}, ca.Leaf, key.Public(), ca.PrivateKey)
+	}
+	for i, name := range names {
+		switch ip := net.ParseIP(name); {
+		case slices.Index(names, name) < i:
+		case ip != nil:
+			cert.IPAddresses = append(cert.IPAddresses, ip)
+		default:
+			cert.DNSNames = append(cert.DNSNames, name)
+		}
+	}
+	der, err := x509.CreateCertificate(rand.Reader, cert, t.signer, key.Public(), ca.PrivateKey)
 	if err != nil {
 		return err
 	}
@@ -156,13 +140,17 @@ func (g *generator) issue(n node, names *x509.Certificate) error {
 
 // key returns the private key in a file, which it creates if necessary.
 func (g *generator) key(name string) (crypto.Signer, error) {
-	if text, exists := g.dir.read(name); exists {
-		parsed, err := x509.ParsePKCS8PrivateKey(decodePEM(text))
-		if key, ok := parsed.(crypto.Signer); err == nil && ok {
-			return key, nil
-		}
-		return nil, fmt.Errorf("%s is not a PKCS #8 private key; delete it to get a new one", g.dir.path(name))
+	if _, exists := g.dir.read(name); !exists {
+		return g.newKey(name)
 	}
+	parsed, err := x509.ParsePKCS8PrivateKey(decodePEM(g.dir.readPEM(name)))
+	if key, ok := parsed.(crypto.Signer); err == nil && ok {
+		return key, nil
+	}
+	return nil, fmt.Errorf("%s is not a PKCS #8 private key; delete it to get a new one", g.dir.path(name))
+}
+
+func (g *generator) newKey(name string) (crypto.Signer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -176,18 +164,16 @@ func (g *generator) key(name string) (crypto.Signer, error) {
 }
 
 func (g *generator) certificate(name string) (*x509.Certificate, error) {
-	text, _ := g.dir.read(name)
-	cert, err := x509.ParseCertificate(decodePEM(text))
+	cert, err := x509.ParseCertificate(decodePEM(g.dir.readPEM(name)))
 	if err != nil {
-		return nil, fmt.Errorf("%s is missing or is not a certificate; restore it from a backup", g.dir.path(name))
+		return nil, fmt.Errorf("%s is not a certificate; delete it to get a new one", g.dir.path(name))
 	}
 	return cert, nil
 }
 
-func (g *generator) pair(certName, keyName string) (tls.Certificate, error) {
-	cert, _ := g.dir.read(certName)
-	key, _ := g.dir.read(keyName)
-	return tls.X509KeyPair([]byte(cert), []byte(key))
+// withKey fails unless a file has the key of a certificate.
+func (g *generator) withKey(cert *x509.Certificate, keyName string) (tls.Certificate, error) {
+	return tls.X509KeyPair([]byte(encodePEM("CERTIFICATE", cert.Raw)), []byte(g.dir.readPEM(keyName)))
 }
 
 func encodePEM(kind string, der []byte) string {

@@ -109,7 +109,7 @@ func (g *generator) editedConfigs(unedited string) (edits []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := g.checkEdit(&c, text); err != nil {
+		if err := g.checkEdit(&c, n.file(configFile), text); err != nil {
 			return nil, err
 		}
 		g.warnings = append(g.warnings, warnings...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -61,11 +62,25 @@ func (d *directory) write(name, text string, mode fs.FileMode) {
 	}
 }
 
-// create writes a file unless it exists.
-func (d *directory) create(name, text string, mode fs.FileMode) {
-	if _, exists := d.read(name); !exists {
-		d.write(name, text, mode)
+// readText is read for a file that an editor may have saved. It returns "" if the file is missing.
+func (d *directory) readText(name string) string { return d.readAs(name, config.ReadFile) }
+
+// readPEM is readText for certificates and keys.
+func (d *directory) readPEM(name string) string { return d.readAs(name, config.ReadPEM) }
+
+func (d *directory) readAs(name string, decode func(path string) ([]byte, error)) string {
+	text, exists := d.read(name)
+	if !exists || d.isWritten(name) {
+		return text
 	}
+	decoded, err := decode(d.path(name))
+	d.err = cmp.Or(d.err, err)
+	return string(decoded)
+}
+
+// isWritten reports whether this run writes a file.
+func (d *directory) isWritten(name string) bool {
+	return slices.ContainsFunc(d.pending, func(f file) bool { return f.name == name })
 }
 
 // changed returns the names of the files that this run writes below a subdirectory.

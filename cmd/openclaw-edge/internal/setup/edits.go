@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/node/config"
 )
 
 // checkEdit keeps a config that would harm a running cluster from replacing the other copies. An edit of all copies is deliberate.
-func (g *generator) checkEdit(c *config.Config, text string) error {
+func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	old, _, _ := config.Parse(c.File, []byte(g.Config)) // it was valid, but its secrets may be missing here
 	example, _, _ := config.Parse(c.File, []byte(exampleLimits))
 	var harm string
@@ -36,19 +37,33 @@ func (g *generator) checkEdit(c *config.Config, text string) error {
 		other, _ := g.configOf(n)
 		return other != text
 	}
-	if slices.ContainsFunc(g.before.Nodes, differs) {
-		return fmt.Errorf("%s: %s\nCorrect the file, or delete it to restore it. If the change is deliberate, make it in every node's directory", c.File, harm)
-	}
-	g.warn("%s: %s", c.File, harm)
-	return nil
+	return g.object(name, harm, !slices.ContainsFunc(g.before.Nodes, differs))
 }
 
 // keepDifferent reports a copy that differs from the cluster's. A node cannot join with one, because the next run would take it for an edit.
 func (g *generator) keepDifferent(n node, name string) error {
-	err := fmt.Errorf("%s differs from the other nodes' copy, and keeps its edits; to replace it, delete it and run init again", g.dir.path(n.file(name)))
+	err := g.differs(n.file(name))
 	if !slices.Contains(g.before.Nodes, n) {
 		return err
 	}
 	g.warn("%v", err)
+	g.conflicts[n.file(name)] = true
 	return nil
+}
+
+// needsRestart reports whether two configs differ in a setting that a reload does not apply.
+func needsRestart(old, next string) bool {
+	return !reflect.DeepEqual(withoutReloadable(old), withoutReloadable(next))
+}
+
+func withoutReloadable(text string) map[string]any {
+	settings := settingsIn(text)
+	for _, name := range strings.Fields("version compatibility_level log_denials limits keys groups plans networks jwt ratings envoy webhook") {
+		delete(settings, name)
+	}
+	gossip, _ := settings["gossip"].(map[string]any)
+	for _, name := range strings.Fields("join voters keys keys_file") {
+		delete(gossip, name)
+	}
+	return settings
 }

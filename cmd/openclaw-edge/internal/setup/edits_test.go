@@ -12,6 +12,9 @@ func put(t *testing.T, name, text string) {
 	must(t, os.WriteFile("prod/"+name, []byte(text), 0o600))
 }
 
+// bundle returns a file of CAs with a comment.
+func bundle(t *testing.T, comment string) string { return comment + "\n" + tree(t)[caFile] }
+
 // warns runs init, and expects exactly these warnings.
 func warns(t *testing.T, want ...string) Report {
 	t.Helper()
@@ -26,11 +29,11 @@ func warns(t *testing.T, want ...string) Report {
 func TestAReturningNodeBringsNoStaleFile(t *testing.T) {
 	create(t, Options{Nodes: three})
 	edit(t, "a/edge.yaml", "edge.key", "edge.key, client_ca: clients.pem")
-	put(t, "a/clients.pem", "old")
+	put(t, "a/clients.pem", bundle(t, "old"))
 	run(t, Options{Remove: []string{"b"}})
 	edit(t, "a/edge.yaml", "capacity: 100", "capacity: 7")
 	edit(t, "a/edge.yaml", "version: 1", "version: 3")
-	put(t, "a/clients.pem", "new")
+	put(t, "a/clients.pem", bundle(t, "new"))
 	run(t, Options{})
 	for _, name := range []string{"b/edge.yaml", "b/clients.pem"} {
 		refuses(t, Options{Nodes: []string{"us=b"}}, name+" differs")
@@ -76,14 +79,14 @@ func TestNamedFilesFollowTheConfig(t *testing.T) {
 	edit(t, "b/edge.yaml", "edge.key", "edge.key, client_ca: ./clients.pem")
 	warns(t, "a/clients.pem is missing", "b/clients.pem is missing", "c/clients.pem is missing")
 	for _, host := range []string{"b", "c"} {
-		put(t, host+"/clients.pem", "from "+host)
-		contains(t, warns(t).Text, "a/clients.pem root@a", "b/clients.pem root@b", "c/clients.pem root@c")
+		put(t, host+"/clients.pem", bundle(t, "from "+host))
+		contains(t, warns(t).Text, "a/clients.pem prod/", "b/clients.pem prod/", "c/clients.pem prod/")
 		contains(t, tree(t)["a/clients.pem"], "from "+host)
 	}
-	put(t, "a/clients.pem", "one")
-	put(t, "b/clients.pem", "another")
+	put(t, "a/clients.pem", bundle(t, "one"))
+	put(t, "b/clients.pem", bundle(t, "another"))
 	before := tree(t)
-	warns(t, "a/clients.pem differs", "b/clients.pem differs")
+	warns(t, "prod/a/clients.pem, prod/b/clients.pem")
 	changedSince(t, before)
 	edit(t, "b/edge.yaml", "./clients.pem", "sub/clients.pem")
 	warns(t, "sub/clients.pem")
@@ -93,7 +96,7 @@ func TestANodesOwnKeyIsDeployedButNotShared(t *testing.T) {
 	create(t, Options{Nodes: three})
 	edit(t, "a/edge.yaml", "edge.key", "own.key")
 	put(t, "a/own.key", "secret")
-	contains(t, warns(t, "b/own.key is missing", "c/own.key is missing").Text, "a/own.key root@a")
+	contains(t, warns(t, "b/own.key is missing", "c/own.key is missing").Text, "a/own.key prod/a/install.sh root@a")
 }
 
 func TestCommandsCanPresentTheNodesCertificate(t *testing.T) {
@@ -106,13 +109,10 @@ func TestCommandsCanPresentTheNodesCertificate(t *testing.T) {
 	must(t, err)
 }
 
-func TestMismatchedSecretsWarn(t *testing.T) {
+func TestACallersTokenThatNodesRejectWarns(t *testing.T) {
 	create(t, Options{Nodes: three})
 	before := tree(t)
-	for _, c := range [][2]string{
-		{"b/environment", "API_TOKEN="}, {"c/environment", "ADMIN_TOKEN="}, {"b/gossip.key", ""},
-		{clientFile, "API_TOKEN="}, {"monitoring/" + adminTokenFile, ""},
-	} {
+	for _, c := range [][2]string{{clientFile, "API_TOKEN="}, {"monitoring/" + adminTokenFile, ""}} {
 		name, prefix := c[0], c[1]
 		edit(t, name, prefix, prefix+"hunter2")
 		if strings.Contains(strings.Join(warns(t, name).Warnings, ""), "hunter2") {
@@ -120,8 +120,4 @@ func TestMismatchedSecretsWarn(t *testing.T) {
 		}
 		put(t, name, before[name])
 	}
-	for _, host := range []string{"a", "b", "c"} {
-		edit(t, host+"/environment", "API_TOKEN=", "API_TOKEN=rotated,")
-	}
-	warns(t)
 }

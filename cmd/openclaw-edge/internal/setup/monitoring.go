@@ -48,10 +48,8 @@ func (g *generator) monitoring() error {
 	tls := ""
 	if !g.Settings.NoTLS {
 		tls = "    scheme: https\n    tls_config: {ca_file: " + caFile + "}\n"
-		ca, _ := g.dir.read(caFile)
-		g.dir.create(monitoringDir+"/"+caFile, ca, public)
 	}
-	g.maintain(monitoringDir+"/prometheus.yml", fmt.Sprintf(prometheusConfig, tls, g.targetList(g.Nodes)), g.targetList)
+	g.generate(monitoringDir+"/prometheus.yml", fmt.Sprintf(prometheusConfig, tls, g.targetList(g.Nodes)), g.targetList)
 	return fs.WalkDir(alerts.Files(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -64,7 +62,7 @@ func (g *generator) monitoring() error {
 		if entry.Name() == "alertmanager.yml" {
 			g.alertmanager(name, string(text))
 		} else {
-			g.dir.create(name, string(text), public)
+			g.generate(name, string(text))
 		}
 		return nil
 	})
@@ -88,7 +86,7 @@ func (g *generator) alertmanager(name, text string) {
 	text = exampleAddresses.ReplaceAllStringFunc(text, func(lines string) string { return anyLine.ReplaceAllString(lines, "#$0") })
 	text = exampleRoutes.ReplaceAllLiteralString(text, routeList(g.Nodes))
 	text = exampleReceivers.ReplaceAllLiteralString(text, g.receiverList(g.Nodes))
-	g.maintain(name, text, routeList, g.receiverList)
+	g.generate(name, text, routeList, g.receiverList)
 }
 
 func (g *generator) receiverList(nodes []node) (text string) {

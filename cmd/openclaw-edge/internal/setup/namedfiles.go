@@ -1,22 +1,26 @@
 package setup
 
 import (
-	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/openclaw/edge/node/config"
 )
 
 // fileSetting matches the settings whose value is a path.
 var fileSetting = regexp.MustCompile(`[._]file$|\.tls\.(cert|key|ca|client_ca)$`)
 
-// filesIn returns the relative paths in a config, and for each whether it is the node's own certificate or key.
-func filesIn(text string) map[string]bool {
-	files := map[string]bool{}
+// filesIn returns the relative paths in a config, each with its setting, such as ".tls.cert".
+func filesIn(text string) map[string]string {
+	files := map[string]string{}
 	var walk func(setting string, value any)
 	walk = func(setting string, value any) {
 		switch value := value.(type) {
@@ -25,70 +29,92 @@ func filesIn(text string) map[string]bool {
 				walk(setting+"."+key, child)
 			}
 		case string:
-			if fileSetting.MatchString(setting) && !path.IsAbs(value) {
-				name := path.Clean(value)
-				files[name] = files[name] || setting == ".tls.cert" || setting == ".tls.key"
+			if name := path.Clean(value); fileSetting.MatchString(setting) && !path.IsAbs(name) && !isOwn(files[name]) {
+				files[name] = setting
 			}
 		}
 	}
-	var root any
-	_ = yaml.Unmarshal([]byte(text), &root) // package config has validated it
-	walk("", root)
+	walk("", settingsIn(text))
 	return files
+}
+
+func settingsIn(text string) (root map[string]any) {
+	_ = yaml.Unmarshal([]byte(text), &root) // package config has validated it
+	return root
+}
+
+// isOwn reports whether a setting names the node's own certificate or key.
+func isOwn(setting string) bool { return setting == ".tls.cert" || setting == ".tls.key" }
+
+// isBeside reports whether a path in the config names a file that init can deploy.
+func isBeside(name string) bool {
+	return path.Base(name) == name && name[0] != '.' && name != installFile
 }
 
 // namedFiles gives all nodes the files that the config names beside it.
 func (g *generator) namedFiles() error {
-	g.Files = map[string]string{}
-	files, known := filesIn(g.Config), filesIn(g.before.Config)
+	files := filesIn(g.Config)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if path.Base(name) != name || name[0] == '.' {
+		if !isBeside(name) {
 			g.warn("%s names %q, which is hidden or in another directory; copy it to the machines yourself", configFile, name)
 			continue
 		}
-		if !files[name] && name != gossipKeyFile { // a new gossip key must be rotated in
-			if err := g.share(name); err != nil {
+		isOurs := name == gossipKeyFile || name == caFile && !g.Settings.NoTLS
+		if !isOwn(files[name]) && !isOurs {
+			if err := g.shareNamed(name, files[name]); err != nil {
 				return err
 			}
 		}
-		_, wasNamed := known[name]
 		for _, n := range g.recipients() {
 			if _, exists := g.dir.read(n.file(name)); !exists {
 				g.warn("%s is missing, but %s names it", g.dir.path(n.file(name)), configFile)
-			} else if !wasNamed || g.Files[name] != g.before.Files[name] {
-				g.deploy = append(g.deploy, n.file(name))
 			}
 		}
 	}
 	return nil
 }
 
-// share treats a file like the config: a single edit replaces the copies that are not edited.
-func (g *generator) share(name string) error {
-	unedited := g.before.Files[name]
-	g.Files[name] = unedited
-	texts := map[string]string{}
-	for _, n := range g.before.Nodes {
-		if text, exists := g.dir.read(n.file(name)); exists {
-			texts[digest(text)] = text
-		}
+func (g *generator) shareNamed(name, setting string) error {
+	s, err := g.share(&sharedFile{
+		key: name, sources: copiesOf(g.before.Nodes, name), targets: copiesOf(g.recipients(), name), mode: private,
+		check: func(name string) error { return g.checkNamed(name, setting) },
+	})
+	version := settingsIn(g.before.Config)["version"]
+	if err != nil || !s.isEdited || !strings.HasPrefix(setting, ".networks.") || settingsIn(g.Config)["version"] != version {
+		return err
 	}
-	edits := slices.DeleteFunc(slices.Collect(maps.Keys(texts)), func(sum string) bool { return sum == unedited })
-	if len(edits) == 1 {
-		g.Files[name] = edits[0]
-	}
-	current, found := texts[g.Files[name]]
-	for _, n := range g.recipients() {
-		switch text, exists := g.dir.read(n.file(name)); {
-		case found && (!exists || digest(text) == unedited):
-			g.dir.write(n.file(name), current, private)
-		case exists && text != current:
-			if err := g.keepDifferent(n, name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	next, _ := version.(int)
+	return g.object(s.source, fmt.Sprintf("running nodes reject a changed list under the same version; set version: %d in %s", next+1, configFile), s.isUnanimous)
 }
 
-func digest(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }
+// checkNamed validates a file as a node would.
+func (g *generator) checkNamed(name, setting string) (err error) {
+	switch {
+	case strings.HasPrefix(setting, ".networks."):
+		_, err = g.parseWith(name, "networks: {list: {file: %s}}")
+	case setting == ".gossip.keys_file":
+		_, err = g.gossipKeys(name)
+	case setting == ".jwt.jwks_file":
+		_, err = g.parseWith(name, "jwt: {any_audience: true, jwks_file: %s}")
+	case setting == ".persist.redis.password_file":
+		_, err = g.parseWith(name, `persist: {redis: {url: "redis://redis.example", password_file: %s}}`)
+	case strings.HasSuffix(setting, "ca"), strings.HasSuffix(setting, ".cert"):
+		_, err = config.Authorities(g.dir.path(name), []byte(g.dir.readPEM(name)))
+	case decodePEM(g.dir.readPEM(name)) == nil && strings.HasSuffix(setting, ".key"):
+		err = fmt.Errorf("%s is not a PEM file", g.dir.path(name))
+	}
+	return err
+}
+
+// inConfig matches the place of an error in the config that parseWith makes up.
+var inConfig = regexp.MustCompile(`(?m)^.*` + configFile + `:\d+:\d+: (\S+: )?`)
+
+// parseWith reads a file on the disk through a config that names nothing else, because the real one may need files and variables of a machine.
+func (g *generator) parseWith(name, section string) (config.Config, error) {
+	text := exampleLimits + fmt.Sprintf(section, strconv.Quote(path.Base(name)))
+	c, _, err := config.Parse(g.dir.path(path.Join(path.Dir(name), configFile)), []byte(text))
+	if err != nil {
+		return c, errors.New(inConfig.ReplaceAllString(err.Error(), ""))
+	}
+	return c, nil
+}

@@ -4,113 +4,27 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
-const (
-	environmentFile = "environment"
-	gossipKeyFile   = "gossip.key"
-	apiTokenEnv     = "OPENCLAW_API_TOKEN"
-	adminTokenEnv   = "OPENCLAW_ADMIN_TOKEN"
-)
+const gossipKeyFile = "gossip.key"
 
-// ownVariables matches the lines of an environment file that differ between nodes.
-var ownVariables = regexp.MustCompile(`(?m)^OPENCLAW_(NODE|REGION|HTTP|GOSSIP|ADVERTISE)=.*\n?`)
+// A ring has the digests of the tokens, gossip keys or CAs that are valid together, in their order. Nodes get a change one at a time, so a rotation
+// goes through rings that overlap.
+type ring []string
 
-func ownEnvironment(n node) string {
-	return assignment("OPENCLAW_NODE", n.name()) +
-		assignment("OPENCLAW_REGION", n.Region) +
-		assignment("OPENCLAW_HTTP", n.listen(httpPort)) +
-		assignment("OPENCLAW_GOSSIP", n.listen(gossipPort)) +
-		assignment("OPENCLAW_ADVERTISE", n.address(gossipPort))
+func ringOf[T string | []byte](secrets []T) (r ring) {
+	for _, secret := range secrets {
+		r = append(r, digest(string(secret)))
+	}
+	return r
 }
 
-// secrets writes the files with the tokens and the gossip key.
-func (g *generator) secrets() error {
-	environment, err := g.shared(environmentFile, g.firstEnvironment)
-	if err != nil {
-		return err
-	}
-	key, err := g.shared(gossipKeyFile, func() (string, error) { return base64.StdEncoding.EncodeToString(random()) + "\n", nil })
-	if err != nil {
-		return err
-	}
-	for _, n := range g.Nodes {
-		g.dir.create(n.file(environmentFile), ownEnvironment(n)+ownVariables.ReplaceAllString(environment, ""), private)
-		g.dir.create(n.file(gossipKeyFile), key, private)
-	}
-	g.maintain(clientFile, "# For applications. List the nearest node first.\n"+g.urlList(g.Nodes)+assignment(apiTokenEnv, token(environment, apiTokenEnv)), g.urlList)
-	g.dir.create(monitoringDir+"/"+adminTokenFile, token(environment, adminTokenEnv), private)
-	g.compareSecrets()
-	return nil
-}
+func (r ring) has(secret string) bool { return slices.Contains(r, digest(secret)) }
 
-// compareSecrets warns of secrets that do not match the first node's. During a rotation, callers may have any of its tokens.
-func (g *generator) compareSecrets() {
-	read := func(name string) string {
-		text, _ := g.dir.read(name)
-		return strings.TrimSpace(text)
-	}
-	expect := func(matches bool, secret, a, b string) {
-		if !matches {
-			g.warn("%s differs between %s and %s; make them match before you deploy them", secret, g.dir.path(a), g.dir.path(b))
-		}
-	}
-	environment, key := g.Nodes[0].file(environmentFile), g.Nodes[0].file(gossipKeyFile)
-	for _, n := range g.Nodes[1:] {
-		expect(read(key) == read(n.file(gossipKeyFile)), "the gossip key", key, n.file(gossipKeyFile))
-		other := n.file(environmentFile)
-		for _, variable := range []string{apiTokenEnv, adminTokenEnv} {
-			expect(slices.Equal(tokens(read(environment), variable), tokens(read(other), variable)), variable, environment, other)
-		}
-	}
-	const adminFile = monitoringDir + "/" + adminTokenFile
-	expect(slices.Contains(tokens(read(environment), apiTokenEnv), token(read(clientFile), apiTokenEnv)), apiTokenEnv, environment, clientFile)
-	expect(slices.Contains(tokens(read(environment), adminTokenEnv), read(adminFile)), adminTokenEnv, environment, adminFile)
-}
-
-// shared returns the file of the first node that has it, so that new nodes get rotated secrets and added variables.
-func (g *generator) shared(name string, generate func() (string, error)) (string, error) {
-	for _, n := range g.before.Nodes {
-		if text, ok := g.dir.read(n.file(name)); ok {
-			return text, nil
-		}
-	}
-	if !g.isNew() {
-		return "", fmt.Errorf("%s is missing, and new secrets would not match the cluster's; copy it back from a node", g.dir.path("*/"+name))
-	}
-	return generate()
-}
-
-func (g *generator) firstEnvironment() (string, error) {
-	text := fmt.Sprintf("\n# The rest is the same on every node.\nOPENCLAW_METRICS_PORT=%d\n# For Envoy on another machine:\n#OPENCLAW_GRPC=0.0.0.0:8081\n", g.Settings.MetricsPort)
-	text += "# Close flooded limits near the memory limit of the unit.\nOPENCLAW_MAX_MEMORY=auto\n"
-	text += fmt.Sprintf("%s=%x\n%s=%x\n", apiTokenEnv, random(), adminTokenEnv, random())
-	for _, store := range []struct{ setting, variable string }{{g.Settings.KVAccount, kvTokenEnv}, {g.Settings.RedisURL, redisPasswordEnv}} {
-		switch secret := strings.TrimRight(os.Getenv(store.variable), "\r\n"); {
-		case store.setting == "":
-		case secret == "":
-			g.warn("%s is not set, so the nodes will connect without it", store.variable)
-		case strings.ContainsFunc(secret, unicode.IsControl) || !utf8.ValidString(secret):
-			return "", fmt.Errorf("%s must be one line of printable text", store.variable)
-		default:
-			text += assignment(store.variable, secret)
-		}
-	}
-	return text, nil
-}
-
-func (g *generator) urlList(nodes []node) string {
-	var urls []string
-	for _, n := range nodes {
-		urls = append(urls, g.Settings.url(n))
-	}
-	return assignment("OPENCLAW_URLS", strings.Join(urls, ","))
+func (r ring) overlaps(other ring) bool {
+	return slices.ContainsFunc(r, func(sum string) bool { return slices.Contains(other, sum) })
 }
 
 func random() []byte {
@@ -119,30 +33,131 @@ func random() []byte {
 	return secret
 }
 
-var (
-	plainValue = regexp.MustCompile(`^[\w.,:/@%+=\[\]-]*$`)
-	escaper    = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "`", "\\`")
-)
-
-// assignment returns a line that systemd and a shell read alike. It quotes only if it must, because Docker keeps quotes.
-func assignment(name, value string) string {
-	if !plainValue.MatchString(value) {
-		value = `"` + escaper.Replace(value) + `"`
-	}
-	return name + "=" + value + "\n"
-}
-
-// token returns the first token in a variable of an environment file.
-func token(environment, variable string) string { return tokens(environment, variable)[0] }
-
-var comma = regexp.MustCompile(`\s*,\s*`)
-
-func tokens(environment, variable string) []string {
-	var value string
-	for line := range strings.Lines(environment) {
-		if rest, ok := strings.CutPrefix(strings.TrimPrefix(line, "export "), variable+"="); ok {
-			value = strings.Trim(rest, "\"' \r\n")
+// shareSecret shares a file with secrets, which only a new cluster may generate. identify returns the secrets in a copy that must match between nodes.
+func (g *generator) shareSecret(f *sharedFile, generate func() (string, error), identify func(name string) string) (shared, error) {
+	f.sources, f.targets = copiesOf(g.before.Nodes, f.key), copiesOf(g.Nodes, f.key)
+	f.mode, f.isSecret = private, true
+	s, err := g.share(f)
+	switch {
+	case err != nil:
+		return s, err
+	case s.isAmbiguous:
+		isOther := func(name string) bool { return !g.dir.isWritten(name) && identify(name) != identify(s.source) }
+		if slices.ContainsFunc(f.targets, g.dir.isWritten) && slices.ContainsFunc(f.targets, isOther) {
+			return s, fmt.Errorf("the files %s have different secrets; delete all but the right one, so that a new copy matches the cluster's", g.dir.path("*/"+f.key))
+		}
+	case s.source == "" && !g.isNew():
+		return s, fmt.Errorf("%s is missing, and new secrets would not match the cluster's; copy it back from a node", g.dir.path("*/"+f.key))
+	case s.source == "":
+		if s.text, err = generate(); err != nil {
+			return s, err
+		}
+		s.source = f.targets[0]
+		g.Files[f.key] = digest(s.text)
+		for _, name := range f.targets {
+			g.writeCopy(f, name, s.text)
 		}
 	}
-	return comma.Split(value, -1)
+	return s, nil
+}
+
+// gossipKeys returns the keys in a copy of the key file. The first encrypts.
+func (g *generator) gossipKeys(name string) (ring, error) {
+	c, err := g.parseWith(name, "gossip: {keys_file: %s}")
+	return ringOf(c.GossipKeys), err
+}
+
+// gossipKey shares the gossip keys, and objects to a step that would split the cluster.
+func (g *generator) gossipKey() error {
+	var keys ring
+	generate := func() (string, error) {
+		key := random()
+		keys = ringOf([][]byte{key})
+		return base64.StdEncoding.EncodeToString(key) + "\n", nil
+	}
+	identify := func(name string) string { return fmt.Sprint(g.gossipKeys(name)) }
+	check := func(name string) error { return g.checkNamed(name, ".gossip.keys_file") }
+	s, err := g.shareSecret(&sharedFile{key: gossipKeyFile, check: check}, generate, identify)
+	if err != nil || s.isAmbiguous {
+		return err
+	}
+	if keys == nil {
+		keys, _ = g.gossipKeys(s.source) // it was validated when it changed
+	}
+	g.Rings[gossipKeyFile] = keys
+	old := g.before.Rings[gossipKeyFile]
+	if len(old) == 0 || len(keys) == 0 || slices.Contains(old, keys[0]) && slices.Contains(keys, old[0]) {
+		return nil
+	}
+	return g.object(s.source, "this change would split a running cluster; add the new key below the old one, then move it to the top, then delete the "+
+		"old one, and deploy each step", s.isUnanimous)
+}
+
+// environment shares the tokens and passwords, and gives callers a token that the nodes accept.
+func (g *generator) environment() error {
+	c := g.tokenSettings()
+	identify := func(name string) string {
+		text := g.dir.readText(name)
+		return fmt.Sprint(tokens(text, c.APITokenEnv), tokens(text, c.AdminTokenEnv))
+	}
+	f := &sharedFile{key: environmentFile, check: g.checkEnvironment, common: g.commonEnvironment, compose: g.composeEnvironment}
+	s, err := g.shareSecret(f, g.firstEnvironment, identify)
+	if err != nil {
+		return err
+	}
+	if _, err := g.rotate(s, c.APIReadTokenEnv, "", ""); err != nil {
+		return err
+	}
+
+	used := token(g.dir.readText(clientFile), apiTokenEnv)
+	next, err := g.rotate(s, c.APITokenEnv, clientFile, used)
+	if err != nil {
+		return err
+	}
+	g.maintain(clientFile, "# For applications. List the nearest node first.\n"+g.urlList(g.Nodes)+assignment(apiTokenEnv, next), g.urlList)
+	if text, _ := g.dir.read(clientFile); used != "" && next != used {
+		g.dir.write(clientFile, strings.ReplaceAll(text, used, next), private)
+		g.forCallers = append(g.forCallers, clientFile)
+	}
+
+	const adminFile = monitoringDir + "/" + adminTokenFile
+	used = strings.TrimSpace(g.dir.readText(adminFile))
+	if next, err = g.rotate(s, c.AdminTokenEnv, adminFile, used); next != used {
+		g.dir.write(adminFile, next, private)
+	}
+	return err
+}
+
+// rotate returns the token of a variable that callers should use: one that was just added, or else the one that they have in their file.
+// It objects to an edit after which nodes would reject them.
+func (g *generator) rotate(s shared, variable, file, used string) (string, error) {
+	if variable == "" {
+		return used, nil
+	}
+	valid, old := tokens(g.dir.readText(s.source), variable), g.before.Rings[variable]
+	g.Rings[variable] = ringOf(valid)
+	isRejected := used != "" && !slices.Contains(valid, used)
+	hadToken := len(old) > 0 && !old.has("")
+	switch {
+	case hadToken && (!old.overlaps(ringOf(valid)) || isRejected && old.has(used)):
+		harm := fmt.Sprintf("running nodes would reject their callers; set %s=OLD,NEW and deploy that, switch all callers to NEW, and only then remove OLD", variable)
+		return valid[len(valid)-1], g.object(s.source, harm, s.isUnanimous)
+	case isRejected:
+		g.warn("%s differs between %s and %s; make them match before you deploy them", variable, g.dir.path(s.source), g.dir.path(file))
+	}
+	if i := slices.IndexFunc(valid, func(t string) bool { return !old.has(t) }); hadToken && i >= 0 {
+		return valid[i], nil
+	}
+	if used == "" {
+		return valid[0], nil
+	}
+	return used, nil
+}
+
+func (g *generator) urlList(nodes []node) string {
+	var urls []string
+	for _, n := range nodes {
+		urls = append(urls, g.Settings.url(n))
+	}
+	return assignment("OPENCLAW_URLS", strings.Join(urls, ","))
 }

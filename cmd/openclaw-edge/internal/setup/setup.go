@@ -6,8 +6,13 @@
 //	DIR/HOST/         that machine's /etc/openclaw-edge
 //	DIR/monitoring/   /etc/prometheus
 //
-// Every run does the same: it creates the files that are missing, with the secrets of those that exist, and updates the lists of nodes.
-// It writes nothing until all input has been checked, and repeating an interrupted run completes it.
+// Every run does the same. It creates the files that are missing, with the secrets of those that exist, and updates the lists of nodes. A file that
+// machines share is validated when one copy has changed, and replaces the other copies (see sharedFile). A file that comes from this release is
+// written again unless it was edited (see generate). The run writes nothing until all input has been checked, and repeating an interrupted one
+// completes it.
+//
+// The commands that it prints copy the changed files to a machine, and run install.sh there. That script has the digests of all versions that the
+// directory has had, and replaces no other file.
 package setup
 
 import (
@@ -16,8 +21,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -37,7 +44,16 @@ type Options struct {
 	Dir    string
 	Nodes  []string // REGION=HOST; those that Dir lacks are added
 	Remove []string // hosts
-	Renew  bool     // issue all certificates again
+	Names  []string // DNS names or IP addresses to add to all certificates
+
+	// These are also the three steps that replace the CA.
+	NewCA    bool // add a CA, which issues all later certificates
+	Renew    bool // issue all certificates again
+	RetireCA bool // remove all other CAs
+}
+
+func (o *Options) changesCertificates() bool {
+	return o.NewCA || o.Renew || o.RetireCA || len(o.Names) > 0
 }
 
 // Report is the result of a run. It contains no secret.
@@ -52,7 +68,14 @@ type state struct {
 	Nodes    []node   `json:"nodes"`
 	Config   string   `json:"config"` // edge.yaml as last distributed; empty until a run has completed
 
-	Files map[string]string `json:"files,omitempty"` // digests of the shared files that Config names, as last distributed
+	Files map[string]string `json:"files,omitempty"` // digests of the shared files, as last distributed
+
+	// Directories of 57bd7ac lack these.
+	ID        string            `json:"id,omitempty"`                // random; tells a machine which directory its files are from
+	Names     []string          `json:"certificate_names,omitempty"` // see Options.Names
+	Templates map[string]string `json:"templates,omitempty"`         // digests of the generated files, without their lists of nodes
+	Rings     map[string]ring   `json:"rings,omitempty"`
+	History   history           `json:"history,omitempty"`
 }
 
 func (s state) encode() string {
@@ -63,13 +86,17 @@ func (s state) encode() string {
 // generator is one run.
 type generator struct {
 	state
-	before   state
-	dir      *directory
-	now      time.Time
-	renew    bool
-	expires  time.Time // of the certificate that expires first
-	deploy   []string  // files that running nodes need, even if this run does not write them
-	warnings []string
+	before  state
+	options Options
+	dir     *directory
+	now     time.Time
+
+	isAdopted  bool                // the directory had files, but no history
+	expires    time.Time           // of the certificate that expires first
+	conflicts  map[string]bool     // edited copies that differ from each other, and are not deployed
+	deploy     map[string][]string // the files that each machine lacks, by the name of its directory
+	forCallers []string            // the files that applications need again
+	warnings   []string
 }
 
 // Run creates or updates the directory. The first run reads the stores' secrets from the environment.
@@ -89,12 +116,12 @@ func plan(o Options, now time.Time) (*generator, error) {
 	if o.Dir == "" || strings.Contains(filepath.Base(o.Dir), "=") {
 		return nil, errors.New("the first argument must be a directory, as in: openclaw-edge init production eu=edge-1.example")
 	}
-	g := &generator{dir: newDirectory(o.Dir), now: now, renew: o.Renew}
-	if err := g.load(o); err != nil {
-		return nil, cmp.Or(g.dir.err, err)
+	if o.Renew && (o.NewCA || o.RetireCA) || o.NewCA && o.RetireCA {
+		return nil, errors.New("--new-ca, --renew and --retire-ca are three steps; pass one, and deploy it before the next")
 	}
-	g.warnOfLayout()
-	for _, step := range []func() error{g.configs, g.secrets, g.certificates, g.namedFiles, g.monitoring} {
+	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}, deploy: map[string][]string{}}
+	steps := []func() error{g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates, g.namedFiles, g.monitoring, g.record}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, cmp.Or(g.dir.err, err)
 		}
@@ -104,48 +131,96 @@ func plan(o Options, now time.Time) (*generator, error) {
 }
 
 // load combines the options with the state of earlier runs.
-func (g *generator) load(o Options) (err error) {
-	text, ok := g.dir.read(stateFile)
-	if !ok {
-		return g.begin(o)
+func (g *generator) load() (err error) {
+	o := &g.options
+	if err := g.readState(); err != nil {
+		return err
 	}
-	if err := json.Unmarshal([]byte(text), &g.before); err != nil {
-		return fmt.Errorf("%s is damaged; restore it from a backup: %w", g.dir.path(stateFile), err)
+	if o.or(g.before.Settings) != g.before.Settings {
+		return fmt.Errorf("%s was created with other flags; omit them, and edit its files", o.Dir)
 	}
-	g.state = g.before
-	if o.or(g.Settings) != g.Settings {
-		return fmt.Errorf("%s was created with other flags; omit them and edit its files, or use a new directory", o.Dir)
+	if g.before.History == nil && !g.isNew() {
+		g.isAdopted = true
+		g.beginHistory()
 	}
-	g.Nodes, err = changeNodes(g.before.Nodes, o.Nodes, o.Remove)
+	if g.before.Rings == nil {
+		g.before.Rings = map[string]ring{}
+	}
+	g.state = state{
+		Settings: g.before.Settings, Config: g.before.Config, ID: cmp.Or(g.before.ID, fmt.Sprintf("%.8x", random())), Names: g.before.Names,
+		Files: map[string]string{}, Templates: map[string]string{}, Rings: maps.Clone(g.before.Rings),
+	}
+	for _, text := range o.Names {
+		name, err := parseHost(text)
+		if err != nil {
+			return fmt.Errorf("--cert-name: %w", err)
+		}
+		if !slices.Contains(g.Names, name) {
+			g.Names = append(g.Names, name)
+		}
+	}
+	if g.Nodes, err = changeNodes(g.before.Nodes, o.Nodes, o.Remove); err == nil {
+		g.warnOfLayout()
+	}
 	return err
 }
 
-// begin starts a new cluster. Its state is written first, so that the next run recognizes the directory.
-func (g *generator) begin(o Options) (err error) {
-	if o.Renew || len(o.Remove) > 0 {
-		return fmt.Errorf("%s does not exist; name the directory that init has created", g.dir.path(stateFile))
+// readState sets g.before.
+func (g *generator) readState() error {
+	if text, ok := g.dir.read(stateFile); ok {
+		if err := json.Unmarshal([]byte(text), &g.before); err != nil {
+			return fmt.Errorf("%s is damaged; restore it from a backup, or delete it: %w", g.dir.path(stateFile), err)
+		}
+		return nil
 	}
-	entries, err := os.ReadDir(o.Dir)
+	entries, err := os.ReadDir(g.dir.root)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if copied := g.copiedNodes(entries); len(copied) > 0 {
+		return g.recoverState(copied)
+	}
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Name(), ".") && !strings.HasPrefix(entry.Name(), stateFile) {
-			return fmt.Errorf("%s is not empty and has no %s; use a new directory", o.Dir, stateFile)
+			return fmt.Errorf("%s is not empty and has no %s; a new cluster needs an empty directory. %s", g.dir.root, stateFile, recoveryAdvice)
 		}
+	}
+	return g.begin()
+}
+
+const recoveryAdvice = "To recover the directory of a running cluster, copy each machine's /etc/openclaw-edge/* to a subdirectory named like its host"
+
+// begin starts a new cluster. Its state is written first, so that the next run recognizes the directory.
+func (g *generator) begin() error {
+	o := &g.options
+	if o.Renew || o.NewCA || o.RetireCA || len(o.Remove) > 0 {
+		return fmt.Errorf("%s does not exist; name the directory that init has created. %s", g.dir.path(stateFile), recoveryAdvice)
 	}
 	absolute, err := filepath.Abs(o.Dir)
 	if err != nil {
 		return err
 	}
-	g.Settings = o.or(defaults(filepath.Base(absolute)))
-	if g.Nodes, err = changeNodes(nil, o.Nodes, nil); err != nil {
+	g.before.Settings = o.or(defaults(filepath.Base(absolute)))
+	if g.before.Nodes, err = changeNodes(nil, o.Nodes, nil); err != nil {
 		return err
 	}
-	g.before = g.state
-	g.dir.write(stateFile, g.encode(), private)
-	g.dir.create(".gitignore", "# This directory holds secrets.\n*\n", public)
-	return g.Settings.check()
+	g.dir.write(stateFile, g.before.encode(), private)
+	return g.before.Settings.check()
+}
+
+// ignoreInGit makes Git ignore all files. Its last matching pattern wins. Deleting the file later is deliberate.
+func (g *generator) ignoreInGit() error {
+	const name = ".gitignore"
+	text, exists := g.dir.read(name)
+	_, hadState := g.dir.read(stateFile)
+	if !exists && hadState && !g.isNew() || slices.Contains(strings.Split(text, "\n"), "*") {
+		return nil
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	g.dir.write(name, text+"# This directory holds secrets.\n*\n", public)
+	return nil
 }
 
 // isNew reports whether no run has completed, so that no machine can have the cluster's secrets yet.

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,32 +19,37 @@ func (g *generator) summary() string {
 	if !g.Settings.NoTLS {
 		text += fmt.Sprintf("They must trust %s.\nThe certificates expire on %s. Before then, run: openclaw-edge init %s --renew\n", g.dir.path(caFile), date(g.expires), g.argument(""))
 	}
-	if len(g.dir.pending) == 0 {
+	switch {
+	case g.isAdopted:
+		text += "\nThe secrets and certificates were recorded as they are. If they differ from those on the machines, copy those back first.\n"
+	case len(g.dir.pending) == 0:
 		text += "\nNo file has changed.\n"
-	}
-	if g.isNew() {
+	case g.isNew():
 		text += fmt.Sprintf("\nDefine your limits in %s, and copy them to the other nodes' directories:\n  openclaw-edge init %s\n", g.dir.path(g.Nodes[0].file(configFile)), g.argument(""))
 	}
 	if commands := g.nodeCommands(); commands != "" {
 		text += "\nDeploy the files to the machines, which need the package and rsync:\n" + commands
 	}
-	if !g.isNew() && !g.renew && slices.Equal(g.Nodes, g.before.Nodes) { // such a run often precedes the first start
-		text += "\nFor each HOST that has not started yet:\n" + g.startCommands(node{Host: "HOST"})
+	if !g.isNew() && !g.options.Renew && slices.Equal(g.Nodes, g.before.Nodes) { // such a run often precedes the first start
+		text += "\nFor each HOST that has not started yet, or has missed a change:\n" + g.startCommands(node{Host: "HOST"})
 	}
-	if g.isNew() || len(g.dir.changed(monitoringDir)) > 0 {
-		text += fmt.Sprintf(monitoringSteps, g.dir.path(monitoringDir+"/secrets/pagerduty_key"), g.argument(monitoringDir))
+	if len(g.deploy[monitoringDir]) > 0 {
+		text += fmt.Sprintf(monitoringSteps, g.dir.path(monitoringDir+"/secrets"), g.argument(monitoringDir))
+	}
+	for _, name := range g.forCallers {
+		text += fmt.Sprintf("\nThen give all callers the new %s.\n", g.dir.path(name))
 	}
 	return text + fmt.Sprintf("\nVerify the cluster:\n  ssh root@%s openclaw-edge status\n", g.Nodes[0].Host)
 }
 
 const monitoringSteps = `
-With your pager's key in %s, deploy the alerts to the machine MONITOR.
+With the files pagerduty_key and slack_url in %s, deploy the alerts to the machine MONITOR.
 This replaces its prometheus.yml and alertmanager.yml, so merge those instead if it monitors anything else:
-  rsync -bcrpg --chmod=D750,F640 --chown=:prometheus %s/* root@MONITOR:/etc/prometheus/
-  ssh root@MONITOR systemctl reload prometheus prometheus-alertmanager
+  rsync -cr %s/* root@MONITOR:/etc/prometheus/.new/
+  ssh root@MONITOR sh /etc/prometheus/.new/install.sh alerts
 `
 
-// nodeCommands copies only the changed files to a running node, so that a renewal cannot undo a change that was made on the machine.
+// nodeCommands copies only the changed files to a running node, so that a renewal does not depend on the others.
 func (g *generator) nodeCommands() (text string) {
 	running := g.before.Nodes
 	if g.isNew() {
@@ -51,17 +57,11 @@ func (g *generator) nodeCommands() (text string) {
 	}
 	for _, n := range running {
 		var files []string
-		for _, name := range slices.Concat(g.dir.changed(n.Host), g.deploy) {
-			if strings.HasPrefix(name, n.file("")) {
-				files = append(files, g.argument(name))
-			}
+		for _, name := range g.deploy[n.Host] {
+			files = append(files, g.argument(name))
 		}
-		if g.Config != g.before.Config {
-			files = append(files, g.argument(n.file(configFile))) // also the copy that was edited
-		}
-		slices.Sort(files)
 		if len(files) > 0 {
-			text += copyCommand(n, strings.Join(slices.Compact(files), " "))
+			text += installCommands(n, strings.Join(append(files, g.argument(n.file(installFile))), " "), g.action(n))
 		}
 	}
 	for _, n := range without(g.Nodes, running) {
@@ -73,26 +73,39 @@ func (g *generator) nodeCommands() (text string) {
 	return text
 }
 
-func (g *generator) startCommands(n node) string {
-	return copyCommand(n, g.argument(n.Host)+"/*") + fmt.Sprintf("  ssh root@%s systemctl enable --now openclaw-edge\n", n.Host)
+// action returns what a running node needs to apply its changed files.
+func (g *generator) action(n node) string {
+	settings := filesIn(g.Config)
+	for _, name := range g.deploy[n.Host] {
+		name = path.Base(name)
+		isReadOnce := name == environmentFile || strings.HasPrefix(settings[name], ".persist.")
+		if isReadOnce || name == configFile && needsRestart(g.before.Config, g.Config) {
+			return "restart"
+		}
+	}
+	return "reload"
 }
 
-// copyCommand uses rsync, which sets the group and the mode of a file before it renames it into place.
-func copyCommand(n node, files string) string {
+func (g *generator) startCommands(n node) string {
+	return installCommands(n, g.argument(n.Host)+"/*", "start")
+}
+
+func installCommands(n node, files, action string) string {
+	const staging = "/etc/openclaw-edge/.new/"
 	host := n.Host
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
-	return fmt.Sprintf("  rsync -cpg --chmod=640 --chown=:openclaw-edge %s %s\n", files, shellWord("root@"+host+":/etc/openclaw-edge/"))
+	return fmt.Sprintf("  rsync -c %s %s\n  ssh root@%s sh %s%s %s\n", files, shellWord("root@"+host+":"+staging), n.Host, staging, installFile, action)
 }
 
 // argument returns the path of a file in a form that no command takes for a flag or a remote host.
 func (g *generator) argument(name string) string {
-	path := g.dir.path(name)
-	if !filepath.IsAbs(path) && (path[0] == '-' || strings.Contains(path, ":")) {
-		path = "./" + path
+	file := g.dir.path(name)
+	if !filepath.IsAbs(file) && (file[0] == '-' || strings.Contains(file, ":")) {
+		file = "./" + file
 	}
-	return shellWord(path)
+	return shellWord(file)
 }
 
 var plainWord = regexp.MustCompile(`^[\w.:/@-]+$`)

@@ -1,0 +1,118 @@
+package setup
+
+import (
+	"crypto/sha256"
+	_ "embed"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+)
+
+const (
+	installFile = "install.sh"
+	maxVersions = 100 // of one file
+)
+
+//go:embed install.sh
+var installScript string
+
+// history has the digests of the versions of each file for a machine, by its name in the directory. The latest comes last.
+type history map[string][]string
+
+func (h history) isLatest(name, sum string) bool {
+	return len(h[name]) > 0 && h[name][len(h[name])-1] == sum
+}
+
+func (h history) add(name, sum string) {
+	earlier := slices.DeleteFunc(slices.Clone(h[name]), func(other string) bool { return other == sum })
+	h[name] = append(earlier[max(0, len(earlier)+1-maxVersions):], sum)
+}
+
+// digest matches the function version in installScript.
+func digest(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }
+
+// isChanged reports whether a file exists, and differs from the one that the last run has left.
+func (g *generator) isChanged(name string) bool {
+	text, exists := g.dir.read(name)
+	return exists && !g.before.History.isLatest(name, digest(text))
+}
+
+// nodeFiles returns the names of the files that belong on a node's machine.
+func nodeFiles(n node, config string) (names []string) {
+	for _, name := range slices.Concat([]string{configFile, environmentFile, gossipKeyFile, caFile}, slices.Collect(maps.Keys(filesIn(config)))) {
+		if isBeside(name) {
+			names = append(names, n.file(name))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// monitoringFiles includes those that the operator has added, such as a pager's key.
+func (g *generator) monitoringFiles() []string {
+	names := g.dir.changed(monitoringDir)
+	_ = fs.WalkDir(os.DirFS(g.dir.root), monitoringDir, func(name string, entry fs.DirEntry, err error) error { // a first run has no directory
+		if err == nil && entry.Type().IsRegular() && entry.Name()[0] != '.' && entry.Name() != installFile {
+			names = append(names, name)
+		}
+		return nil
+	})
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// beginHistory takes the files of a directory without a history for those that the machines have. So no command deploys its secrets, which may have
+// been rotated on the machines alone.
+func (g *generator) beginHistory() {
+	g.before.History = history{}
+	names := g.monitoringFiles()
+	for _, n := range g.before.Nodes {
+		names = append(names, nodeFiles(n, g.before.Config)...)
+	}
+	for _, name := range names {
+		if text, exists := g.dir.read(name); exists {
+			g.before.History.add(name, digest(text))
+		}
+	}
+	for _, n := range g.before.Nodes {
+		g.before.History.add(n.file(configFile), digest(g.before.Config))
+		for name, sum := range g.before.Files {
+			g.before.History.add(n.file(name), sum)
+		}
+	}
+}
+
+// record finds the files that the machines lack, and writes the scripts that install them.
+func (g *generator) record() error {
+	g.History = history{}
+	maps.Copy(g.History, g.before.History)
+	for _, n := range g.recipients() {
+		g.recordMachine(n.Host, nodeFiles(n, g.Config))
+	}
+	g.recordMachine(monitoringDir, g.monitoringFiles())
+	return nil
+}
+
+func (g *generator) recordMachine(machine string, names []string) {
+	var known, outdated []string
+	for _, name := range names {
+		isHeldBack := g.conflicts[name] && len(g.History[name]) > 0
+		if text, _ := g.dir.read(name); g.isChanged(name) && !isHeldBack {
+			g.History.add(name, digest(text))
+			g.deploy[machine] = append(g.deploy[machine], name)
+		}
+		for _, sum := range g.History[name] {
+			line := sum + " " + strings.TrimPrefix(name, machine+"/")
+			known = append(known, line)
+			if !g.History.isLatest(name, sum) {
+				outdated = append(outdated, line)
+			}
+		}
+	}
+	lines := func(all []string) string { return shellWord(strings.Join(all, "\n")) }
+	script := strings.NewReplacer("@ID@", shellWord(g.ID), "@KNOWN@", lines(known), "@OUTDATED@", lines(outdated)).Replace(installScript)
+	g.dir.write(machine+"/"+installFile, script, private)
+}
