@@ -24,6 +24,11 @@ func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 		writeFile(t, filepath.Join(dir, name), readFile(t, filepath.Join(keys, name)))
 	}
 	run(t, dir, binary, "init", ".")
+	for _, name := range []string{"rules/cluster.yml", "rules/data.yml", "templates/openclaw.tmpl", "grafana/openclaw-edge.json"} {
+		if readFile(t, filepath.Join(dir, "monitoring", name)) != readFile(t, filepath.Join(keys, "monitoring", name)) {
+			t.Errorf("%s is still that of the release", name)
+		}
+	}
 
 	config := filepath.Join(dir, "edge-2.example/edge.yaml")
 	writeFile(t, config, strings.Replace(readFile(t, config), "version: 2 ", "version: 3 ", 1))
