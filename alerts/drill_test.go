@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -237,7 +236,8 @@ func (d *drill) metricsExist() {
 	exported := map[string]bool{"up": true,
 		"openclaw_envoy_descriptors_total":    true,                                                            // only with Envoy rules
 		"openclaw_redis_requests_total":       true,                                                            // only with --redis
-		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
+		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true, // only with TLS
+		"openclaw_tls_certificate_lifetime_seconds": true}
 	for name := range declaredFamilies(d.t) {
 		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_") || name == "openclaw_token_bucket_counted_total"
 		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit, jwt or count_when, or after a wait
@@ -251,7 +251,7 @@ func (d *drill) metricsExist() {
 			exported[m[1]] = true
 		}
 	}
-	used := read(d.t, "RUNBOOK.md")
+	_, used, _ := strings.Cut(read(d.t, "RUNBOOK.md"), "\n## ") // without the definition of scrape
 	for _, expr := range dashboardExprs(d.t) {
 		used += " " + expr
 		if said := get(d.t, d.prometheus+"/api/v1/query?query="+url.QueryEscape(expr)); !strings.Contains(said, `"success"`) {
@@ -269,16 +269,16 @@ func (d *drill) metricsExist() {
 	}
 }
 
-// playRunbook runs every block of commands, as somebody who was woken would.
+// playRunbook runs every block of commands from another machine, and every query.
 func (d *drill) playRunbook() {
 	d.t.Helper()
-	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(read(d.t, "RUNBOOK.md"), -1)
-	for _, m := range blocks[1:] {
-		cmd := exec.CommandContext(d.t.Context(), "bash", "-euo", "pipefail", "-c", blocks[0][1]+m[1])
-		cmd.Env = append(os.Environ(), "NODE="+d.http["edge-1"], "METRICS="+d.metrics["edge-1"], "PROM="+d.prometheus,
-			"PATH="+filepath.Dir(process.Binary(d.t))+":"+os.Getenv("PATH"))
-		if out, err := cmd.CombinedOutput(); err != nil || len(out) == 0 {
-			d.t.Errorf("RUNBOOK.md: %v\n%s\n%s", err, m[1], out)
+	metrics, err := url.Parse(d.metrics["edge-1"])
+	d.must(err)
+	pasteCommands(d.t, read(d.t, "RUNBOOK.md"), append(os.Environ(), "OPENCLAW_ADDR="+d.http["edge-1"], "METRICS="+metrics.Host,
+		"PATH="+filepath.Dir(process.Binary(d.t))+":"+os.Getenv("PATH")))
+	for _, query := range codeBlocks(d.t, read(d.t, "RUNBOOK.md"), "promql") {
+		if said := get(d.t, d.prometheus+"/api/v1/query?query="+url.QueryEscape(query)); !strings.Contains(said, `"success"`) {
+			d.t.Errorf("the runbook asks %s: %s", query, said)
 		}
 	}
 }

@@ -214,6 +214,19 @@ func TestAnOpenPartitionHidesNoOtherIncident(t *testing.T) {
 	}
 }
 
+func TestCertificatesThatExpireTogetherPageOnce(t *testing.T) {
+	var alerts []alert
+	for _, node := range []string{"edge-1", "edge-2", "edge-3"} {
+		for name, severity := range map[string]string{"OpenClawCertificateExpiring": "warning", "OpenClawCertificateNotRenewed": "critical"} {
+			alerts = append(alerts, alert{Labels: labels{"alertname": name, "severity": severity, "edge_cluster": "a", "instance": node, "node": node}})
+		}
+	}
+	groups := route(t, [][]alert{alerts})[0]
+	if len(groups) != 1 || groups[0].Receiver.Name != "page" {
+		t.Errorf("want one incident and no warning, got %v", groups)
+	}
+}
+
 func TestATitleNamesTheCauseBeforeAnySymptom(t *testing.T) {
 	for want, c := range map[string]struct {
 		status string

@@ -159,6 +159,7 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawAbsent":                     time.Minute,      // its day is memory, no delay
 		"OpenClawMonitoringFailing":          5 * time.Minute,  // the same
 		"OpenClawCertificateExpiring":        0,                // the window bridges scrapes that fail
+		"OpenClawCertificateNotRenewed":      0,                // the same
 		"OpenClawTokenBucketOverflowInUse":   0,                // any overflow begins it; the window only says when it ends
 		"OpenClawStrictLimitFull":            0,                // the same
 		"OpenClawReservationTableNearlyFull": 0,                // the same

@@ -34,7 +34,7 @@ func TestEveryAlertHasItsSection(t *testing.T) {
 			t.Errorf("%s: runbook_url %s, want %s", r.Alert, r.Annotations["runbook_url"], want)
 		}
 		last := 0
-		for _, part := range []string{"**Meaning.** ", "**Impact.** ", "**Diagnosis.** ", "```sh\n", "**Mitigation.** "} {
+		for _, part := range []string{"**Meaning.** ", "**Impact.** ", "**Diagnosis.** ", "\n```", "**Mitigation.** "} {
 			at := strings.Index(sections[r.Alert], part)
 			if at < last {
 				t.Errorf("%s: no section, no %s, or not in its order", r.Alert, part)

@@ -63,8 +63,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No metrics from any node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }}"
-          description: "Prometheus has not scraped any OpenClaw Edge node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }} for a minute. All nodes are down, or service discovery has lost them. Other alerts about these nodes cannot fire."
+          summary: "No metrics from any node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }}{{ if printf \"openclaw:node:certificate_expiry{job='%s',edge_cluster='%s'} < time()\" $labels.job $labels.edge_cluster | query }}: TLS certificates have expired{{ end }}"
+          description: "Prometheus has not scraped any OpenClaw Edge node{{ with $labels.edge_cluster }} in cluster {{ . }}{{ end }}{{ with $labels.job }} of job {{ . }}{{ end }} for a minute. {{ if printf \"openclaw:node:certificate_expiry{job='%s',edge_cluster='%s'} < time()\" $labels.job $labels.edge_cluster | query }}The certificates that it last saw have expired, so callers cannot connect either. Renew them.{{ else }}All nodes are down, or service discovery has lost them.{{ end }} Other alerts about these nodes cannot fire."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawabsent
 
@@ -281,17 +281,52 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} rejects its callers: {{ if eq $labels.cause \"token\" }}wrong API token{{ else }}unknown limit{{ end }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) rejects many requests. {{ if eq $labels.cause \"token\" }}A token rotation has probably missed the node or its callers.{{ else }}A limit that they name was probably renamed or removed.{{ end }} Run openclaw-edge status."
+          summary: "{{ $labels.node }} rejects its callers: {{ if eq $labels.cause \"token\" }}wrong API token{{ else if eq $labels.cause \"tls\" }}TLS handshakes fail{{ else }}unknown limit{{ end }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) rejects many requests. {{ if eq $labels.cause \"token\" }}A token rotation has probably missed the node or its callers.{{ else if eq $labels.cause \"tls\" }}Callers use plain HTTP, do not trust its certificate, or lack a client certificate.{{ else }}A limit that they name was probably renamed or removed.{{ end }} Run openclaw-edge status."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcallersrejected
 
-      # The threshold is two days, so that seven-day certificates renewed on schedule do not fire.
-      # The metric exists only with TLS.
+      # Seconds for which each node's certificate is valid in all. For a node that does not report that, it is what remained
+      # when the certificate appeared. The first one that Prometheus sees may be old: with over 14 days left, it counts
+      # as at least 168 days. This rule reads the previous value of the next one, so it must come first.
+      - record: openclaw:node:certificate_lifetime
+        expr: |
+          max by (job, instance) (
+            openclaw_tls_certificate_lifetime_seconds
+              or on (job, instance)
+            (
+              openclaw_tls_certificate_expiry_timestamp_seconds
+                != on (job, instance) group_left () max by (job, instance) (last_over_time(openclaw:node:certificate_expiry[1d]))
+            ) - time()
+              or on (job, instance)
+            last_over_time(openclaw:node:certificate_lifetime[1d]) and on (job, instance) last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1d])
+              or on (job, instance)
+            clamp_min(openclaw_tls_certificate_expiry_timestamp_seconds - time() > 1209600, 14515200)
+              or on (job, instance)
+            openclaw_tls_certificate_expiry_timestamp_seconds - time()
+          )
+
+      # Unix time at which each node's certificate expires. It outlasts failing scrapes, which an expired certificate causes.
+      - record: openclaw:node:certificate_expiry
+        expr: |
+          (
+            last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m])
+              or on (job, instance)
+            last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1d]) and on (job, instance) up == 0
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+
+      # Fires in the last sixth of the lifetime, at most 30 days. Renewal is due when a third is left. It also fires in the
+      # last two days, except for a certificate of up to six days, which is not due by then. The metrics exist only with TLS.
       - alert: OpenClawCertificateExpiring
         expr: |
-          (last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+          (
+            last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time()
+              < on (job, instance) group_left () clamp_max(openclaw:node:certificate_lifetime / 6, 2592000)
+              or
+            last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800
+              unless last_over_time(openclaw_tls_certificate_lifetime_seconds[1m]) <= 518400
+              unless changes(openclaw_tls_certificate_expiry_timestamp_seconds[96h]) > 0
+          ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:
           severity: warning
@@ -300,6 +335,26 @@ groups:
           description: "The TLS certificate of node {{ $labels.node }} ({{ $labels.instance }}) {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}. After that, clients{{ else }}has expired. Clients{{ end }} cannot connect."
           promised: 1m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificateexpiring
+
+      # Fires in the last twelfth of the lifetime, at most seven days. It continues when scrapes fail, but does not begin
+      # then: a node that is down cannot show its renewed certificate.
+      - alert: OpenClawCertificateNotRenewed
+        expr: |
+          openclaw:node:certificate_expiry - time()
+            < on (job, instance) group_left () clamp_max(openclaw:node:certificate_lifetime / 12, 604800)
+            and on (job, instance) (
+              last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m])
+                or
+              last_over_time(ALERTS{alertname="OpenClawCertificateNotRenewed"}[2h])
+            )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The certificate of {{ $labels.node }} {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}{{ else }}has expired{{ end }}"
+          description: "Renew the TLS certificate of node {{ $labels.node }} ({{ $labels.instance }}) now. With an expired one, neither callers nor Prometheus can connect."
+          promised: 1m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificatenotrenewed
 
       # Rule failures are visible only if Prometheus scrapes itself. The last clause matches an exporter that ran
       # in the last 24 hours but has not polled for a minute: it is down, stuck, or missing from service discovery.

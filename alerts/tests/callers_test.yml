@@ -13,6 +13,7 @@ tests:
       - {series: 'openclaw_callers_rejected{job="edge",instance="n2",cause="token"}', values: '0x24 1x7 0x7'}
       - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
       - {series: 'openclaw_callers_rejected{job="other",instance="n1",cause="unknown_limit"}', values: '0x19 1x15 0x4'}
+      - {series: 'openclaw_callers_rejected{job="other",instance="n1",cause="tls"}', values: '0x19 1x15 0x4'}
     alert_rule_test:
       - {eval_time: 7m35s, alertname: OpenClawCallersRejected}
       - eval_time: 8m5s
@@ -28,6 +29,12 @@ tests:
             exp_annotations:
               summary: "edge-1 rejects its callers: unknown limit"
               description: "Node edge-1 (n1) rejects many requests. A limit that they name was probably renamed or removed. Run openclaw-edge status."
+              promised: 3m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcallersrejected
+          - exp_labels: {job: other, instance: n1, node: edge-1, region: eu, edge_cluster: a, cause: tls, severity: warning}
+            exp_annotations:
+              summary: "edge-1 rejects its callers: TLS handshakes fail"
+              description: "Node edge-1 (n1) rejects many requests. Callers use plain HTTP, do not trust its certificate, or lack a client certificate. Run openclaw-edge status."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcallersrejected
       - {eval_time: 9m5s, alertname: OpenClawCallersRejected}

@@ -35,6 +35,7 @@ tests:
       - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",cluster="a"}', values: '1x8 stale'}
     promql_expr_test:
       - &bridged {expr: 'group(openclaw:node:cut_off offset 30s) unless on () openclaw:node:cut_off', eval_time: 3m15s, exp_samples: [{value: 1}]}
+      - {<<: *bridged, expr: 'group(openclaw:node:certificate_expiry offset 30s) unless on () openclaw:node:certificate_expiry'}
       - {<<: *bridged, expr: 'group(openclaw:node:degraded offset 30s) unless on () openclaw:node:degraded'}
       - {<<: *bridged, expr: 'group(openclaw:node:in_majority offset 30s) unless on () openclaw:node:in_majority'}
       - {<<: *bridged, expr: 'group(openclaw:node:loading offset 30s) unless on () openclaw:node:loading'}
