@@ -68,7 +68,7 @@ var labelValues = map[string]string{
 	"envoy_unlimited_requests_total reason":   "`no_rule` (no descriptor matches a rule); `exempt` (one matches, but its rule or a condition exempts the request)",
 	"envoy_unmatched_total missing":           "`domain`; `descriptor` (no rule matches); `limit`",
 	"redis_requests_total result":             "`ok`; `denied`; `unauthorized`; `error`",
-	"callers_rejected cause":                  "`token`; `unknown_limit`",
+	"callers_rejected cause":                  "`token`; `unknown_limit`; `tls`",
 	"cluster_members state":                   "`alive`; `unreachable`",
 	"cluster_refill_speed policy":             "`quorum`; `share`; `open`",
 	"gossip_bytes_total direction":            "`sent`; `received`",

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/settings/expiry"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
@@ -104,6 +105,9 @@ func (n *Node) facts() *findings.State {
 	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
 	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
 	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
+	if dates := n.expiries.Load(); dates != nil {
+		s.Expiring = expiry.Notices(*dates, time.Now())
+	}
 	if names := n.needRestart.Load(); names != nil {
 		s.NeedRestart = *names
 	}

@@ -78,7 +78,7 @@ func (s *server) listenGRPC() (*grpcDoor, error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingTimeout / 2, PermitWithoutStream: true}),
 	}
 	if s.certs != nil {
-		options = append(options, grpc.Creds(credentials.NewTLS(s.certs.server())))
+		options = append(options, grpc.Creds(watchGRPCHandshakes{credentials.NewTLS(s.certs.server())}))
 	}
 	d.server = grpc.NewServer(options...)
 	ratelimitv3.RegisterRateLimitServiceServer(d.server, s.envoy)

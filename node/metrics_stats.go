@@ -141,6 +141,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	facts := c.node.facts()
 	gauge(descRejected, truthValue(facts.Rejected.Token), "token")
 	gauge(descRejected, truthValue(facts.Rejected.UnknownLimit), "unknown_limit")
+	gauge(descRejected, truthValue(facts.Rejected.TLS.Cause != ""), "tls")
 	gauge(descRestart, truthValue(len(facts.NeedRestart) > 0))
 	collectMemory(facts.Shortage, gauge)
 	if impaired, spare, ok := findings.Voters(facts); ok {

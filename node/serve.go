@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/diagnostics/handshake"
 	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/internal/support/drain"
 	"github.com/openclaw/edge/node/internal/support/private"
@@ -67,7 +68,7 @@ func newServer(n *Node) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	certs, err := newCertificates(n.cfg.TLS, n.log, m.registry)
+	certs, err := newCertificates(n, m.registry)
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +195,9 @@ func (s *server) bind(address string, share listen.Share, help string) (net.List
 		return nil, fmt.Errorf("%w; choose another %s", err, help)
 	}
 	l.(connmem.Port).CountIn(s.conns, s.certs != nil)
+	if s.certs != nil {
+		l.(handshake.Port).ReportTo(s.certs.failures.record)
+	}
 	return l, nil
 }
 
@@ -245,9 +249,9 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	var callers drain.Drain
 	handler := callers.Handler(s.API)
 	servers := []*http.Server{s.httpServer(handler), s.httpServer(s.metrics.handler())}
-	listeners := map[net.Listener]*http.Server{s.fastPath(api, handler, s.certs): servers[0]}
+	listeners := map[net.Listener]*http.Server{watchHandshakes{s.fastPath(api, handler, s.certs)}: servers[0]}
 	if metrics != nil {
-		listeners[s.certs.listener(metrics)] = servers[1]
+		listeners[watchHandshakes{s.certs.listener(metrics)}] = servers[1]
 	}
 	if socket != nil {
 		listeners[s.fastPath(socket, handler, nil)] = servers[0]
@@ -307,7 +311,7 @@ func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 		callers.Run(l)
 		stop()
 	})()
-	if err := srv.Serve(serving, s.certs.listener(l)); err != nil {
+	if err := srv.Serve(serving, watchHandshakes{s.certs.listener(l)}); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}
 	return nil

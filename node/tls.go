@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"net"
@@ -16,6 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/diagnostics/handshake"
+	"github.com/openclaw/edge/node/internal/settings/expiry"
+	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // certificates is the TLS of a node's listeners, read again by the reloader (watch.go) when
@@ -24,30 +28,40 @@ import (
 //
 // A nil *certificates is plain text.
 type certificates struct {
-	files  config.TLS
-	log    *slog.Logger
-	ok     prometheus.Gauge
-	expiry prometheus.Gauge
-	texts  [][]byte                   // of the files, as last read, good or bad; one reload at a time: see reloader
-	fault  string                     // why the last reload failed; empty if it succeeded
-	config atomic.Pointer[tls.Config] // in force
+	files    config.TLS
+	log      *slog.Logger
+	ok       prometheus.Gauge
+	expiry   prometheus.Gauge
+	lifetime prometheus.Gauge
+	texts    [][]byte                       // of the files, as last read, good or bad; one reload at a time: see reloader
+	fault    string                         // why the last reload failed; empty if it succeeded
+	config   atomic.Pointer[tls.Config]     // in force
+	dates    *atomic.Pointer[[]expiry.Date] // of config; the node reads them for its findings
+
+	failures tlsFailures
 
 	reloaded chan struct{} // holds an item after a reload, until awaitReload takes it
 }
 
 // newCertificates reads the files. Their metrics are there only if there is TLS.
-func newCertificates(files config.TLS, log *slog.Logger, registry prometheus.Registerer) (*certificates, error) {
+func newCertificates(n *Node, registry prometheus.Registerer) (*certificates, error) {
+	files := n.cfg.TLS
 	if files.Cert == "" {
 		return nil, nil
 	}
-	c := &certificates{files: files, log: log, reloaded: make(chan struct{}, 1),
+	c := &certificates{files: files, log: n.log, dates: &n.expiries, reloaded: make(chan struct{}, 1),
+		failures: tlsFailures{monitor: private.Of(n.Limiter).Rejections(), log: n.log, loggedAt: map[handshake.Cause]time.Time{}},
 		ok: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_last_reload_successful",
 			Help: "1 if the last reload of the certificate, private key and client CA succeeded, 0 if the previous ones remain active.",
 		}),
 		expiry: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_certificate_expiry_timestamp_seconds",
-			Help: "Unix time at which the active TLS certificate expires.",
+			Help: "Unix time at which the active TLS certificate expires, or an issuer in its chain if that is earlier.",
+		}),
+		lifetime: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "openclaw_tls_certificate_lifetime_seconds",
+			Help: "Total validity period of the certificate in the active chain that expires first.",
 		}),
 	}
 	texts, err := files.Read()
@@ -57,7 +71,7 @@ func newCertificates(files config.TLS, log *slog.Logger, registry prometheus.Reg
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
 	}
-	registry.MustRegister(c.ok, c.expiry)
+	registry.MustRegister(c.ok, c.expiry, c.lifetime)
 	return c, nil
 }
 
@@ -120,14 +134,17 @@ func (c *certificates) identity() (id tlsIdentity) {
 
 // use puts what the files say in force, if it is good.
 func (c *certificates) use(texts [][]byte) error {
-	config, leaf, err := c.files.Parse(texts, time.Now())
+	config, _, err := c.files.Parse(texts, time.Now())
 	if err != nil {
 		return err
 	}
+	dates := expiry.Of(texts)
+	c.dates.Store(&dates)
 	c.config.Store(config)
 	c.texts, c.fault = texts, ""
 	c.ok.Set(1)
-	c.expiry.Set(float64(leaf.NotAfter.Unix()))
+	c.expiry.Set(float64(dates[0].Cert.NotAfter.Unix()))
+	c.lifetime.Set(expiry.Lifetime(dates[0].Cert).Seconds())
 	return nil
 }
 
@@ -139,8 +156,42 @@ func (c *certificates) server() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		NextProtos:         config.ALPN,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.config.Load(), nil },
+		GetConfigForClient: c.configFor,
 	}
+}
+
+func (c *certificates) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	active := c.config.Load()
+	handshake.Of(hello.Conn).Hello(hello, active.Certificates[0].Leaf)
+	if active.ClientCAs == nil || !slices.Contains(hello.SupportedProtos, handshake.Command) {
+		return active, nil
+	}
+	first := slices.MinFunc(*c.dates.Load(), func(a, b expiry.Date) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
+	if time.Now().After(first.Cert.NotAfter) {
+		return acceptOwnCertificate(active, first.Cert.NotAfter), nil
+	}
+	return active, nil
+}
+
+// acceptOwnCertificate returns a config for mutual TLS that verifies the node's own certificate as of the last moment when it was valid. Commands on this
+// machine present it, and must be able to report that it has expired. It takes the node's private key, and other certificates are verified as usual.
+func acceptOwnCertificate(active *tls.Config, validUntil time.Time) *tls.Config {
+	c := active.Clone()
+	c.ClientAuth = tls.RequireAnyClientCert // VerifyConnection does the rest
+	c.SessionTicketsDisabled = true
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		chain := state.PeerCertificates
+		options := x509.VerifyOptions{Roots: c.ClientCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+		for _, cert := range chain[1:] {
+			options.Intermediates.AddCert(cert)
+		}
+		if chain[0].Equal(c.Certificates[0].Leaf) {
+			options.CurrentTime = validUntil
+		}
+		_, err := chain[0].Verify(options)
+		return err
+	}
+	return c
 }
 
 // listener adds TLS to a listener, if there is any.

@@ -17,7 +17,7 @@ var layers = map[string][]string{
 	"gossip/protocol": {},
 
 	"node/api":       {"node/internal/request/key", "node/internal/request/forwarded", "node/internal/request/param"},
-	"node/config":    {"node/internal/request/netset", "node/internal/settings/datachange", "node/internal/request/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/settings/mistake", "node/internal/settings/ratetext", "node/internal/request/jwks", "node/internal/settings/compat"},
+	"node/config":    {"node/internal/settings/expiry", "node/internal/request/netset", "node/internal/settings/datachange", "node/internal/request/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/settings/mistake", "node/internal/settings/ratetext", "node/internal/request/jwks", "node/internal/settings/compat"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip", "node/internal/peerapi"},
 	"node/agreement": {"crdt/...", "gossip", "node/api", "node/config", "node/internal/settings/mistake"},
@@ -38,19 +38,21 @@ var layers = map[string][]string{
 	"node/replay":    {"node/config", "node/internal/accesslog/replay"},
 	"node/observe":   {"node/internal/accesslog/observe"},
 	"node/lane":      {"node/internal/support/connmem"},
-	"node/listen":    {"node/internal/support/connmem"},
+	"node/listen":    {"node/internal/diagnostics/handshake", "node/internal/support/connmem"},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
 	"node/client":    {"node/api", "node/middleware", "node/internal/request/forwarded", "node/internal/support/guarded", "node/internal/support/delay"},
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
-	"node/internal/diagnostics/findings": {"gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
+	"node/internal/diagnostics/findings": {"node/internal/settings/expiry", "gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
 	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},
 	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
 	"node/internal/diagnostics/rejections": {},
+	"node/internal/diagnostics/handshake":  {},
+	"node/internal/settings/expiry":        {},
 	"node/internal/diagnostics/status":     {"gossip", "node/api", "node/internal/peerapi"},
 
 	"node/middleware": {"node/api", "node/internal/support/fallback", "node/internal/request/forwarded", "node/internal/support/guarded"},

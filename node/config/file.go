@@ -9,6 +9,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -35,7 +36,10 @@ func Read(path string) (c Config, warnings []string, err error) {
 		return c, warnings, err
 	}
 	damaged, err := c.TLS.checkAtStart(time.Now())
-	return c, append(warnings, damaged...), err
+	if err != nil {
+		return c, warnings, err
+	}
+	return c, slices.Concat(warnings, damaged, c.TLS.expiryWarnings(time.Now())), nil
 }
 
 // ReadLimits returns the limits and plans of a config file. It ignores the other sections, so the keys and certificates that they name need not exist.

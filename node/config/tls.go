@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/settings/expiry"
 )
 
 // TLS names the PEM files of HTTP, gRPC and metrics, which all go by them.
@@ -154,6 +156,22 @@ func (f *TLS) checkAtStart(now time.Time) (warnings []string, err error) {
 		return nil, strict
 	}
 	return warnings, nil
+}
+
+// expiryWarnings names the certificates that expire soon, and the expired ones that do not prevent a start.
+func (f *TLS) expiryWarnings(now time.Time) (warnings []string) {
+	if f.Cert == "" {
+		return nil
+	}
+	texts, err := f.Read()
+	if err != nil {
+		return nil // check reports it
+	}
+	position, _, _ := strings.Cut(f.where[f.Cert], ": tls.")
+	for _, notice := range expiry.Notices(expiry.Of(texts), now) {
+		warnings = append(warnings, position+": warning: "+notice.Problem+"; renew it")
+	}
+	return warnings
 }
 
 func (f *TLS) tolerates(text []byte) bool { return slices.Contains(f.tolerated, sha256.Sum256(text)) }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/openclaw/edge/node/internal/diagnostics/handshake"
 	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
@@ -69,6 +70,8 @@ type listener struct {
 
 	pool      *connmem.Pool // nil: memory does not limit the connections
 	connBytes int64         // the cost of a new connection in pool
+
+	report handshake.Report // nil without TLS
 
 	stopped    atomic.Bool   // StopAccepting has been called
 	accepted   chan struct{} // tells StopAccepting that Accept has returned its last connection
@@ -132,6 +135,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		address := sourceOf(c.RemoteAddr())
 		held := &conn{stream: c.(stream), of: l, address: address, opened: int64(time.Since(began)), quiet: l.name == GRPC.listener || l.name == Redis.listener}
+		held.trace.Start(held, l.report)
 		reason := l.admit(held)
 		if isFull := reason == "total" || reason != "" && l.Addr().Network() == "unix"; isFull && l.closeIdle() {
 			reason = l.admit(held)
@@ -148,6 +152,9 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 	}
 }
+
+// ReportTo implements handshake.Port.
+func (l *listener) ReportTo(report handshake.Report) { l.report = report }
 
 // closeIdle closes the connection that has been idle longest, and reports whether it has closed one.
 func (l *listener) closeIdle() bool {
@@ -222,10 +229,15 @@ type conn struct {
 	holds   int          // see Hold; guarded by of.mu
 	quiet   bool         // its server does not call NoteIdle, so it counts as idle since its last read
 	usage   connmem.Usage
+	trace   handshake.Trace
 }
+
+// Trace is for handshake.Of.
+func (c *conn) Trace() *handshake.Trace { return &c.trace }
 
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.stream.Read(b)
+	c.trace.Read(b[:n])
 	c.usage.NoteBuffers(n)
 	isMultiplexed := c.isHTTP2.Load() || c.of.name == GRPC.listener // its bytes need not belong to a request
 	if n > 0 && !isMultiplexed {
@@ -256,6 +268,7 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 		b.idle.Store(int64(time.Since(began)))
 		b.usage.SetBusy(false)
 	case http.StateActive:
+		b.trace.Used()
 		b.usage.SetBusy(true)
 		b.idle.Store(0)
 	}
@@ -273,6 +286,9 @@ func unwrap(c net.Conn) *conn {
 // Close closes the connection, and frees its slot in the listener. It may be called more than once.
 func (c *conn) Close() error {
 	err := c.stream.Close()
+	if !c.quiet {
+		c.trace.Closed()
+	}
 	c.of.pool.Remove(c)
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()

@@ -151,7 +151,7 @@ func (n *localNode) isAbandoned() bool {
 
 // trust makes c accept the node's own certificate. Unless the flags name a client certificate or a CA, it also serves for mutual TLS.
 func (n *localNode) trust(c *tls.Config, who *identity) {
-	pair, _ := readPair(n.Cert, n.Key) // nil while the files are invalid
+	pair := readNodePair(n.Cert, n.Key)
 	if who.pair == nil && c.RootCAs == nil {
 		who.pair = pair
 	}
@@ -167,6 +167,10 @@ func (n *localNode) trust(c *tls.Config, who *identity) {
 		case c.RootCAs == nil || who.pair != nil && leaf.Equal(who.pair.Leaf):
 			return nil
 		}
-		return verifyChain(state.PeerCertificates, "", c.RootCAs) // its name is the one that other machines use
+		err := verifyChain(state.PeerCertificates, "", c.RootCAs) // its name is the one that other machines use
+		if isExpired(err) {
+			return nil // the node reports that itself
+		}
+		return err
 	}
 }

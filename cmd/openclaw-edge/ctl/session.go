@@ -210,6 +210,7 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	req.Header.Set("User-Agent", userAgent)
 	maps.Copy(req.Header, s.header)
 	maps.Copy(req.Header, r.header)
 	if s.actor != "" {

@@ -13,6 +13,9 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
+// userAgent is also offered as an ALPN protocol. A node does not count a command as a rejected caller, because its user sees the error.
+const userAgent = "openclaw-edge-cli"
+
 // identity is our side of TLS.
 type identity struct {
 	pair  *tls.Certificate // nil: we have none
@@ -21,7 +24,7 @@ type identity struct {
 
 // tls is what the flags say of it. None of them: what the system trusts, and no certificate.
 func (f *flags) tls() (*tls.Config, *identity, error) {
-	c, who := &tls.Config{}, &identity{}
+	c, who := &tls.Config{NextProtos: []string{"h2", "http/1.1", userAgent}}, &identity{}
 	if f.TLSCA != "" {
 		pem, err := config.ReadPEM(f.TLSCA)
 		if err == nil {
@@ -56,6 +59,24 @@ func readPair(cert, key string) (*tls.Certificate, error) {
 		return nil, err
 	}
 	return &own.Certificates[0], nil
+}
+
+// readNodePair returns a node's certificate even if it has expired, or nil while its files are invalid.
+func readNodePair(cert, key string) *tls.Certificate {
+	texts, err := (&config.TLS{Cert: cert, Key: key}).Read()
+	if err != nil {
+		return nil
+	}
+	pair, err := tls.X509KeyPair(texts[0], texts[1])
+	if err != nil {
+		return nil
+	}
+	return &pair
+}
+
+func isExpired(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired
 }
 
 // trustOwnCertificate makes c also accept a node that presents our own certificate, whatever names it has: that node holds our private key.
@@ -113,6 +134,8 @@ func distrusted(base string, err error) error {
 	switch {
 	case errors.As(err, &name):
 		return fmt.Errorf("%s: %w\nSet --addr to a host name that the node's certificate is valid for", base, err)
+	case isExpired(err):
+		return fmt.Errorf("%s: %w\nCheck this machine's clock, and run \"openclaw-edge status\" on the node's machine", base, err)
 	case errors.As(err, &invalid):
 		return fmt.Errorf("%s: %w\nSet --tls-ca or OPENCLAW_TLS_CA to the certificate of the CA that signed the node's certificate", base, err)
 	}

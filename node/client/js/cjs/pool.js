@@ -127,7 +127,7 @@ class Connection {
         this.#pool = pool;
         this.#idle = idle;
         const to = { host, port, autoSelectFamilyAttemptTimeout: pool.distance && addressTimeout };
-        this.#socket = secure ? node_tls_1.default.connect({ ...to, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect(to);
+        this.#socket = secure ? node_tls_1.default.connect({ ...to, servername: node_net_1.default.isIP(host) ? undefined : host, ALPNProtocols: ["http/1.1"] }) : node_net_1.default.connect(to);
         this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
         this.#socket.on(secure ? "secureConnect" : "connect", () => {
             this.#connected = true;

@@ -159,7 +159,7 @@ class Connection {
     this.#pool = pool;
     this.#idle = idle;
     const to = { host, port, autoSelectFamilyAttemptTimeout: pool.distance && addressTimeout };
-    this.#socket = secure ? tls.connect({ ...to, servername: net.isIP(host) ? undefined : host }) : net.connect(to);
+    this.#socket = secure ? tls.connect({ ...to, servername: net.isIP(host) ? undefined : host, ALPNProtocols: ["http/1.1"] }) : net.connect(to);
     this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
     this.#socket.on(secure ? "secureConnect" : "connect", () => {
       this.#connected = true;

@@ -18,6 +18,11 @@ func (d *diagnosis) checkCallers() {
 		causes = append(causes, cause)
 		steps = append(steps, "compare the names in callers and Envoy rules with openclaw-edge limits", "if a limit was renamed or removed, update the callers or put it back")
 	}
+	if caller := d.Rejected.TLS; caller.Cause != "" {
+		causes = append(causes, caller.Cause+" (such as "+caller.Address+")")
+		steps = append(steps, "find the port and the TLS error in the log",
+			"check that the caller uses TLS, trusts the certificate's CA and calls one of its names, and has a client certificate if tls.client_ca is set")
+	}
 	if len(causes) > 0 {
 		d.add(finding{
 			id: "callers_rejected", severity: warning, alert: "OpenClawCallersRejected", nodes: []string{d.Node},

@@ -77,6 +77,7 @@ func diagnose(s *State) []finding {
 	}
 	d.checkStores(isStarted)
 	d.checkMemory()
+	d.checkCertificates()
 	d.checkCallers()
 	d.checkSettings()
 

@@ -12,6 +12,7 @@
 //	local.go     the node's stores, config file and switches
 //	full.go      the limits that fill the node's memory
 //	callers.go   callers that the node keeps rejecting
+//	certificates.go  TLS certificates that expire
 //	tracker.go   how long findings have lasted, and the log
 package findings
 
@@ -24,6 +25,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/settings/expiry"
 )
 
 // State is what a node knows about itself and its cluster. It has no text of an error, because the read token is enough to get the findings.
@@ -64,6 +66,7 @@ type State struct {
 	Shortage *Shortage // nil unless the node is near --max-memory
 
 	Rejected rejections.Causes
+	Expiring []expiry.Notice
 
 	NeedRestart     []string // the settings of the config file that are not active yet
 	FileRejected    bool

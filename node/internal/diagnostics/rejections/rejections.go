@@ -17,6 +17,9 @@ const (
 	maxCount   = 300
 )
 
+// exampleLasts is for how many seconds a TLS caller remains the example after its last failure. A finding is logged whenever its words change.
+const exampleLasts = 15
+
 // limitName keeps other text of callers out of the findings.
 var limitName = regexp.MustCompile(`^[a-z0-9._-]{1,64}$`)
 
@@ -24,8 +27,12 @@ var limitName = regexp.MustCompile(`^[a-z0-9._-]{1,64}$`)
 type Causes struct {
 	Token        bool
 	UnknownLimit bool
-	Limit        string // the unknown name that most of those callers use, or ""
+	Limit        string    // the unknown name that most of those callers use, or ""
+	TLS          TLSCaller // one of the callers that fail at TLS, or the zero value
 }
+
+// TLSCaller is a caller that fails at TLS.
+type TLSCaller struct{ Cause, Address string }
 
 // series has a count for each second of the window.
 type series [window]uint64
@@ -53,6 +60,9 @@ type Monitor struct {
 	lastDecided              uint64 // the total at the previous tick; 0 if it was not read
 	name                     string // the candidate of a Boyer-Moore majority vote
 	lead                     int
+	tls                      series
+	example                  TLSCaller
+	exampleAge               int // seconds since it last failed
 	causes                   Causes
 }
 
@@ -78,6 +88,16 @@ func (m *Monitor) UnknownLimit(name string) {
 	}
 }
 
+// FailedTLS records a connection whose caller has failed at TLS.
+func (m *Monitor) FailedTLS(caller TLSCaller) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.tls[m.now]++
+	if m.example == (TLSCaller{}) || m.example == caller || m.exampleAge >= exampleLasts {
+		m.example, m.exampleAge = caller, 0
+	}
+}
+
 // Tick ends a second. The function decided returns the node's total of decisions, and is called only while the window has a rejection.
 func (m *Monitor) Tick(decided func() uint64) {
 	var total uint64
@@ -97,9 +117,14 @@ func (m *Monitor) Tick(decided func() uint64) {
 	if m.causes.UnknownLimit && m.lead >= minCount && limitName.MatchString(m.name) {
 		m.causes.Limit = m.name
 	}
+	if m.tls.reaches(threshold) {
+		m.causes.TLS = m.example
+	}
+	m.exampleAge = min(m.exampleAge+1, exampleLasts)
 
 	m.now = (m.now + 1) % window
 	m.tokens[m.now], m.unknown[m.now] = 0, 0
+	m.tls[m.now] = 0
 	m.decided[m.now] = 0
 	if m.unknown == (series{}) {
 		m.name, m.lead = "", 0
@@ -109,7 +134,7 @@ func (m *Monitor) Tick(decided func() uint64) {
 func (m *Monitor) isEmpty() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.tokens == series{} && m.unknown == series{}
+	return m.tokens == series{} && m.unknown == series{} && m.tls == series{}
 }
 
 // Causes returns the result of the latest Tick.

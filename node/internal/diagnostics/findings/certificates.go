@@ -1,0 +1,22 @@
+package findings
+
+import "strings"
+
+// checkCertificates reports TLS certificates that expire soon or have expired.
+func (d *diagnosis) checkCertificates() {
+	f := finding{
+		id: "certificate_expiring", severity: warning, alert: "OpenClawCertificateExpiring", nodes: []string{d.Node},
+		action: "replace the files that the tls section names, which needs no restart; if they are from init, run in its directory: openclaw-edge init . --renew",
+	}
+	var problems []string
+	for _, notice := range d.Expiring {
+		problems = append(problems, notice.Problem)
+		if notice.IsUrgent {
+			f.severity = critical
+		}
+	}
+	if len(problems) > 0 {
+		f.problem = strings.Join(problems, "; ")
+		d.add(f)
+	}
+}
