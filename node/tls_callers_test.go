@@ -97,9 +97,9 @@ func TestOnlyCallersCountAsFailingAtTLS(t *testing.T) {
 		client.ServerName, client.NextProtos, client.InsecureSkipVerify = name, protocols, name != "127.0.0.1"
 		return func(c *net.TCPConn) { tls.Client(c, client).Handshake() }
 	}
-	hello := func(protocols ...string) func(*net.TCPConn) {
+	hello := func(name string, protocols ...string) func(*net.TCPConn) {
 		return func(c *net.TCPConn) {
-			tls.Client(helloOnly{c}, &tls.Config{ServerName: "127.0.0.1", NextProtos: protocols}).Handshake()
+			tls.Client(helloOnly{c}, &tls.Config{ServerName: name, NextProtos: protocols}).Handshake()
 		}
 	}
 	for name, c := range map[string]struct {
@@ -112,10 +112,11 @@ func TestOnlyCallersCountAsFailingAtTLS(t *testing.T) {
 		"another CA":             {shake(other.Client(ca), "127.0.0.1"), "reject this node's"},
 		"no client certificate":  {shake(ca.Client(nil), "127.0.0.1"), "client certificate"},
 		"curl with a wrong name": {shake(ca.Client(ca), "wrong.example", "h2"), "host name"},
-		"Node.js":                {hello("http/1.1"), "abandon"},
+		"Node.js":                {hello("127.0.0.1", "http/1.1"), "abandon"},
+		"asyncio":                {hello("edge.example"), "abandon"},
 		"a TCP check":            {send(""), ""},
 		"a TCP check with RST":   {func(c *net.TCPConn) { c.SetLinger(0); c.Close() }, ""},
-		"a check of the hello":   {hello(), ""},
+		"a check of the hello":   {hello("127.0.0.1"), ""},
 		"a full TLS check":       {shake(ca.Client(ca), "wrong.example"), ""},
 		"a scan for HTTP":        {send("GET / HTTP/1.0\r\n\r\n"), ""},
 		"a scan for SSH":         {send("SSH-2.0-scan\r\n"), ""},

@@ -55,6 +55,7 @@ type Trace struct {
 	isCommand bool
 	hasHello  bool
 	hasALPN   bool // applications offer a protocol, and health checks do not
+	hasName   bool // nor do they name the server
 
 	nameError atomic.Pointer[error] // set while the caller has asked for a name that the certificate lacks, and has sent no request
 	reported  atomic.Bool
@@ -87,8 +88,9 @@ func (t *Trace) Read(b []byte) {
 func (t *Trace) Hello(hello *tls.ClientHelloInfo, leaf *x509.Certificate) {
 	t.hasHello = true
 	t.hasALPN = len(hello.SupportedProtos) > 0
+	t.hasName = hello.ServerName != ""
 	t.isCommand = slices.Contains(hello.SupportedProtos, Command)
-	if t.isCommand || !t.hasALPN || hello.ServerName == "" {
+	if t.isCommand || !t.hasALPN || !t.hasName {
 		return
 	}
 	if err := leaf.VerifyHostname(hello.ServerName); err != nil {
@@ -143,7 +145,7 @@ func (t *Trace) causeOf(err error) Cause {
 		return distrust
 	case strings.Contains(text, "bad record MAC"): // OpenSSL does not encrypt its alert about a certificate, as TLS 1.3 requires
 		return distrust
-	case !t.hasALPN: // a health check may send any hello, and stop there
+	case !t.hasALPN && !t.hasName: // a health check may send any hello, and stop there
 		return ""
 	case errors.Is(err, io.EOF): // Node.js and Python's asyncio send no alert
 		return abandoned
