@@ -18,9 +18,14 @@ import (
 )
 
 // checklist returns the sh blocks in a section of the page.
-func checklist(t *testing.T, heading string) (scripts []string) {
-	_, section, _ := strings.Cut(manual(t, "operations/deploy.md"), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+func checklist(t *testing.T, heading string) []string {
+	return commandsUnder(t, manual(t, "operations/deploy.md"), heading)
+}
+
+// commandsUnder returns the sh blocks between a heading and the next one.
+func commandsUnder(t *testing.T, page, heading string) (scripts []string) {
+	_, section, _ := strings.Cut(page, "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
 	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		scripts = append(scripts, m[1])
 	}
@@ -29,6 +34,9 @@ func checklist(t *testing.T, heading string) (scripts []string) {
 	}
 	return scripts
 }
+
+// slackExample is the checklist's placeholder.
+const slackExample = "https://hooks.slack.com/services/your-webhook"
 
 func TestTheChecklistHasAtMost20Commands(t *testing.T) {
 	commands, times := 0, 1
@@ -87,7 +95,7 @@ func TestTheChecklist(t *testing.T) {
 	steps := checklist(t, "Set up a production cluster")
 	verify := len(steps) - 1
 	for _, step := range steps[:verify] {
-		f.Run(step)
+		f.Run(strings.ReplaceAll(step, slackExample, production.SlackURL))
 	}
 	f.awaitNodes(3)
 	f.Run(steps[verify], `"allowed":true`, "KV (primary) works", "Redis (fallback) works")
@@ -115,7 +123,7 @@ func TestTheChecklist(t *testing.T) {
 	f.connectClients()
 
 	f.Run("cp -r production before")
-	f.Run(strings.Replace(checklist(t, "Renew the certificates")[0], "; do", " edge-4.example; do", 1))
+	f.Follow(f.Run(checklist(t, "Renew the certificates")[0]))
 	for _, host := range fleetHosts {
 		f.Run(fmt.Sprintf("! cmp {before,production}/%s/edge.pem", host))
 		f.Await(fmt.Sprintf("openssl s_client -connect %s:8080 | openssl x509 | cmp - production/%[1]s/edge.pem", host))

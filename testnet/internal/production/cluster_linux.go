@@ -24,13 +24,16 @@ import (
 // Nodes are the machines on which Start runs a node. The first is in the callers' region.
 var Nodes = []string{"edge-1.example", "edge-2.example", "edge-3.example"}
 
+// SlackURL is the webhook of the imitation of Slack.
+const SlackURL = "http://cloud.example/slack"
+
 // Options describe a cluster. The zero value is three nodes of this module's binary with init's config, and no distance between them.
 type Options struct {
 	RoundTrip  time.Duration // between any two regions
 	Binary     string        // openclaw-edge on all machines; "" builds this module's
 	Callers    []string      // the names of further machines in the first region, which become the nodes' trusted_proxies
 	Stores     bool          // adds Redis with TLS, and an imitation of Cloudflare KV
-	Monitoring bool          // adds Prometheus and Alertmanager on monitor.example, and an imitation of PagerDuty
+	Monitoring bool          // adds Prometheus and Alertmanager on monitor.example, and imitations of PagerDuty and Slack
 	Memory     int           // bytes for each of Nodes, as the limit of a cgroup, or else as --max-memory; 0 is the machine's memory
 
 	Flags       string   // added to the first init
@@ -38,8 +41,8 @@ type Options struct {
 	Environment []string // NAME=VALUE, added to each node's environment
 }
 
-// Cluster is a set of machines that end with the test. A method that cannot do its work fails the test, so only Try, Dial and Pages may be called
-// from other goroutines than the test's.
+// Cluster is a set of machines that end with the test. A method that cannot do its work fails the test, so only Try, Dial, Pages and Messages may be
+// called from other goroutines than the test's.
 type Cluster struct {
 	Dir string // where scripts run; the files of init are in Dir/production
 
@@ -48,6 +51,7 @@ type Cluster struct {
 	machines map[string]*machine // by name; constant after Boot
 	network  network
 	pages    program.Output
+	messages program.Output
 }
 
 //go:embed standins
@@ -67,13 +71,14 @@ func Start(t testing.TB, o Options) *Cluster {
 	for _, name := range o.Callers {
 		proxies = append(proxies, c.Addr(name))
 	}
-	c.Run(fmt.Sprintf(`sed -i 's/^# trusted_proxies:.*/trusted_proxies: [%s]/' production/edge-1.example/edge.yaml
-		nano production/edge-1.example/edge.yaml
-		openclaw-edge init production
-		printf %%s your-pagerduty-key > production/monitoring/secrets/pagerduty_key`, strings.Join(proxies, ", ")))
 	for _, line := range o.Environment {
 		c.Run(fmt.Sprintf("echo %s | tee -a production/*/environment", quote(line)))
 	}
+	c.Run(fmt.Sprintf(`sed -i 's/^# trusted_proxies:.*/trusted_proxies: [%s]/' production/edge-1.example/edge.yaml
+		nano production/edge-1.example/edge.yaml
+		openclaw-edge init production
+		printf %%s your-pagerduty-key > production/monitoring/secrets/pagerduty_key
+		printf %%s %s > production/monitoring/secrets/slack_url`, strings.Join(proxies, ", "), SlackURL))
 	c.Follow(printed)
 	c.AwaitReady(Nodes...)
 	return c
@@ -152,6 +157,10 @@ func (c *Cluster) startServices() {
 		mux := http.NewServeMux()
 		mux.Handle("/", kv.New(kv.Config{Account: "your-account-id", Namespace: "your-namespace-id", Token: "your-kv-token"}))
 		mux.HandleFunc("/pagerduty", func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(&c.pages, r.Body) })
+		mux.HandleFunc("/slack", func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(&c.messages, r.Body)
+			_, _ = io.WriteString(w, "ok")
+		})
 		c.Serve("cloud.example", "0.0.0.0:80", mux)
 	}
 	if c.machines["redis.example"] != nil {
@@ -165,12 +174,14 @@ func (c *Cluster) startServices() {
 
 var printedCommand = regexp.MustCompile(`(?m)^  (rsync|ssh) .*`)
 
-// Follow runs the commands in an output of init, except those that verify the cluster. Without Monitoring, it leaves out those for the alerts.
+// Follow runs the commands in an output of init, except those that verify the cluster, and those for a HOST that the reader chooses. Without
+// Monitoring, it leaves out those for the alerts.
 func (c *Cluster) Follow(printed string) {
 	c.t.Helper()
 	printed, _, _ = strings.Cut(printed, "Verify")
 	for _, line := range printedCommand.FindAllString(printed, -1) {
-		if c.machines["monitor.example"] != nil || !strings.Contains(line, "MONITOR") {
+		lacksMonitor := strings.Contains(line, "root@MONITOR") && c.machines["monitor.example"] == nil
+		if !lacksMonitor && !strings.Contains(line, "root@HOST") {
 			c.Run(strings.ReplaceAll(line, "MONITOR", "monitor.example"))
 		}
 	}
@@ -178,6 +189,9 @@ func (c *Cluster) Follow(printed string) {
 
 // Pages returns everything that PagerDuty has received.
 func (c *Cluster) Pages() string { return c.pages.String() }
+
+// Messages returns everything that Slack has received.
+func (c *Cluster) Messages() string { return c.messages.String() }
 
 func (c *Cluster) must(err error) {
 	c.t.Helper()
