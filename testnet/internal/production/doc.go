@@ -18,5 +18,5 @@
 // The directory standins has the scripts that replace the boot, ssh and systemctl. A test package that starts a cluster calls process.Cleanup
 // in its TestMain.
 //
-// This package's own tests run the checklist, and connect every kind of caller to the cluster.
+// This package's own tests run the checklist and the manual's later procedures, and connect every kind of caller to the cluster.
 package production
