@@ -105,6 +105,7 @@ func (n *Node) facts() *findings.State {
 	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
 	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
 	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
+	s.TLSRejected = n.tlsRejected.Load()
 	if dates := n.expiries.Load(); dates != nil {
 		s.Expiring = expiry.Notices(*dates, time.Now())
 	}

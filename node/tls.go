@@ -38,7 +38,8 @@ type certificates struct {
 	config   atomic.Pointer[tls.Config]     // in force
 	dates    *atomic.Pointer[[]expiry.Date] // of config; the node reads them for its findings
 
-	failures tlsFailures
+	isRejected *atomic.Bool // fault is set; also for the findings
+	failures   tlsFailures
 
 	reloaded chan struct{} // holds an item after a reload, until awaitReload takes it
 }
@@ -49,7 +50,7 @@ func newCertificates(n *Node, registry prometheus.Registerer) (*certificates, er
 	if files.Cert == "" {
 		return nil, nil
 	}
-	c := &certificates{files: files, log: n.log, dates: &n.expiries, reloaded: make(chan struct{}, 1),
+	c := &certificates{files: files, log: n.log, dates: &n.expiries, isRejected: &n.tlsRejected, reloaded: make(chan struct{}, 1),
 		failures: tlsFailures{monitor: private.Of(n.Limiter).Rejections(), log: n.log, loggedAt: map[handshake.Cause]time.Time{}},
 		ok: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_last_reload_successful",
@@ -88,6 +89,7 @@ func (c *certificates) reload(cause string) {
 	if err == nil {
 		err = c.use(texts)
 	}
+	c.isRejected.Store(err != nil)
 	if err != nil {
 		c.texts, c.fault = texts, err.Error()
 		c.ok.Set(0)

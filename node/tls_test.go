@@ -182,10 +182,16 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 		}
 		spoil()
 		nodetest.Eventually(t, what+": the metric falls", see("0"))
+		if got := fmt.Sprint(n.findings.Findings(time.Now(), n.facts())); !strings.Contains(got, "certificate_rejected") {
+			t.Errorf("%s: the findings are %s", what, got)
+		}
 		for name, text := range good {
 			fixture.WriteFile(t, filepath.Join(dir, name), text)
 		}
 		nodetest.Eventually(t, what+": mended", see("1"))
+		if n.facts().TLSRejected {
+			t.Error(what, "is still reported")
+		}
 	}
 }
 

@@ -175,6 +175,9 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		if err == nil && r.node.judge.WithholdsLimits() {
 			warnings = append(warnings, findings.LimitsWithheld())
 		}
+		if r.certs != nil && r.certs.fault != "" {
+			warnings = append(warnings, "the TLS files were not reloaded: "+r.certs.fault)
+		}
 		r.warnOfTokens(&c)
 	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
 		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))

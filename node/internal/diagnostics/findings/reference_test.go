@@ -26,6 +26,7 @@ These IDs appear in ~GET /v1/status~, ~GET /v1/cluster~ and the log's ~finding~ 
 // meanings explains each finding. The IDs and severities on the page come from the source code.
 var meanings = map[string]string{
 	"callers_rejected":     "Requests [keep failing](../operations/troubleshooting.md#callers-are-rejected) for a wrong token, an unknown limit, or TLS.",
+	"certificate_rejected": "The TLS files could not be reloaded.",
 	"certificate_expiring": "A TLS certificate [expires soon](../operations/troubleshooting.md#a-certificate-expires). Critical near its end, and after it.",
 	"cannot_join":          "A running node [cannot join](../operations/troubleshooting.md#a-node-is-missing-from-the-cluster).",
 	"clock_skew":           fmt.Sprintf("Clocks differ by more than %d ms.", maxSkew.Milliseconds()),

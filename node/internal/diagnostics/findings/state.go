@@ -65,8 +65,9 @@ type State struct {
 
 	Shortage *Shortage // nil unless the node is near --max-memory
 
-	Rejected rejections.Causes
-	Expiring []expiry.Notice
+	Rejected    rejections.Causes
+	Expiring    []expiry.Notice
+	TLSRejected bool // the last reload of the TLS files has failed
 
 	NeedRestart     []string // the settings of the config file that are not active yet
 	FileRejected    bool
