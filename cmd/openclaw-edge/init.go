@@ -65,10 +65,23 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 	}
 	report, err := setup.Run(setup.Options{
 		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
+		CheckFlags: checkFlags,
 	}, time.Now())
 	fmt.Print(report.Text)
 	for _, w := range report.Warnings {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
 	return err
+}
+
+// checkFlags implements setup.Options.CheckFlags.
+func checkFlags(variables []string, configFile string) (warnings []string, err error) {
+	program := describe()
+	if _, err := program.Parse(nil); err != nil {
+		return nil, err
+	}
+	f := program.Struct.(*flags)
+	f.Config, f.Insecure = "", true // the config and its gossip key have their own checks
+	_, _, err = f.config()
+	return misspelledVariables(variables, configFile), err
 }

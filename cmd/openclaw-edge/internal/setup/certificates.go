@@ -58,7 +58,7 @@ func (g *generator) certificates() error {
 	case t.signer.NotAfter.Sub(g.now) < certLifetime:
 		g.warn("the CA expires on %s, and no certificate outlasts it; replace it with --new-ca before then", date(t.signer.NotAfter))
 	case g.expires.Sub(g.now) < renewWithin:
-		g.warn("a certificate is valid only until %s; pass --renew", date(g.expires))
+		g.warn("a certificate is valid only until %s; pass --renew, or replace it if it is from another CA", date(g.expires))
 	}
 	return nil
 }
@@ -77,6 +77,13 @@ func (g *generator) certify(n node, t *trust) error {
 	}
 	_, keyErr := g.withKey(old, n.file(keyFile))
 	lacksName := slices.ContainsFunc(g.Names, func(name string) bool { return old.VerifyHostname(name) != nil })
+	lacksHost := g.isChanged(n.file(certFile)) && old.VerifyHostname(n.Host) != nil
+	switch {
+	case lacksHost && t.hasSigned(old):
+		return fmt.Errorf("%s is not valid for %s; delete it and %s to get new ones", g.dir.path(n.file(certFile)), n.Host, keyFile)
+	case lacksHost:
+		g.warn("%s is not valid for %s, so callers must use another name", g.dir.path(n.file(certFile)), n.Host)
+	}
 	switch {
 	case keyErr == nil && !lacksName && !g.options.Renew:
 		return nil

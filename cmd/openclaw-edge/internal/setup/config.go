@@ -93,8 +93,8 @@ func (g *generator) recipients() []node {
 
 // configOf returns a node's config with updated lists, so that the copies can be compared after an interrupted run.
 func (g *generator) configOf(n node) (text string, exists bool) {
-	text, exists = g.dir.read(n.file(configFile))
-	text, _ = g.relist(text, joinList, voterCount)
+	_, exists = g.dir.read(n.file(configFile))
+	text, _ = g.relist(g.dir.readText(n.file(configFile)), joinList, voterCount)
 	return text, exists
 }
 

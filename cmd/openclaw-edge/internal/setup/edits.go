@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -21,6 +22,8 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 		harm = fmt.Sprintf("version %d is older than the cluster's version %d", c.LimitsVersion, old.LimitsVersion)
 	case c.Cluster != old.Cluster:
 		harm = fmt.Sprintf("renaming cluster %s sets all its data aside", old.Cluster)
+	case keysFile(text) != keysFile(g.Config):
+		harm = "another gossip.keys_file can split the cluster; rotate the key in the existing file"
 	case c.Voters != old.Voters && c.Voters != len(g.Nodes):
 		harm = fmt.Sprintf("gossip.voters is %d, but the cluster has %d nodes", c.Voters, len(g.Nodes))
 	case len(c.Join) < min(len(old.Join), len(g.Nodes)):
@@ -49,6 +52,11 @@ func (g *generator) keepDifferent(n node, name string) error {
 	g.warn("%v", err)
 	g.conflicts[n.file(name)] = true
 	return nil
+}
+
+func keysFile(config string) string {
+	gossip, _ := settingsIn(config)["gossip"].(map[string]any)
+	return path.Clean(fmt.Sprint(gossip["keys_file"]))
 }
 
 // needsRestart reports whether two configs differ in a setting that a reload does not apply.

@@ -59,6 +59,7 @@ func TestHarmfulEditsDoNotSpread(t *testing.T) {
 	for _, c := range []struct{ old, next, want string }{
 		{"version: 2", "version: 1", "older"},
 		{`"prod"`, "other", "renaming"},
+		{"gossip.key", "other.key", "keys_file"},
 		{"voters: 3", "voters: 1", "gossip.voters"},
 		{"voters: 3", "voters: 5", "gossip.voters"},
 		{`, "c:7946"`, "", "gossip.join"},

@@ -6,6 +6,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -78,15 +79,24 @@ func (g *generator) composeEnvironment(name, common string) string {
 }
 
 // validLine matches what systemd reads as meant. It ignores other lines, such as those with "export".
-var validLine = regexp.MustCompile(`^\s*([#;].*|[A-Za-z_]\w*\s*=.*)?\s*$`)
+var validLine = regexp.MustCompile(`^\s*([#;].*|([A-Za-z_]\w*)\s*=.*)?\s*$`)
 
 // checkEnvironment validates a copy. Its errors quote no value.
 func (g *generator) checkEnvironment(name string) error {
 	text := g.dir.readText(name)
+	var variables []string
 	for i, line := range strings.Split(text, "\n") {
-		if !validLine.MatchString(line) {
+		m := validLine.FindStringSubmatch(line)
+		if m == nil {
 			return fmt.Errorf("%s:%d: expected NAME=VALUE", g.dir.path(name), i+1)
 		}
+		if m[2] != "" {
+			variables = append(variables, m[2]+"="+value(text, m[2]))
+			defer setVariable(m[2], value(text, m[2]))()
+		}
+	}
+	if err := g.checkFlags(name, variables); err != nil {
+		return err
 	}
 	for _, n := range g.Nodes {
 		if n.file(environmentFile) != name && value(text, "OPENCLAW_NODE") == n.name() {
@@ -95,14 +105,30 @@ func (g *generator) checkEnvironment(name string) error {
 	}
 	c := g.tokenSettings()
 	for _, variable := range []*string{&c.APITokenEnv, &c.APIReadTokenEnv, &c.AdminTokenEnv} {
-		tokens := value(text, *variable)
-		if tokens == "" { // the service may get it elsewhere
+		if value(text, *variable) == "" { // the service may get it elsewhere
 			*variable = ""
-			continue
 		}
-		defer setVariable(*variable, tokens)()
 	}
 	return access.Check(&c)
+}
+
+// checkFlags validates the variables that stand for a node's flags.
+func (g *generator) checkFlags(name string, variables []string) error {
+	text := strings.Join(variables, "\n")
+	hasPorts := strings.HasSuffix(value(text, "OPENCLAW_HTTP"), fmt.Sprint(":", httpPort)) &&
+		value(text, "OPENCLAW_METRICS_PORT") == strconv.Itoa(g.Settings.MetricsPort)
+	if !hasPorts {
+		g.warn("%s has other ports than %d and %d; keep them right in %s and in %s yourself",
+			g.dir.path(name), httpPort, g.Settings.MetricsPort, clientFile, monitoringDir)
+	}
+	if g.options.CheckFlags == nil {
+		return nil
+	}
+	warnings, err := g.options.CheckFlags(variables, g.dir.path(path.Join(path.Dir(name), configFile)))
+	for _, w := range warnings {
+		g.warn("%s: %s", g.dir.path(name), w)
+	}
+	return err
 }
 
 // tokenSettings returns the names of the variables that hold the tokens.

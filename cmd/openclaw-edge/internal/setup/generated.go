@@ -31,8 +31,8 @@ func (g *generator) generate(name, text string, lists ...list) {
 	}
 	last := cmp.Or(g.before.Templates[name], releasedTemplates[name])
 	g.Templates[name] = template(text)
-	existing, exists := g.dir.read(name)
-	existing, _ = g.relist(existing, lists...)
+	_, exists := g.dir.read(name)
+	existing, _ := g.relist(g.dir.readText(name), lists...)
 	mode := public
 	if len(lists) > 0 {
 		mode = private

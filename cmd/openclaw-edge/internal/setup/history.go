@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v4"
 )
 
 const (
@@ -93,6 +95,14 @@ func (g *generator) record() error {
 		g.recordMachine(n.Host, nodeFiles(n, g.Config))
 	}
 	g.recordMachine(monitoringDir, g.monitoringFiles())
+	for _, name := range g.deploy[monitoringDir] {
+		if !strings.HasSuffix(name, ".yml") {
+			continue
+		}
+		if err := yaml.Unmarshal([]byte(g.dir.readText(name)), new(any)); err != nil {
+			return fmt.Errorf("%s: %w", g.dir.path(name), err)
+		}
+	}
 	return nil
 }
 

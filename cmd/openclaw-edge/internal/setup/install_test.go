@@ -63,7 +63,7 @@ func (m *machine) follow(report Report, force, failure, actions string) {
 	printed := commandsForA.FindStringSubmatch(report.Text)
 	before := m.read("etc/[a-z]*")
 	m.write("log", "")
-	script := "mkdir $MACHINE/etc/.new; cp " + printed[1] + " $MACHINE/etc/.new; sh $MACHINE/etc/.new/install.sh " + printed[2] + " " + force
+	script := "mkdir -p $MACHINE/etc/.new; cp " + printed[1] + " $MACHINE/etc/.new; sh $MACHINE/etc/.new/install.sh " + printed[2] + " " + force
 	cmd := exec.CommandContext(m.t.Context(), tier.Tool(m.t, "sh"), "-ec", script)
 	cmd.Env = []string{"MACHINE=" + m.root, "PATH=" + m.root + "/bin:" + os.Getenv("PATH")}
 	out, err := cmd.CombinedOutput()
@@ -122,6 +122,38 @@ func TestAMachineThatHasMissedAStepRefuses(t *testing.T) {
 	put(t, "a/gossip.key", old+next)
 	run(t, Options{})
 	m.follow(all, "", "", "systemctl restart")
+}
+
+func TestATokenCannotSkipItsFirstStep(t *testing.T) {
+	m, _ := started(t)
+	old := token(tree(t)[clientFile], apiTokenEnv)
+	edit(t, "a/environment", old, old+","+newToken)
+	run(t, Options{})
+	edit(t, "a/environment", old+",", "")
+	m.follow(run(t, Options{}), "", "would reject all callers", "")
+
+	m, _ = started(t)
+	for _, host := range []string{"a", "b", "c"} {
+		edit(t, host+"/environment", token(tree(t)[clientFile], apiTokenEnv), newToken)
+	}
+	m.follow(run(t, Options{}), "", "", "systemctl restart") // a leaked token, replaced on purpose
+}
+
+func TestAnInterruptedDeploymentIsCompletedOrDropped(t *testing.T) {
+	m, all := started(t)
+	good := tree(t)["a/environment"]
+	put(t, "a/environment", good+"WITHDRAWN=1\n")
+	run(t, Options{})
+	m.write("etc/.new/environment", tree(t)["a/environment"])
+	put(t, "a/environment", good)
+	run(t, Options{})
+	report := run(t, Options{Renew: true})
+	m.follow(report, "", "environment is not the latest", "")
+	m.follow(report, "", "", "reload")
+
+	m.write("etc/.restart", "")
+	m.follow(all, "", "", "systemctl restart")
+	m.follow(all, "", "", "systemctl enable")
 }
 
 func TestARolloutStopsBeforeItCostsTheMajority(t *testing.T) {

@@ -37,8 +37,8 @@ func (g *generator) relist(text string, lists ...list) (updated, missing string)
 
 // maintain creates a file with the given text, or updates the lists in the existing file. The file is private, because edits may add secrets.
 func (g *generator) maintain(name, text string, lists ...list) {
-	if existing, ok := g.dir.read(name); ok {
-		text = existing
+	if _, exists := g.dir.read(name); exists {
+		text = g.dir.readText(name)
 	}
 	text, missing := g.relist(text, lists...)
 	if missing != "" {

@@ -275,3 +275,25 @@ func TestAnExistingGitignoreGetsThePattern(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestFilesWithWindowsLineEndsGetTheirLists(t *testing.T) {
+	create(t, Options{Nodes: three})
+	for _, name := range []string{"a/edge.yaml", "a/environment", clientFile, "monitoring/prometheus.yml", "monitoring/rules/data.yml"} {
+		put(t, name, "\ufeff"+strings.ReplaceAll(tree(t)[name], "\n", "\r\n"))
+	}
+	if warnings := run(t, Options{Nodes: []string{"sa=d"}}).Warnings; warnings != nil {
+		t.Error(warnings)
+	}
+	formCluster(t, "a", "b", "c", "d")
+}
+
+func TestAnotherNodesCertificateAndBrokenYAMLAreRejected(t *testing.T) {
+	create(t, Options{Nodes: three})
+	good := tree(t)
+	edit(t, "monitoring/prometheus.yml", "global: {", "global: {{")
+	refuses(t, Options{}, "prometheus.yml")
+	put(t, "monitoring/prometheus.yml", good["monitoring/prometheus.yml"])
+	put(t, "a/edge.pem", good["b/edge.pem"])
+	put(t, "a/edge.key", good["b/edge.key"])
+	refuses(t, Options{}, "not valid for a")
+}

@@ -105,6 +105,9 @@ func (g *generator) environment() error {
 	if err != nil {
 		return err
 	}
+	if g.isAdopted && len(without(g.Nodes, g.before.Nodes)) > 0 {
+		g.warn("a new node gets the directory's secrets; if the running nodes have others, copy those back before you start it")
+	}
 	if _, err := g.rotate(s, c.APIReadTokenEnv, "", ""); err != nil {
 		return err
 	}
@@ -141,6 +144,9 @@ func (g *generator) rotate(s shared, variable, file, used string) (string, error
 	switch {
 	case hadToken && (!old.overlaps(ringOf(valid)) || isRejected && old.has(used)):
 		harm := fmt.Sprintf("running nodes would reject their callers; set %s=OLD,NEW and deploy that, switch all callers to NEW, and only then remove OLD", variable)
+		if file != "" && old.overlaps(ringOf(valid)) {
+			harm += fmt.Sprintf(". To undo a rotation, also put OLD back into %s", g.dir.path(file))
+		}
 		return valid[len(valid)-1], g.object(s.source, harm, s.isUnanimous)
 	case isRejected:
 		g.warn("%s differs between %s and %s; make them match before you deploy them", variable, g.dir.path(s.source), g.dir.path(file))

@@ -50,6 +50,9 @@ type Options struct {
 	NewCA    bool // add a CA, which issues all later certificates
 	Renew    bool // issue all certificates again
 	RetireCA bool // remove all other CAs
+
+	// CheckFlags validates a node's variables, each NAME=VALUE, which are also in this process's environment meanwhile. It may be nil.
+	CheckFlags func(variables []string, configFile string) (warnings []string, err error)
 }
 
 func (o *Options) changesCertificates() bool {

@@ -62,6 +62,9 @@ func (g *generator) share(f *sharedFile) (shared, error) {
 	for _, name := range f.targets {
 		switch text, exists := g.content(f, name); {
 		case exists && text == s.text:
+			if g.isChanged(name) {
+				g.writeCopy(f, name, s.text) // drops what an editor may have added, such as CR
+			}
 		case !exists || !s.isAmbiguous && digest(text) == unedited:
 			g.writeCopy(f, name, s.text)
 		case !slices.Contains(f.sources, name):

@@ -51,10 +51,9 @@ This replaces its prometheus.yml and alertmanager.yml, so merge those instead if
 
 // nodeCommands copies only the changed files to a running node, so that a renewal does not depend on the others.
 func (g *generator) nodeCommands() (text string) {
-	running := g.before.Nodes
-	if g.isNew() {
-		running = nil
-	}
+	running := slices.DeleteFunc(slices.Clone(g.before.Nodes), func(n node) bool { // a node without secrets is new, or its machine is lost
+		return g.before.History[n.file(environmentFile)] == nil && g.before.History[n.file(gossipKeyFile)] == nil
+	})
 	for _, n := range running {
 		var files []string
 		for _, name := range g.deploy[n.Host] {
