@@ -76,19 +76,18 @@ func (c *testCase) needs(all []rule) []rule {
 var recordName = regexp.MustCompile(`openclaw:[\w:]+`)
 
 // namedIn returns the rules that a text names, and what those read.
-func namedIn(text string, all []rule) (named []rule) {
+func namedIn(text string, all []rule) []rule {
 	find := func(text string) []string {
 		return append(recordName.FindAllString(text, -1), alertName.FindAllString(text, -1)...)
 	}
 	names := find(text)
-	for _, r := range slices.Backward(all) { // alerts before what they read, and that in reverse order too
-		if slices.Contains(names, r.name()) {
-			named = append(named, r)
-			names = append(names, find(r.Expr+" "+r.Annotations["description"])...)
+	for i := 0; i < len(names); i++ { // names grows, and a rule may read one that comes after it
+		at := slices.IndexFunc(all, func(r rule) bool { return r.name() == names[i] })
+		if at >= 0 && slices.Index(names, names[i]) == i {
+			names = append(names, find(all[at].Expr+" "+all[at].Annotations["description"])...)
 		}
 	}
-	slices.Reverse(named)
-	return named
+	return slices.DeleteFunc(slices.Clone(all), func(r rule) bool { return !slices.Contains(names, r.name()) })
 }
 
 func (c *testCase) holds(t *testing.T, promtool string, loaded []rule) bool {

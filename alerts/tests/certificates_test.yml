@@ -48,36 +48,63 @@ tests:
       - {expr: 'count(openclaw:node:certificate_lifetime)', eval_time: 28h, exp_samples: [{value: 10}]}
       - {expr: *lifetime, eval_time: 32h}
 
-  - name: long certificates warn weeks ahead, and page days ahead
+  - name: the lifetime of a new target counts from its first scrape
     interval: 2h
     input_series:
-      # All expire after 32 days. The lifetimes are two years, 60 days and seven days.
-      - {series: 'openclaw_build_info{job="years",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x384'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="years",instance="n1"}', values: '2764800x384'}
-      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="years",instance="n1"}', values: '63072000x384'}
-      - {series: 'openclaw_build_info{job="months",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x384'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="months",instance="n1"}', values: '2764800x384'}
-      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="months",instance="n1"}', values: '5184000x384'}
-      - {series: 'openclaw_build_info{job="week",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x384'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="week",instance="n1"}', values: '2764800x384'}
-      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="week",instance="n1"}', values: '604800x384'}
-      - {series: 'openclaw_build_info{job="old",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x384'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="old",instance="n1"}', values: '2764800x384'}
+      # At 2h, n1 has 200 days left and n2 has 13.
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="n1"}', values: '_ 17287200'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="n2"}', values: '_ 1130400'}
     promql_expr_test:
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 48h, exp_samples: []}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 50h, exp_samples: [{labels: '{job="years"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 96h, exp_samples: [{labels: '{job="years"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 98h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 528h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 530h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 720h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 722h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 600h, exp_samples: []}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 602h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 648h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 650h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 754h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 756h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
+      - expr: *lifetime
+        eval_time: 2h
+        exp_samples: [{labels: '{job="a",instance="n1"}', value: 17280000}, {labels: '{job="a",instance="n2"}', value: 1123200}]
+
+  - name: a certificate is remembered for a day after its last scrape
+    interval: 2h
+    input_series:
+      # From 2h on, a/n1 and b/n2 are down, and a/n2 is no longer a target.
+      - {series: 'openclaw_build_info{job="a",instance="n1",node="n1",region="eu",cluster="c"}', values: '1 stale'}
+      - {series: 'up{job="a",instance="n1"}', values: '1 0x13'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="n1"}', values: '7776000 stale'}
+      - {series: 'openclaw_build_info{job="a",instance="n2",node="n2",region="eu",cluster="c"}', values: '1 stale'}
+      - {series: 'up{job="a",instance="n2"}', values: '1 stale'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="n2"}', values: '7776000 stale'}
+      - {series: 'openclaw_build_info{job="a",instance="n3",node="n3",region="eu",cluster="c"}', values: '1x13'}
+      - {series: 'up{job="a",instance="n3"}', values: '1x13'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="n3"}', values: '7776000x13'}
+      - {series: 'openclaw_build_info{job="b",instance="n1",node="n1",region="eu",cluster="c"}', values: '1x13'}
+      - {series: 'up{job="b",instance="n1"}', values: '1x13'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="b",instance="n1"}', values: '7776000x13'}
+      - {series: 'openclaw_build_info{job="b",instance="n2",node="n2",region="eu",cluster="c"}', values: '1 stale'}
+      - {series: 'up{job="b",instance="n2"}', values: '1 0x13'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="b",instance="n2"}', values: '7776000 stale'}
+      # b/n3 runs without TLS from 2h on, and is down from 24h on.
+      - {series: 'openclaw_build_info{job="b",instance="n3",node="n3",region="eu",cluster="c"}', values: '1x11 stale'}
+      - {series: 'up{job="b",instance="n3"}', values: '1x11 0x1'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="b",instance="n3"}', values: '7776000 stale'}
+    promql_expr_test:
+      - expr: &expiries 'group by (job, instance) (openclaw:node:certificate_expiry)'
+        eval_time: 22h
+        exp_samples:
+          - {labels: '{job="a",instance="n1"}', value: 1}
+          - &a3 {labels: '{job="a",instance="n3"}', value: 1}
+          - &b1 {labels: '{job="b",instance="n1"}', value: 1}
+          - {labels: '{job="b",instance="n2"}', value: 1}
+      - {expr: *expiries, eval_time: 26h, exp_samples: [*a3, *b1]}
+      - {expr: 'group by (job, instance) (openclaw:node:certificate_lifetime)', eval_time: 26h, exp_samples: [*a3, *b1]}
+
+  - name: the last two days warn only if the certificate lasts over six days
+    interval: 2h
+    input_series:
+      # Both have 46 hours left.
+      - {series: 'openclaw_build_info{job="a",instance="six",node="six",region="eu",cluster="c"}', values: '1'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="six"}', values: '165600'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="a",instance="six"}', values: '518400'}
+      - {series: 'openclaw_build_info{job="a",instance="seven",node="seven",region="eu",cluster="c"}', values: '1'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="a",instance="seven"}', values: '165600'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="a",instance="seven"}', values: '604800'}
+    promql_expr_test:
+      - {expr: 'group by (instance) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 0s, exp_samples: [{labels: '{instance="seven"}', value: 1}]}
 
   - name: short certificates are silent until a renewal is missed
     interval: 2h
@@ -98,14 +125,3 @@ tests:
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 54h, exp_samples: [{labels: '{job="day"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="old-switched"}', value: 1}]}
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 54h, exp_samples: []}
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 56h, exp_samples: [{labels: '{job="day"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="old-switched"}', value: 1}]}
-
-  - name: a certificate of 90 days that is renewed after 60 is silent
-    interval: 2h
-    input_series:
-      - {series: 'openclaw_build_info{job="new",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x36'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="new",instance="n1"}', values: '2505600x11 7862400x24'}
-      - {series: 'openclaw_build_info{job="old",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x36'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="old",instance="n1"}', values: '2505600x11 7862400x24'}
-      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="new",instance="n1"}', values: '7776000x36'}
-    promql_expr_test:
-      - {expr: 'count_over_time(ALERTS{alertname=~"OpenClawCertificateExpiring|OpenClawCertificateNotRenewed"}[73h])', eval_time: 72h}

@@ -68,4 +68,8 @@ tests:
       - {series: 'openclaw_tls_certificate_lifetime_seconds{job="b",instance="n2"}', values: '3600x16'}
     promql_expr_test:
       - {expr: 'group by (job, instance) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 4m, exp_samples: [{labels: '{job="a",instance="n1"}', value: 1}]}
+      # Another alert about the target does not begin the page.
+      - expr: 'group by (alertname) (ALERTS{alertname=~"OpenClawNodeDown|OpenClawCertificateNotRenewed",job="a",instance="n2"})'
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="OpenClawNodeDown"}', value: 1}]
       - {expr: 'count by (region, edge_cluster) (openclaw:node:certificate_expiry{node!=""})', eval_time: 4m, exp_samples: [{labels: '{region="eu",edge_cluster="c"}', value: 4}]}
