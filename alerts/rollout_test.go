@@ -17,6 +17,8 @@ const (
 	rolloutBegins = 150
 	rolloutEnds   = 720 // when the simulation ends
 	podStartup    = 20  // from the start of a process until it has joined and is ready
+
+	podCertificate = 86400 // lifetime of the certificate that each pod gets when it starts
 )
 
 // rollout replaces pods one at a time. Each new pod has a new address.
@@ -81,6 +83,9 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 
 		`openclaw_strict_request_duration_seconds_count{result="decided",`:   max(0, now-p.start-podStartup),
 		`openclaw_strict_request_duration_seconds_count{result="undecided",`: min(now-p.start, podStartup),
+
+		`openclaw_tls_certificate_expiry_timestamp_seconds{`: p.start + podCertificate,
+		`openclaw_tls_certificate_lifetime_seconds{`:         podCertificate,
 	}
 	if r.voters {
 		r.addPeers(all, p, now)
