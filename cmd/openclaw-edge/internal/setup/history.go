@@ -110,7 +110,8 @@ func (g *generator) recordMachine(machine string, names []string) {
 	var known, outdated []string
 	for _, name := range names {
 		isHeldBack := g.conflicts[name] && len(g.History[name]) > 0
-		if text, _ := g.dir.read(name); g.isChanged(name) && !isHeldBack {
+		if g.isChanged(name) && !isHeldBack {
+			text, _ := g.dir.read(name)
 			g.History.add(name, digest(text))
 			g.deploy[machine] = append(g.deploy[machine], name)
 		}

@@ -118,7 +118,8 @@ func (g *generator) environment() error {
 		return err
 	}
 	g.maintain(clientFile, "# For applications. List the nearest node first.\n"+g.urlList(g.Nodes)+assignment(apiTokenEnv, next), g.urlList)
-	if text, _ := g.dir.read(clientFile); used != "" && next != used {
+	if used != "" && next != used {
+		text, _ := g.dir.read(clientFile)
 		g.dir.write(clientFile, strings.ReplaceAll(text, used, next), private)
 		g.forCallers = append(g.forCallers, clientFile)
 	}

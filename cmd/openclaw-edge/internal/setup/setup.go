@@ -119,7 +119,8 @@ func plan(o Options, now time.Time) (*generator, error) {
 	if o.Dir == "" || strings.Contains(filepath.Base(o.Dir), "=") {
 		return nil, errors.New("the first argument must be a directory, as in: openclaw-edge init production eu=edge-1.example")
 	}
-	if o.Renew && (o.NewCA || o.RetireCA) || o.NewCA && o.RetireCA {
+	changesCA := o.NewCA || o.RetireCA
+	if o.Renew && changesCA || o.NewCA && o.RetireCA {
 		return nil, errors.New("--new-ca, --renew and --retire-ca are three steps; pass one, and deploy it before the next")
 	}
 	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}, deploy: map[string][]string{}}
