@@ -7,11 +7,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"net/http"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -19,55 +23,93 @@ import (
 )
 
 type backupCmd struct {
-	File string `arg:"" help:"File to write. An existing file is replaced only when the backup is complete."`
+	File string `arg:"" help:"File to write, or - for standard output. An existing file is replaced only when the backup is complete."`
 }
 
 func (*backupCmd) Help() string {
 	return `The backup contains usage, plans, blocks, overrides, top-ups, reservations and ratings, but not the config. Every node holds the
 data of the whole cluster, and keeps serving requests during the backup. The file identifies your customers, so it is
-created with mode 0600.`
+created with mode 0600.
+
+With -, messages and the result of -o json go to standard error. Check the exit code: it is 1 if the output is incomplete.`
 }
 
 func (*backupCmd) Examples() string {
-	return `openclaw-edge backup edge.backup`
+	return `openclaw-edge backup edge.backup
+openclaw-edge backup - > edge.backup`
 }
 
 func (c *backupCmd) Run(s *session) error {
-	// Write directly to anything but a regular file. Renaming a temporary file over a device such as /dev/stdout would replace the device, or the link
-	// to it.
-	if info, err := os.Lstat(c.File); c.File == "-" || err == nil && !info.Mode().IsRegular() {
-		return usageError{fmt.Errorf("%s is not a regular file; give a file name such as edge.backup", c.File)}
+	write, where := c.writeFile, c.File
+	if c.File == "-" {
+		write, where = streamBackup, "standard output"
 	}
-	dir := filepath.Dir(c.File)
-	tmp, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*") // with mode 0600
+	size, err := write(s)
 	if err != nil {
-		return fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
-	}
-	defer os.Remove(tmp.Name())
-	size, err := s.download("/-/backup", tmp)
-	if err == nil {
-		err = verifyChecksum(tmp, size)
-	}
-	if errors.Is(err, errChecksum) {
-		err = fmt.Errorf("the download is incomplete or damaged: %w; check the node's log", err)
-	}
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), c.File)
-	}
-	if err != nil {
-		return fmt.Errorf("%s was not written: %w", c.File, err)
-	}
-	if err := datafile.SyncDir(dir); err != nil && !errors.Is(err, os.ErrPermission) { // a directory can be writable without being readable
-		return fmt.Errorf("%s may not survive a power failure: %w; check the disk and repeat the backup", c.File, err)
+		return err
 	}
 	if s.json {
 		return json.NewEncoder(s.out).Encode(map[string]any{"file": c.File, "bytes": size})
 	}
-	s.say("backed up to %s: %s", c.File, fileSize(size))
+	s.say("backed up to %s: %s", where, fileSize(size))
 	return nil
+}
+
+// streamBackup writes a backup to standard output, and redirects all other output of the session to standard error.
+func streamBackup(s *session) (int64, error) {
+	out := s.out
+	s.out = s.errs
+	if isTerminal(out) {
+		return 0, usageError{errors.New("a backup is binary, and standard output is a terminal; redirect it to a file, and omit -t from kubectl exec or docker exec")}
+	}
+	signal.Ignore(syscall.SIGPIPE) // a closed pipe would end the process without a message
+	size, err := s.downloadBackup(out)
+	if err != nil {
+		return 0, fmt.Errorf("the backup on standard output is incomplete: %w", err)
+	}
+	return size, nil
+}
+
+func (c *backupCmd) writeFile(s *session) (int64, error) {
+	// Renaming a temporary file over a device such as /dev/stdout would replace the device, or the link to it.
+	if info, err := os.Lstat(c.File); err == nil && !info.Mode().IsRegular() {
+		return 0, usageError{fmt.Errorf("%s is not a regular file; give a file name such as edge.backup, or - for standard output", c.File)}
+	}
+	dir := filepath.Dir(c.File)
+	tmp, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*") // with mode 0600
+	if err != nil {
+		return 0, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
+	}
+	defer os.Remove(tmp.Name())
+	size, err := s.downloadBackup(tmp)
+	if err = errors.Join(err, tmp.Close()); err == nil {
+		err = os.Rename(tmp.Name(), c.File)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%s was not written: %w", c.File, err)
+	}
+	if err := datafile.SyncDir(dir); err != nil && !errors.Is(err, os.ErrPermission) { // a directory can be writable without being readable
+		return 0, fmt.Errorf("%s may not survive a power failure: %w; check the disk and repeat the backup", c.File, err)
+	}
+	return size, nil
+}
+
+// downloadBackup writes a backup to out, and verifies it on the way. It syncs a regular file, because some file systems report a full disk only then.
+func (s *session) downloadBackup(out io.Writer) (int64, error) {
+	sum := newChecksum()
+	size, err := s.download("/-/backup", io.MultiWriter(out, sum))
+	if err != nil {
+		return 0, err
+	}
+	if !sum.matches() {
+		return 0, errors.New("the download is incomplete or damaged: its checksum does not match; check the node's log")
+	}
+	if file, ok := out.(*os.File); ok {
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			return size, file.Sync()
+		}
+	}
+	return size, nil
 }
 
 // download writes the file that a node serves at a path.
@@ -99,24 +141,23 @@ func (s *session) download(path string, out io.Writer) (size int64, err error) {
 	return size, err
 }
 
-// verifyChecksum checks that a file ends with the SHA-256 of all that precedes it, as every backup does.
-func verifyChecksum(file io.ReaderAt, size int64) error {
-	sum, want := sha256.New(), make([]byte, sha256.Size)
-	if size > sha256.Size {
-		if _, err := io.Copy(sum, io.NewSectionReader(file, 0, size-sha256.Size)); err != nil {
-			return err
-		}
-		if _, err := file.ReadAt(want, size-sha256.Size); err != nil {
-			return err
-		}
-	}
-	if !bytes.Equal(sum.Sum(nil), want) {
-		return errChecksum
-	}
-	return nil
+// checksum checks that what is written to it ends with the SHA-256 of all that precedes it, as every backup does.
+type checksum struct {
+	sum  hash.Hash
+	tail []byte // the last bytes, which sum has not seen
 }
 
-var errChecksum = errors.New("its checksum does not match")
+func newChecksum() *checksum { return &checksum{sum: sha256.New()} }
+
+func (c *checksum) Write(p []byte) (int, error) {
+	c.tail = append(c.tail, p...)
+	n := max(0, len(c.tail)-sha256.Size)
+	c.sum.Write(c.tail[:n])
+	c.tail = slices.Delete(c.tail, 0, n)
+	return len(p), nil
+}
+
+func (c *checksum) matches() bool { return bytes.Equal(c.sum.Sum(nil), c.tail) }
 
 // checkLargeBackup verifies a large file before it is sent, because a node notices a wrong checksum only when it holds the whole file in memory.
 // It leaves all other files to the node, whose errors are more specific.
@@ -128,10 +169,13 @@ func checkLargeBackup(path string) error {
 			return errors.Unwrap(err)
 		}
 		defer func() { _ = file.Close() }()
-		if err = verifyChecksum(file, info.Size()); errors.Is(err, errChecksum) {
-			return fmt.Errorf("the file is truncated, damaged or not a backup: %w; if it is compressed, decompress it first; nothing was changed", err)
+		sum := newChecksum()
+		if _, err := io.Copy(sum, file); err != nil {
+			return err
 		}
-		return err
+		if !sum.matches() {
+			return errors.New("the file is truncated, damaged or not a backup: its checksum does not match; if it is compressed, decompress it first; nothing was changed")
+		}
 	}
 	return nil
 }
@@ -148,10 +192,14 @@ are kept, and restoring the same file twice has no further effect. The node veri
 }
 
 func (*restoreCmd) Examples() string {
-	return `openclaw-edge restore edge.backup`
+	return `openclaw-edge restore edge.backup
+openclaw-edge restore - < edge.backup`
 }
 
 func (c *restoreCmd) Run(s *session) error {
+	if c.File == "-" && isTerminal(os.Stdin) {
+		return usageError{errors.New("a backup is binary, and standard input is a terminal; redirect it from a file, and omit -t from kubectl exec or docker exec")}
+	}
 	if err := checkLargeBackup(c.File); err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
