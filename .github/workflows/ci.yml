@@ -39,7 +39,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20 # the oldest version that the npm package supports; Debian 12 has 18
-      - uses: mamba-org/setup-micromamba@v2 # for Kubernetes, Traefik and Python's openai package, which Debian lacks
+      - uses: mamba-org/setup-micromamba@v3 # for Kubernetes, Traefik and Python's openai package, which Debian lacks
         if: inputs.long || matrix.stage == 'lint'
         with:
           init-shell: none
@@ -47,7 +47,7 @@ jobs:
         id: go
         run: echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
       # An entry never changes, so it mainly saves the dependencies and the old releases. Each stage compiles different ones.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /go/pkg/mod

@@ -28,7 +28,7 @@ jobs:
           bash testnet/test.sh explore 120
       - name: Keep the output of the failures
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failed-histories
           path: /tmp/openclaw-explore-*
