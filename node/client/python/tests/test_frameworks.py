@@ -5,6 +5,7 @@ import time
 import uuid
 
 import pytest
+from asgiref.sync import markcoroutinefunction
 from conftest import PREFLIGHT
 from django.conf import settings
 from django.http import Http404, HttpResponse
@@ -184,6 +185,15 @@ def test_decorator_on_the_dispatch_of_an_async_class():
     assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 200
     limiter.deny()
     assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 429
+
+
+@pytest.mark.filterwarnings("error::DeprecationWarning:openclaw_edge")
+def test_decorator_awaits_a_view_that_is_marked_as_async():
+    if not settings.configured:
+        settings.configure(ALLOWED_HOSTS=["*"])
+    marked = markcoroutinefunction(lambda _request: asyncio.sleep(0, HttpResponse()))
+    view = django.rate_limit(FakeClient(), "api")(marked)
+    assert asyncio.run(view(AsyncRequestFactory().get("/"))).status_code == 200
 
 
 def test_count_sees_the_status_of_an_exception():

@@ -2,6 +2,8 @@
 
 import asyncio
 import functools
+import inspect
+import sys
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeVar, cast
 
@@ -99,7 +101,7 @@ def rate_limit(
             observe(passed, outcome)  # before an await, at which Django cancels the view if its client has left
             return await sync_to_async(after)(passed, outcome)
 
-        return cast(View, functools.wraps(view)(limited_async if asyncio.iscoroutinefunction(view) else limited))
+        return cast(View, functools.wraps(view)(limited_async if _is_async(view) else limited))
 
     sync_and_async_middleware(decorate)
     return decorate
@@ -108,6 +110,13 @@ def rate_limit(
 def address_key(request: HttpRequest) -> str:
     """Returns the client's address, or its /64 for IPv6. In a key function, it follows trusted_proxies and client_address_header."""
     return client_key(_request_of(request))
+
+
+def _is_async(view: Callable[..., Any]) -> bool:
+    """Django marks some plain functions as async. Only asyncio knows the mark that it uses before Python 3.12."""
+    if sys.version_info >= (3, 14):  # asyncio's function is deprecated, and asgiref has a substitute only from 3.6 on
+        return inspect.iscoroutinefunction(view)
+    return asyncio.iscoroutinefunction(view)
 
 
 def _respond(on_denied: Callable[[HttpRequest], Any], request: HttpRequest) -> HttpResponse:
