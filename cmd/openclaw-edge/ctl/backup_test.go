@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/tier"
 )
 
 func withChecksum(data []byte) []byte {
@@ -53,6 +55,7 @@ func TestBackupToStandardOutputFailsVisibly(t *testing.T) {
 }
 
 func TestBackupReportsAClosedPipe(t *testing.T) {
+	tier.Integration(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(withChecksum([]byte("OCbk"))) }))
 	defer server.Close()
 	r, w, err := os.Pipe()

@@ -19,7 +19,10 @@ CLOCK SKEW is how far the member's clock is ahead. STATE is "stopped" for a memb
 If the cluster has strict limits, STATE also shows a disk that is slow or failing, and a voter that does not get their log.
 
 Below the table are how many more voters may fail, the Raft leader of strict limits, the refill speed of each partition policy on this node
-(0% means that refill has stopped), and the stores. The last lines say what is wrong and what to do. For all nodes, run "openclaw-edge status".`
+(0% means that refill has stopped), and the stores. The last lines say what is wrong and what to do. For all nodes, run "openclaw-edge status".
+
+With gossip.voters, a line that contains "differs" names each member that is not known to have the same number; with -o json, the list
+voters_differ does. That includes unreachable voters, and the queried node until it is ready.`
 }
 
 func (*membersCmd) Examples() string {
@@ -29,11 +32,18 @@ openclaw-edge members --addr edge-2:8080 -o json`
 
 func (*membersCmd) Run(s *session) error {
 	var c api.Cluster
-	if _, err := s.ask("GET", "/v1/cluster", &c); err != nil || s.json {
+	status, body, err := s.call("GET", "/v1/cluster")
+	if err == nil && s.json {
+		body = withDifferingVoters(body)
+	}
+	if _, err := s.decode(status, body, err, &c); err != nil || s.json {
 		return err
 	}
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW|ADDRESS", memberRows(&c))
 	if text := votersText(&c); text != "" {
+		s.say("%s", text)
+	}
+	if text := differingVotersText(&c); text != "" {
 		s.say("%s", text)
 	}
 	if c.Coordinator != "" {
