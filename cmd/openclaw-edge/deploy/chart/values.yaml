@@ -5,7 +5,7 @@ fullnameOverride: "" # base name of all objects; default: RELEASE-edge. Changing
 # The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:
   # compatibility_level: 2   # recommended: reject common mistakes, and take gossip.voters from replicas. Images up to 5391c9f reject it
-  version: 1 # increase with every change to the limits
+  version: 1 # increase with every change to the limits or their address lists
   region: default
   # cluster: default.openclaw   # default: NAMESPACE.RELEASE. It must be the same in all regions
   limits:
@@ -46,7 +46,7 @@ checks:
 resources:
   requests: {cpu: 100m, memory: 256Mi} # enough for 400,000 token buckets; request 550 MB per million
 
-# Memory that a node stays below, by closing flooded limits: a size such as 512Mi, or auto for resources.limits.memory. Allow 50% more than the request. Empty: off.
+# Memory that a node stays below, by closing flooded limits: a size of 64Mi or more, auto for resources.limits.memory, or off. Allow 50% more than the request. Empty: off.
 maxMemory: ""
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.

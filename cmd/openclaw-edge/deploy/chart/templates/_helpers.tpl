@@ -83,6 +83,16 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- end -}}
 {{- end }}
 
+{{- /* replicated is what a running cluster takes only from a higher version: the limits of .config, and the address lists that they name. */}}
+{{- define "openclaw-edge.internal.replicated" -}}
+{{- $limits := pick .config "limits" "keys" "groups" "plans" | toJson -}}
+{{- $names := list -}}
+{{- range regexFindAll `"(exempt|ip)":("[^"]*"|\[[^\]]*\])` $limits -1 -}}
+{{- $names = concat $names (printf "{%s}" . | fromJson | values | first | toStrings) -}}
+{{- end -}}
+{{- $limits }}{{ include "openclaw-edge.internal.lists" (dict "names" (uniq $names) "lists" (.config.networks | default dict) "files" (.files | default dict)) -}}
+{{- end }}
+
 {{- /* redisPort is the port for Redis clients, or empty. `helm upgrade --reuse-values` from an older chart has no value redis. */}}
 {{- define "openclaw-edge.internal.redisPort" -}}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}

@@ -99,7 +99,7 @@ containers:
         value: /etc/openclaw-edge/edge.yaml
       - name: OPENCLAW_DATA_DIR
         value: /var/lib/openclaw-edge
-      {{- with .Values.maxMemory }}
+      {{- with include "openclaw-edge.internal.maxMemory" . }}
       - name: OPENCLAW_MAX_MEMORY
         value: {{ quote . }}
       {{- end }}
