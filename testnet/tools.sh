@@ -1,7 +1,7 @@
 # Sourced by test.sh and lint.sh: the build flags, and the tools besides Go. A tool that cannot be installed is reported, and its tests are skipped.
 PATH=$PATH:/usr/sbin:/sbin
 tool_cache=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge
-PATH=$tool_cache/kubernetes/bin:$PATH:$tool_cache/traefik/bin
+PATH=$tool_cache/kubernetes/bin:$tool_cache/containerd/usr/bin:$PATH:$tool_cache/traefik/bin
 
 require_go() {
 	command -v go >/dev/null && return
@@ -42,6 +42,8 @@ install_tools() {
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
 	[[ $(uname) != Linux || -x $tool_cache/kubernetes/bin/helm ]] || install_conda kubernetes kubernetes-{server,client}=1.34 kubernetes-helm etcd coredns ||
 		echo 'not installed: Kubernetes; its tests will be skipped' >&2
+	[[ $(uname) != Linux || ${OPENCLAW_TIER-} != full || -d $tool_cache/containerd ]] || unpack_apt containerd containerd containernetworking-plugins ||
+		echo 'not installed: containerd; the tests on Kubernetes will use a stand-in for the kubelet' >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/openai/bin/python ]] || install_conda openai openai=2 aiohttp fastapi-core flask gunicorn uvicorn ||
 		echo "not installed: Python's openai; its tests will be skipped" >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/litellm/bin/litellm ]] || install_conda litellm python=3.12 litellm=1.82.6 apscheduler backoff boto3 \
@@ -80,6 +82,7 @@ install_debian() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
 	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
+	[[ ${OPENCLAW_TIER-} != full ]] || command -v iptables >/dev/null || packages+=(iptables) # for kube-proxy
 	if [[ -n ${OPENCLAW_LONG-} ]]; then # for the systemd guest and for arm64
 		command -v mmdebstrap >/dev/null || packages+=(mmdebstrap e2fsprogs)
 		command -v qemu-system-x86_64 >/dev/null || packages+=(qemu-system-x86)
@@ -97,6 +100,16 @@ install_apt() {
 	echo "not installed: $* (Debian's names); the tests that need them will be skipped" >&2
 	[[ $OSTYPE != darwin* ]] || echo 'on macOS, more tests run after: brew install node redis prometheus' >&2
 }
+
+# unpack_apt NAME PACKAGE… unpacks Debian packages into the tool cache, without their dependencies. Installing them would start their services.
+unpack_apt() (
+	[[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null || exit
+	mkdir -p "$tool_cache" && work=$(mktemp -d "$tool_cache/$1.XXXXXX") || exit
+	trap 'rm -rf "$work"' EXIT
+	cd "$work" && apt-get download -qq -o APT::Sandbox::User=root "${@:2}" || exit
+	for package in *.deb; do dpkg-deb -x "$package" root || exit; done
+	mv root "$tool_cache/$1"
+)
 
 has_javascript_tools() { [[ -d node/client/js/node_modules/oxlint ]]; }
 

@@ -4,59 +4,33 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	core "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 )
 
-const (
-	gateway      = "10.244.0.1" // the address of the bridge between the pods, where CoreDNS and the kubelet listen
-	isolatedFlag = "TESTNET_ISOLATED"
-)
+const gateway = "10.244.0.1" // the address of the bridge between the pods, where CoreDNS and the kubelet listen
 
-// isolate runs the calling test again in new network, mount and PID namespaces, which end with it. It reports whether the caller is that run.
-func isolate(t *testing.T) bool {
-	t.Helper()
-	if os.Getenv(isolatedFlag) != "" {
-		return true
-	}
-	if testing.Short() {
-		t.Skip("it starts Kubernetes; run bash testnet/test.sh full, or leave out -short")
-	}
-	for _, tool := range strings.Fields("etcd kube-apiserver kube-controller-manager kube-scheduler coredns kubectl helm ip nsenter chroot") {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("optional: %s is not installed", tool)
-		}
-	}
-	if exec.Command("unshare", "-nmpf", "true").Run() != nil {
-		t.Skip("optional: namespaces need root")
-	}
-	child := exec.CommandContext(t.Context(), "unshare", "-nmpf", "--mount-proc", "--kill-child", os.Args[0], "-test.v", "-test.run", "^"+t.Name()+"$")
-	child.Env = append(os.Environ(), isolatedFlag+"=1", "TESTNET_BINARIES="+filepath.Dir(binary), "TMPDIR="+t.TempDir())
-	child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := child.CombinedOutput()
-	t.Log(strings.NewReplacer("=== ", "", "--- ", "").Replace(string(out))) // so that tools do not take these for tests
-	if err != nil {
-		t.Fatal(err)
-	}
-	return false
-}
+// imageEnvironment is that of the shipped Containerfile.
+var imageEnvironment = []string{"PATH=/usr/bin", "OPENCLAW_HTTP=:8080", "OPENCLAW_GRPC=:8081", "OPENCLAW_DATA_DIR=/var/lib/openclaw-edge"}
 
-// kubernetes is a real control plane with CoreDNS, and a stand-in for the kubelet. Its namespace default enforces the Pod Security level
-// restricted, and a ResourceQuota.
+// kubernetes is a real control plane with CoreDNS, and a kubelet. Its namespace default enforces the Pod Security level restricted, and a
+// ResourceQuota. With the real kubelet and its stand-in alike, kubectl exec works, and dir keeps the nodes' logs as POD*.log.
 type kubernetes struct {
 	*testing.T
-	dir     string // is not removed by the test itself, because it has mounts
-	api     *corev1.CoreV1Client
-	kubelet *kubelet
+	dir string // is not removed by the test itself, because it has mounts
+	api *corev1.CoreV1Client
+	// dialService connects to the HTTP port of the chart's Service.
+	dialService func(context.Context) (net.Conn, error)
 }
 
 // startKubernetes needs a test that isolate has started. images maps the name of each image to its program.
@@ -65,7 +39,12 @@ func startKubernetes(t *testing.T, images map[string]string) *kubernetes {
 	k, token := &kubernetes{T: t, dir: os.TempDir()}, rand.Text()
 	t.Setenv("KUBECONFIG", k.dir+"/kubeconfig")
 	t.Setenv("HOME", k.dir)
-	k.sh(`mount -t tmpfs none /run; ip link set lo up
+	k.sh("mount -t tmpfs none /run")
+	isReal := os.Getenv(kubeletFlag) == "real"
+	if isReal {
+		k.hideMachine()
+	}
+	k.sh(`ip link set lo up
 		ip link add pods address 02:00:00:00:00:01 type bridge; ip addr add $1/16 dev pods; ip link set pods up
 		openssl ecparam -name prime256v1 -genkey -noout -out api.key
 		openssl req -new -x509 -key api.key -subj /CN=api -addext subjectAltName=IP:127.0.0.1 -out api.crt
@@ -88,7 +67,8 @@ func startKubernetes(t *testing.T, images map[string]string) *kubernetes {
 		t.Fatal(err)
 	}
 	k.eventually("the API server is ready", func() error { return k.api.RESTClient().Get().AbsPath("/readyz").Do(t.Context()).Error() })
-	k.daemon("kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --controllers *,-node-lifecycle-controller")
+	k.daemon(`kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --controllers *,-node-lifecycle-controller
+		--flex-volume-plugin-dir /run/flex`)
 	k.daemon("kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0")
 	k.daemon("coredns") // as with kubeadm's settings, it remembers missing names for 30 s
 	k.eventually("the controllers run", func() error {
@@ -97,8 +77,42 @@ func startKubernetes(t *testing.T, images map[string]string) *kubernetes {
 	})
 	k.sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 		kubectl create quota all --hard requests.cpu=600m,requests.memory=1536Mi`)
-	k.kubelet = startKubelet(k, images)
+	k.createVolumes()
+
+	roots := map[string]string{}
+	for name, program := range images {
+		roots[name] = k.imageRoot(program)
+	}
+	if isReal {
+		k.dialService = startRealKubelet(k, roots).dial
+	} else {
+		k.dialService = startStandIn(k, roots).dial
+	}
 	return k
+}
+
+// createVolumes offers empty directories of root. They are local volumes, because a kubelet applies fsGroup to those, as to a cloud's disks.
+func (k *kubernetes) createVolumes() {
+	anywhere := []core.NodeSelectorTerm{{MatchExpressions: []core.NodeSelectorRequirement{{Key: core.LabelHostname, Operator: core.NodeSelectorOpExists}}}}
+	for i := range 12 {
+		name := fmt.Sprint("volume-", i)
+		k.sh("mkdir $1; mkdir -m 700 $1/lost+found", name)
+		_, err := k.api.PersistentVolumes().Create(k.Context(), &core.PersistentVolume{ObjectMeta: meta.ObjectMeta{Name: name}, Spec: core.PersistentVolumeSpec{
+			Capacity:               core.ResourceList{"storage": resource.MustParse("1Gi")},
+			AccessModes:            []core.PersistentVolumeAccessMode{core.ReadWriteOnce},
+			PersistentVolumeSource: core.PersistentVolumeSource{Local: &core.LocalVolumeSource{Path: k.dir + "/" + name}},
+			NodeAffinity:           &core.VolumeNodeAffinity{Required: &core.NodeSelector{NodeSelectorTerms: anywhere}},
+		}}, meta.CreateOptions{})
+		k.must(err)
+	}
+}
+
+// imageRoot returns a new directory with the layout of the shipped image. It also has the program's libraries, for a build with cgo.
+func (k *kubernetes) imageRoot(program string) string {
+	return k.sh(`root=$(mktemp -d); chmod 755 $root
+		install -D -t $root/usr/bin $1; install -d -o 65532 -g 65532 $root/var/lib/openclaw-edge
+		for library in $(ldd $1 2>/dev/null | grep -o '/[^ ]*'); do install -D $library $root$library; done
+		printf %s $root`, program)
 }
 
 // daemon starts a program that ends with the PID namespace.
@@ -132,6 +146,15 @@ func (k *kubernetes) sh(script string, args ...string) string {
 	out, err := k.try(script, args...)
 	k.must(err)
 	return out
+}
+
+// await repeats a script until it succeeds.
+func (k *kubernetes) await(what, script string) {
+	k.Helper()
+	k.eventually(what, func() error {
+		_, err := k.try(script)
+		return err
+	})
 }
 
 func (k *kubernetes) eventually(what string, attempt func() error) {

@@ -1,250 +1,173 @@
 package chart
 
 import (
-	"errors"
+	"context"
+	"encoding/json"
 	"fmt"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
-	"syscall"
 	"time"
 
-	core "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
+	"golang.org/x/sys/unix"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// kubelet stands in for the kubelets of five machines; a real one would change the host's cgroups and firewall. It gives a pod a network
-// namespace, a read-only root with only the program, its user, volumes, environment, readiness probe and preStop delay. It runs only the
-// first container, and never restarts it.
-type kubelet struct {
+// realKubelet is one machine with a kubelet, containerd, runc and kube-proxy. It pulls no image.
+type realKubelet struct {
 	*kubernetes
-	images    map[string]string
-	sandboxes sync.Map // *sandbox by pod name
+	customers *os.File // the network namespace of a pod that has no other job
 }
 
-func startKubelet(k *kubernetes, images map[string]string) *kubelet {
-	size := core.ResourceList{"cpu": resource.MustParse("4"), "memory": resource.MustParse("8Gi"), "pods": resource.MustParse("9")}
-	for i := range 5 {
-		name := meta.ObjectMeta{Name: fmt.Sprint("machine-", i), Labels: map[string]string{core.LabelHostname: fmt.Sprint("machine-", i)}}
-		_, err := k.api.Nodes().Create(k.Context(), &core.Node{ObjectMeta: name, Status: core.NodeStatus{
-			Capacity: size, Allocatable: size, Addresses: []core.NodeAddress{{Type: core.NodeInternalIP, Address: gateway}},
-		}}, meta.CreateOptions{})
-		k.must(err)
-		_, err = k.api.PersistentVolumes().Create(k.Context(), &core.PersistentVolume{ObjectMeta: name, Spec: core.PersistentVolumeSpec{
-			Capacity:               core.ResourceList{"storage": resource.MustParse("1Gi")},
-			AccessModes:            []core.PersistentVolumeAccessMode{core.ReadWriteOnce},
-			PersistentVolumeSource: core.PersistentVolumeSource{HostPath: &core.HostPathVolumeSource{Path: "/unused"}},
-		}}, meta.CreateOptions{})
-		k.must(err)
+// findRealKubelet returns the directory of the CNI plugins, or says what the machine lacks.
+func findRealKubelet() (plugins string, err error) {
+	for _, tool := range strings.Fields("kubelet kube-proxy ctr runc iptables containerd") {
+		if plugins, err = exec.LookPath(tool); err != nil {
+			return "", err
+		}
 	}
+	plugins = filepath.Join(plugins, "../../lib/cni") // Debian's layout, whether installed or unpacked
+	// Without br_netfilter, a response from one pod to another bypasses the rules of the Service.
+	for _, file := range []string{plugins + "/bridge", "/proc/sys/net/bridge/bridge-nf-call-iptables"} {
+		if _, err := os.Stat(file); err != nil {
+			return "", err
+		}
+	}
+	return plugins, nil
+}
 
-	logs := http.NewServeMux()
-	logs.HandleFunc("/containerLogs/default/{pod}/{container}", func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFile(w, r, filepath.Join(k.dir, r.PathValue("pod")+".log"))
-	})
-	listener, err := net.Listen("tcp", gateway+":10250")
+// hideMachine replaces everything that the kubelet, containerd and kube-proxy would otherwise change for the whole machine.
+func (k *kubernetes) hideMachine() {
+	k.sh(`[ $PPID = 1 ] # only in the namespaces of isolate
+		echo machine >/proc/sys/kernel/hostname
+		mkdir lib log; mount --bind lib /var/lib; mount --bind log /var/log
+		mount --bind /dev/null /dev/kmsg # or the kubelet reports the OOM kills of the whole machine
+
+		# In a cgroup namespace, a new mount of a hierarchy shows only our subtree.
+		umount -R /sys; mount -t sysfs sysfs /sys; mount -o remount,bind,ro /sys; mount -t tmpfs none /sys/fs/cgroup
+		for controllers in $(cut -d: -f2 /proc/self/cgroup); do
+			dir=/sys/fs/cgroup/${controllers#name=}
+			mkdir $dir; mount -t cgroup -o $(echo $controllers | sed s/^name=/none,name=/) cgroup $dir
+		done
+
+		# Only /proc/sys/net belongs to a namespace. The kubelet insists on six other values, so it reads them from plain files.
+		mount --bind /proc/sys /proc/sys; mount --bind /proc/sys/net /proc/sys/net; mount -o remount,bind,ro /proc/sys
+		for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
+			kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
+			file=$(mktemp /run/sysctl.XXXX); echo ${setting#*=} >$file; mount --bind -o ro $file /proc/sys/${setting%=*}
+		done
+		mount --make-rshared / # for the kubelet's volumes; these mounts have no peers outside this namespace`)
+}
+
+const (
+	podNetwork = `{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "pods", "isDefaultGateway": true,
+	"hairpinMode": true, "ipam": {"type": "host-local", "ranges": [[{"subnet": "10.244.0.0/16", "gateway": "` + gateway + `"}]]}}]}`
+
+	containerdConfig = `version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs",
+  "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.zfs"]
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "` + pauseImage + `"
+  restrict_oom_score_adj = true
+  disable_apparmor = true
+  cni = {bin_dir = %q, conf_dir = %q}`
+
+	// Eviction and the collection of images are off, because both would react to the whole machine's disk and memory.
+	kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
+authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
+authorization: {mode: AlwaysAllow}
+clusterDNS: [` + gateway + `]
+clusterDomain: cluster.local
+resolvConf: ""
+cgroupDriver: cgroupfs
+enforceNodeAllocatable: [none]
+protectKernelDefaults: true
+failSwapOn: false
+oomScoreAdj: %s
+maxOpenFiles: %s
+evictionHard: {memory.available: 0%%, nodefs.available: 0%%, nodefs.inodesFree: 0%%, imagefs.available: 0%%, imagefs.inodesFree: 0%%}
+imageGCHighThresholdPercent: 100
+volumePluginDir: /var/lib/flex
+syncFrequency: 10s # how soon a pod gets a changed ConfigMap; by default a minute`
+
+	pauseImage = "localhost/pause:1"
+)
+
+func startRealKubelet(k *kubernetes, images map[string]string) *realKubelet {
+	plugins, err := findRealKubelet()
 	k.must(err)
-	(&httptest.Server{Listener: listener, Config: &http.Server{Handler: logs}}).StartTLS()
+	// No process of the cluster gets more protection from the OOM killer than the test has.
+	oomScore := strings.TrimSpace(k.sh("cat /proc/self/oom_score_adj"))
+	k.sh(`mkdir cni; echo "$1" >cni/pods.conflist; echo "$2" >containerd.toml; echo "$3" >kubelet.yaml; ip route add 10.96.0.0/16 dev pods`,
+		podNetwork, fmt.Sprintf(containerdConfig, plugins, k.dir+"/cni"), fmt.Sprintf(kubeletConfig, oomScore, k.sh("ulimit -Hn")))
 
-	l := &kubelet{kubernetes: k, images: images}
+	l := &realKubelet{kubernetes: k}
+	k.daemon("containerd --config containerd.toml")
+	k.await("containerd runs", "ctr version")
+	l.importImage(pauseImage, k.imageRoot(strings.TrimSpace(k.sh("command -v sleep"))), "/usr/bin/sleep", "infinity")
+	for name, root := range images {
+		l.importImage(name, root, "/usr/bin/openclaw-edge")
+	}
+	k.daemon("kubelet --config kubelet.yaml --kubeconfig kubeconfig --node-ip " + gateway)
+	// The zeros leave the connection tracker's settings alone.
+	k.daemon(`kube-proxy --kubeconfig kubeconfig --proxy-mode iptables --cluster-cidr 10.244.0.0/16 --oom-score-adj ` + oomScore + `
+		--conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0`)
+	k.await("the kubelet is ready", "kubectl wait --for condition=Ready node/machine")
+
+	k.await("the customers have a pod", "kubectl run -n kube-public customers --image "+pauseImage)
+	k.await("that pod runs", "kubectl wait -n kube-public --for condition=Ready pod/customers")
+	l.customers, err = os.Open(strings.TrimSpace(k.sh("ls /run/netns/*"))) // it is the only pod so far
+	k.must(err)
+
 	var running sync.WaitGroup
 	k.Cleanup(running.Wait)
-	running.Go(func() { l.watch(&running) })
+	running.Go(l.keepLogs)
 	return l
 }
 
-// watch starts a sandbox for each scheduled pod, and keeps its copy of the pod current.
-func (l *kubelet) watch(running *sync.WaitGroup) {
-	known := map[string]*sandbox{}
-	for ; l.Context().Err() == nil; time.Sleep(250 * time.Millisecond) {
-		pods, err := l.api.Pods("default").List(l.Context(), meta.ListOptions{FieldSelector: "spec.nodeName!="})
-		if err != nil {
-			continue
+// importImage gives containerd an image with the user and the environment of the shipped Containerfile.
+func (l *realKubelet) importImage(name, root string, entrypoint ...string) {
+	config, err := json.Marshal(map[string]any{
+		"User": "65532:65532", "Entrypoint": entrypoint, "Env": imageEnvironment, "Volumes": map[string]any{"/var/lib/openclaw-edge": struct{}{}},
+	})
+	l.must(err)
+	l.sh(`cd $(mktemp -d); tar -C $2 --numeric-owner -cf layer.tar .
+		printf '{"os": "linux", "architecture": "%s", "config": %s, "rootfs": {"type": "layers", "diff_ids": ["sha256:%.64s"]}}' \
+			$3 "$4" "$(sha256sum layer.tar)" >config.json
+		printf '[{"Config": "config.json", "RepoTags": ["%s"], "Layers": ["layer.tar"]}]' $1 >manifest.json
+		tar -c * | ctr -n k8s.io images import -`, name, root, runtime.GOARCH, string(config))
+}
+
+// keepLogs links the nodes' logs into the cluster's directory, because the kubelet deletes them with their pods.
+func (l *realKubelet) keepLogs() {
+	for ; l.Context().Err() == nil; time.Sleep(500 * time.Millisecond) {
+		logs, _ := filepath.Glob(l.dir + "/log/pods/default_openclaw-edge-?_*/*/*.log")
+		for _, log := range logs {
+			name := strings.ReplaceAll(strings.TrimPrefix(log, l.dir+"/log/pods/default_"), "/", "_")
+			_ = os.Link(log, filepath.Join(l.dir, name)) // it mostly exists
 		}
-		for _, pod := range pods.Items {
-			id := string(pod.UID)[:8]
-			s, isKnown := known[id]
-			if !isKnown {
-				s = &sandbox{kubelet: l, id: id, root: filepath.Join(l.dir, id), ip: fmt.Sprint("10.244.1.", 1+len(known))}
-			}
-			s.pod.Store(&pod)
-			if !isKnown {
-				known[id] = s
-				running.Go(s.run)
-			}
-		}
 	}
 }
 
-// sandbox is a pod on its machine.
-type sandbox struct {
-	*kubelet
-	id, root, ip string
-	env          []string
-	pod          atomic.Pointer[core.Pod]
-	inService    atomic.Bool // the pod is ready, and not being deleted
-}
-
-func (s *sandbox) run() {
-	pod := s.pod.Load()
-	code, err := s.runContainer(pod)
-	s.sandboxes.CompareAndDelete(pod.Name, s)
-	if s.Context().Err() != nil {
-		return
-	}
-	if err != nil || code != 0 && pod.Spec.RestartPolicy == core.RestartPolicyAlways {
-		s.Errorf("%s: exit code %d: %v", pod.Name, code, err)
-	}
-	phase := core.PodSucceeded
-	if code != 0 {
-		phase = core.PodFailed
-	}
-	s.report(phase, false)
-	for s.pod.Load().DeletionTimestamp == nil && s.Context().Err() == nil {
-		time.Sleep(250 * time.Millisecond)
-	}
-	now := meta.DeleteOptions{GracePeriodSeconds: new(int64(0)), Preconditions: &meta.Preconditions{UID: &pod.UID}}
-	_ = s.api.Pods("default").Delete(s.Context(), pod.Name, now) // a pod that has ended is deleted without us
-}
-
-func (s *sandbox) runContainer(pod *core.Pod) (code int, err error) {
-	if err := errors.Join(s.prepare(pod), s.readEnvironment(pod), s.mountVolumes(pod), s.projectConfig(pod)); err != nil {
-		return 0, err
-	}
-	log, err := os.OpenFile(filepath.Join(s.dir, pod.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+// dial opens a socket in the customers' pod, so its packets take the same path as those of a program there.
+func (l *realKubelet) dial(ctx context.Context) (conn net.Conn, err error) {
+	service, err := l.api.Services("default").Get(ctx, "openclaw-edge", meta.GetOptions{})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	defer log.Close()
-	container := pod.Spec.Containers[0]
-	cmd := s.command(append([]string{"/usr/bin/openclaw-edge"}, container.Args...)...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return 0, err
-	}
-	s.sandboxes.Store(pod.Name, s)
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-
-	for failures := 1000; s.pod.Load().DeletionTimestamp == nil; {
-		select {
-		case <-ended:
-			return cmd.ProcessState.ExitCode(), nil
-		case <-time.After(time.Second):
+	var dialing sync.WaitGroup
+	dialing.Go(func() {
+		runtime.LockOSThread() // and never unlock it, so that the thread ends with this goroutine
+		if err = unix.Setns(int(l.customers.Fd()), unix.CLONE_NEWNET); err == nil {
+			conn, err = new(net.Dialer).DialContext(ctx, "tcp", service.Spec.ClusterIP+":8080")
 		}
-		probe := container.ReadinessProbe
-		if probe == nil {
-			continue
-		}
-		failures++
-		if s.command(probe.Exec.Command...).Run() == nil {
-			failures = 0
-		}
-		s.report(core.PodRunning, failures < int(probe.FailureThreshold))
-		_ = s.projectConfig(pod) // an uninstall deletes the ConfigMap
-	}
-	s.inService.Store(false)
-	if container.Lifecycle != nil {
-		time.Sleep(time.Duration(container.Lifecycle.PreStop.Sleep.Seconds) * time.Second)
-	}
-	err = cmd.Process.Signal(syscall.SIGTERM)
-	<-ended
-	_, unplugged := s.try("ip link del $1; ip netns del $1", "v"+s.id)
-	return cmd.ProcessState.ExitCode(), errors.Join(err, unplugged)
-}
-
-// command is what kubectl exec would run.
-func (s *sandbox) command(words ...string) *exec.Cmd {
-	user := s.pod.Load().Spec.SecurityContext
-	enter := []string{"--net=/run/netns/v" + s.id, "/usr/sbin/chroot", fmt.Sprintf("--userspec=+%d:+%d", *user.RunAsUser, *user.RunAsGroup), s.root}
-	cmd := exec.CommandContext(s.Context(), "nsenter", append(enter, words...)...)
-	cmd.Env = s.env
-	return cmd
-}
-
-func (s *sandbox) prepare(pod *core.Pod) error {
-	_, err := s.try(`ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master pods up
-		ip -n $1 link set lo up; ip -n $1 addr add $2/16 dev eth0; ip -n $1 link set eth0 up
-		mkdir -p $3/usr/bin $3/etc/openclaw-edge $3/var/lib/openclaw-edge; cd $3; touch usr/bin/openclaw-edge; mount --bind $4 usr/bin/openclaw-edge
-		echo 127.0.0.1 localhost >etc/hosts
-		printf 'nameserver %s\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' $5 >etc/resolv.conf`,
-		"v"+s.id, s.ip, s.root, s.images[pod.Spec.Containers[0].Image], gateway)
-	return err
-}
-
-func (s *sandbox) readEnvironment(pod *core.Pod) error {
-	s.env = []string{"PATH=/usr/bin", "OPENCLAW_HTTP=:8080", "OPENCLAW_GRPC=:8081"} // from the image
-	container := pod.Spec.Containers[0]
-	secret, err := s.api.Secrets("default").Get(s.Context(), container.EnvFrom[0].SecretRef.Name, meta.GetOptions{})
-	for name, value := range secret.Data {
-		s.env = append(s.env, name+"="+string(value))
-	}
-	fields := map[string]string{"metadata.name": pod.Name, "status.podIP": s.ip}
-	var references []string
-	for _, e := range container.Env {
-		value := strings.NewReplacer(references...).Replace(e.Value)
-		if e.ValueFrom != nil {
-			value = fields[e.ValueFrom.FieldRef.FieldPath]
-		}
-		references = append(references, "$("+e.Name+")", value)
-		s.env = append(s.env, e.Name+"="+value)
-	}
-	return err
-}
-
-func (s *sandbox) mountVolumes(pod *core.Pod) error {
-	for _, volume := range pod.Spec.Volumes {
-		if claim := volume.PersistentVolumeClaim; claim != nil {
-			_, err := s.try("install -d -m 2770 -g $1 $2; mount --bind $2 $3/var/lib/openclaw-edge",
-				fmt.Sprint(*pod.Spec.SecurityContext.FSGroup), claim.ClaimName, s.root)
-			return err
-		}
-	}
-	return nil
-}
-
-// projectConfig copies the ConfigMap and the Secret of the volume config into the pod.
-func (s *sandbox) projectConfig(pod *core.Pod) error {
-	files := map[string][]byte{}
-	for _, volume := range pod.Spec.Volumes {
-		if volume.Name != "config" {
-			continue
-		}
-		config, err := s.api.ConfigMaps("default").Get(s.Context(), volume.Projected.Sources[0].ConfigMap.Name, meta.GetOptions{})
-		if err != nil {
-			return err
-		}
-		for _, source := range volume.Projected.Sources[1:] {
-			secret, err := s.api.Secrets("default").Get(s.Context(), source.Secret.Name, meta.GetOptions{})
-			if err != nil {
-				return err
-			}
-			files = secret.Data
-		}
-		files["edge.yaml"] = []byte(config.Data["edge.yaml"])
-	}
-	var err error
-	for name, text := range files {
-		next, group := filepath.Join(s.root, "next"), int(*pod.Spec.SecurityContext.FSGroup)
-		err = errors.Join(err, os.WriteFile(next, text, 0o440), os.Chown(next, 0, group), os.Rename(next, filepath.Join(s.root, "etc/openclaw-edge", name)))
-	}
-	return err
-}
-
-func (s *sandbox) report(phase core.PodPhase, ready bool) {
-	s.inService.Store(ready)
-	status := map[bool]string{true: "True", false: "False"}[ready]
-	patch := fmt.Sprintf(`{"status": {"phase": %q, "podIP": %q, "podIPs": [{"ip": %[2]q}],
-		"conditions": [{"type": "Ready", "status": %q, "lastTransitionTime": "2000-01-01T00:00:00Z"}]}}`, phase, s.ip, status)
-	_, err := s.api.Pods("default").Patch(s.Context(), s.pod.Load().Name, "application/merge-patch+json", []byte(patch), meta.PatchOptions{}, "status")
-	if err != nil && s.Context().Err() == nil {
-		s.Log(err)
-	}
+	})
+	dialing.Wait()
+	return conn, err
 }

@@ -6,21 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"github.com/openclaw/edge/testnet/internal/released"
 )
 
 const (
-	allowance = 1_000_000
-	limits    = "limits: [{name: paid, key: {header: X-Org}, capacity: 1000000, window: lifetime, strict: true}"
+	newImage = "localhost/openclaw-edge:new"
+	oldImage = "localhost/openclaw-edge:old"
 )
 
 // release is an installation of the chart, with customers that use it all the time.
@@ -29,7 +27,8 @@ type release struct {
 	chart, image string
 	config       string // YAML fields besides gossip
 	departed     int    // members that have lost their votes, and wait for gossip.forget_after
-	charged      atomic.Int64
+	customers    []*customer
+	charged      atomic.Int64 // strict takes
 }
 
 func newRelease(t *testing.T, images map[string]string) *release {
@@ -38,17 +37,26 @@ func newRelease(t *testing.T, images map[string]string) *release {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &release{kubernetes: startKubernetes(t, images), chart: chart, image: "new", config: limits + "]"}
+	r := &release{kubernetes: startKubernetes(t, images), chart: chart, image: newImage, config: limits + "]", customers: newCustomers()}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the pods have logged:\n%s", r.warnings())
+			events, _ := r.try("kubectl get pods; kubectl events --types Warning")
+			t.Logf("%s\nthe pods have logged:\n%s", events, r.warnings())
 		}
 	})
 	return r
 }
 
+// chartOf returns the directory of a release's chart.
+func chartOf(t *testing.T, commit string) string {
+	t.Helper()
+	return released.Source(t, commit) + "/cmd/openclaw-edge/deploy/chart"
+}
+
+func podName(i int) string { return fmt.Sprint("openclaw-edge-", i) }
+
 func (r *release) warnings() string {
-	logs, _ := r.try("grep -hE 'level=(WARN|ERROR)|^openclaw-edge:' openclaw-edge-?.log") // grep fails if there are none
+	logs, _ := r.try("grep -hE 'level=(WARN|ERROR)|(^|stderr F )openclaw-edge:' openclaw-edge-[0-9]*.log") // grep fails if there are none
 	return logs
 }
 
@@ -58,7 +66,7 @@ func (r *release) helm(replicas, voters int, flags ...string) (string, error) {
 	if voters > 0 {
 		gossip = fmt.Sprintf("{voters: %d}", voters)
 	}
-	values := fmt.Sprintf("{image: %s, replicas: %d, config: {gossip: %s, %s}}", r.image, replicas, gossip, r.config)
+	values := fmt.Sprintf("{image: %q, replicas: %d, config: {gossip: %s, %s}}", r.image, replicas, gossip, r.config)
 	return r.try(`echo "$1" >values.yaml; shift; helm upgrade --install --wait openclaw -f values.yaml "$@"`, append([]string{values, r.chart}, flags...)...)
 }
 
@@ -70,7 +78,7 @@ func (r *release) deploy(replicas, voters int) {
 	r.settle(replicas, voters)
 }
 
-func (r *release) settle(replicas, voters int) {
+func (r *release) awaitMembers(replicas, voters int) {
 	r.Helper()
 	r.eventually(fmt.Sprint("there are ", replicas, " pods"), func() error {
 		_, err := r.try(`test "$(kubectl get pods -l app.kubernetes.io/name=openclaw-edge -o name | wc -l)" = $1`, fmt.Sprint(replicas))
@@ -79,6 +87,14 @@ func (r *release) settle(replicas, voters int) {
 	for i := range replicas {
 		r.eventually("the pods agree on their members", func() error { return r.hasMembers(i, replicas, voters) })
 	}
+	if restarts := r.sh("kubectl get pods -o 'jsonpath={..restartCount}'"); strings.Trim(restarts, "0 ") != "" {
+		r.Errorf("containers have been restarted: %s", restarts)
+	}
+}
+
+func (r *release) settle(replicas, voters int) {
+	r.Helper()
+	r.awaitMembers(replicas, voters)
 	before := r.charged.Load()
 	r.eventually("customers are served", func() error {
 		if replicas > 0 && r.charged.Load() < before+10 {
@@ -90,11 +106,8 @@ func (r *release) settle(replicas, voters int) {
 }
 
 func (r *release) exec(pod int, words ...string) ([]byte, error) {
-	s, runs := r.kubelet.sandboxes.Load(fmt.Sprint("openclaw-edge-", pod))
-	if !runs {
-		return nil, fmt.Errorf("pod %d does not run", pod)
-	}
-	return s.(*sandbox).command(append([]string{"openclaw-edge"}, words...)...).CombinedOutput()
+	args := []string{"exec", podName(pod), "--", "openclaw-edge"}
+	return exec.CommandContext(r.Context(), "kubectl", append(args, words...)...).CombinedOutput()
 }
 
 type member struct {
@@ -142,55 +155,11 @@ func (r *release) refuses(replicas, voters int, message string) {
 	}
 }
 
-// serveCustomers sends strict takes to ready pods until the test ends. Each customer repeats a take until it is decided, and compares every
-// balance with its own ledger.
-func (r *release) serveCustomers() {
-	var customers sync.WaitGroup
-	r.Cleanup(customers.Wait)
-	for _, customer := range []string{"acme", "globex", "initech"} {
-		customers.Go(func() {
-			for ledger := 0; r.Context().Err() == nil; time.Sleep(50 * time.Millisecond) {
-				remaining, decided := r.take(fmt.Sprintf("%s?idempotency_key=order-%d", customer, ledger))
-				if !decided {
-					continue
-				}
-				ledger++
-				r.charged.Add(1)
-				if remaining != allowance-ledger {
-					r.Errorf("%s has used %d, but is charged for %d", customer, ledger, allowance-remaining)
-					return
-				}
-			}
-		})
-	}
-}
-
-func (r *release) take(key string) (remaining int, decided bool) {
-	var endpoints []string
-	for _, s := range r.kubelet.sandboxes.Range {
-		if s.(*sandbox).inService.Load() {
-			endpoints = append(endpoints, s.(*sandbox).ip)
-		}
-	}
-	if len(endpoints) == 0 {
-		return 0, false
-	}
-	client := http.Client{Timeout: 5 * time.Second}
-	response, err := client.Post("http://"+endpoints[rand.N(len(endpoints))]+":8080/v1/take/paid/"+key, "", nil)
-	if err != nil {
-		return 0, false
-	}
-	defer response.Body.Close()
-	var body struct{ Remaining int }
-	err = json.NewDecoder(response.Body).Decode(&body)
-	return body.Remaining, err == nil && response.StatusCode == http.StatusOK
-}
-
 func TestKubernetesInstallsAndUpgrades(t *testing.T) {
 	if !isolate(t) {
 		return
 	}
-	r := newRelease(t, map[string]string{"new": binary})
+	r := newRelease(t, map[string]string{newImage: binary})
 	r.serveCustomers()
 	r.deploy(3, 3)
 	pods := r.pods(3)
@@ -221,7 +190,7 @@ func TestKubernetesScalesByTheManual(t *testing.T) {
 	if !isolate(t) {
 		return
 	}
-	r := newRelease(t, map[string]string{"new": binary})
+	r := newRelease(t, map[string]string{newImage: binary})
 	r.serveCustomers()
 	r.deploy(3, 3)
 	three, one := r.pods(3), r.pods(1)
@@ -276,23 +245,14 @@ func TestKubernetesScalesByTheManual(t *testing.T) {
 func TestKubernetesUpgradesFromARelease(t *testing.T) {
 	skipUnlessLong(t)
 	const commit = "5391c9f"
-	if os.Getenv(isolatedFlag) == "" { // the build may need the network
-		if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
-			t.Skip("it needs a clone with its whole history")
-		}
-		t.Setenv("TESTNET_RELEASE", t.TempDir())
-		build := exec.Command("sh", "-ec", `git -C ../.. archive $0 | tar -xC $TESTNET_RELEASE; go build -C $TESTNET_RELEASE -o edge ./cmd/openclaw-edge`, commit)
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
+	old := released.Binary(t, commit) // outside the namespaces, because a build may need the network
 	if !isolate(t) {
 		return
 	}
-	old := os.Getenv("TESTNET_RELEASE")
-	r := newRelease(t, map[string]string{"new": binary, "old": old + "/edge"})
+	oldChart := chartOf(t, commit)
+	r := newRelease(t, map[string]string{newImage: binary, oldImage: old})
 	chart := r.chart
-	r.chart, r.image = old+"/cmd/openclaw-edge/deploy/chart", "old"
+	r.chart, r.image = oldChart, oldImage
 	r.serveCustomers()
 	r.deploy(3, 0)
 	pods := r.pods(3)
@@ -303,7 +263,7 @@ func TestKubernetesUpgradesFromARelease(t *testing.T) {
 		t.Error("an upgrade of the chart alone has restarted pods")
 	}
 	r.refuses(3, 3, "voters") // which the old image does not know
-	r.image = "new"
+	r.image = newImage
 	r.deploy(3, 0)
 	r.deploy(3, 3)
 	r.config += ", legacy_headers: true" // restarts the pods
@@ -316,15 +276,15 @@ func TestKubernetesAppliesTemplatesWithTLS(t *testing.T) {
 	if !isolate(t) {
 		return
 	}
-	r := newRelease(t, map[string]string{"new": binary})
+	r := newRelease(t, map[string]string{newImage: binary})
 	r.sh(`openssl req -new -x509 -key api.key -subj /CN=edge -addext subjectAltName=DNS:openclaw-edge -out edge.crt
 		kubectl create secret tls edge-tls --cert edge.crt --key api.key
 		kubectl create secret generic edge-keys --from-literal GOSSIP_KEY=$($1 keygen) --from-literal OPENCLAW_API_TOKEN=$(openssl rand -hex 32)`, binary)
 	apply := func(config string) error {
-		_, err := r.try(`echo "{image: new, secret: edge-keys, files: edge-tls, config: {tls: {cert: tls.crt, key: tls.key}, $2}}" >values.yaml
+		_, err := r.try(`echo "{image: $3, secret: edge-keys, files: edge-tls, config: {tls: {cert: tls.crt, key: tls.key}, $2}}" >values.yaml
 			helm template openclaw $1 -f values.yaml -s templates/check.yaml | kubectl apply -f - -o name | grep ^job >job
 			kubectl wait --for condition=complete --timeout 20s $(cat job)
-			helm template openclaw $1 -f values.yaml | kubectl apply -f -`, r.chart, config)
+			helm template openclaw $1 -f values.yaml | kubectl apply -f -`, r.chart, config, newImage)
 		return err
 	}
 	r.must(apply("gossip: {voters: 3}"))
