@@ -48,6 +48,21 @@ func TestHelmWarnsOfAnEditedListThatALimitUses(t *testing.T) {
 	}
 }
 
+func TestTheWarningLastsUntilTheEditIsUndoneOrHasAVersion(t *testing.T) {
+	var before objects
+	for i, step := range []struct {
+		version, capacity int
+		warns             bool
+	}{{2, 1, false}, {2, 9, true}, {2, 9, true}, {2, 1, false}, {1, 9, true}, {2, 9, true}, {3, 9, false}, {3, 9, false}} {
+		text := fmt.Sprintf("config: {version: %d, limits: [{name: a, capacity: %d, refill_rate: 1}]}", step.version, step.capacity)
+		notes, err := renderNotes(t, text, before)
+		if err != nil || strings.Contains(notes, "WARNING") != step.warns || strings.Contains(notes, "Set it to 3") != step.warns {
+			t.Errorf("step %d: %v\n%s", i, err, notes)
+		}
+		before = install(t, read(t, text), before)
+	}
+}
+
 func TestHelmWarnsASinglePodOnlyIfOtherRegionsKeepTheLimits(t *testing.T) {
 	for join, want := range map[string]bool{"[]": false, "[other.example:7946]": true} {
 		notes, err := renderNotes(t, "{replicas: 1, config: {gossip: {join: "+join+"}, limits: [{name: mine}]}}", install(t, nil, nil))
@@ -89,6 +104,7 @@ func TestHelmWarnsOfAMaxMemoryThatDoesNotApply(t *testing.T) {
 		"maxMemory: auto, resources: {limits: {memory: '0'}}":        unlimited,
 		"maxMemory: auto, resources: {limits: {memory: 1Gi}}":        "",
 		"maxMemory: auto, pod: {resources: {limits: {memory: 1Gi}}}": "",
+		"maxMemory: auto, resources: {limits: {memory: 48Mi}}":       "at least 64Mi",
 		"maxMemory: 1Gi": "",
 		"maxMemory: off, resources: {limits: {memory: 1Gi}}":           "",
 		"maxMemory: 1GiB, resources: {limits: {memory: 1024Mi}}":       "",

@@ -83,6 +83,27 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- end -}}
 {{- end }}
 
+{{- /* newLimits is the checksum of the limits in the values. */}}
+{{- define "openclaw-edge.internal.newLimits" -}}
+{{- include "openclaw-edge.internal.replicated" (dict "config" (include "openclaw-edge.internal.config" . | fromYaml) "files" .Values.networkFiles) | sha256sum -}}
+{{- end }}
+
+{{- /* activeLimits is the version and the checksum of the limits that the pods will have. The ConfigMap keeps it, as its data may have been ignored. */}}
+{{- define "openclaw-edge.internal.activeLimits" -}}
+{{- $map := lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .) -}}
+{{- $files := $map.data | default dict -}}
+{{- $before := get $files "edge.yaml" | fromYaml -}}
+{{- $previous := printf "%d %s" (int64 $before.version) (include "openclaw-edge.internal.replicated" (dict "config" $before "files" $files) | sha256sum) -}}
+{{- $active := dig "metadata" "annotations" "openclaw-edge/limits" $previous $map -}}
+{{- $version := int64 .Values.config.version -}}
+{{- $hasPeers := or (gt (int .Values.replicas) 1) (.Values.config.gossip).join -}}
+{{- if and $before $hasPeers (le $version (splitList " " $active | first | int64)) -}}
+{{- $active -}}
+{{- else -}}
+{{- $version }} {{ include "openclaw-edge.internal.newLimits" . -}}
+{{- end -}}
+{{- end }}
+
 {{- /* replicated is what a running cluster takes only from a higher version: the limits of .config, and the address lists that they name. */}}
 {{- define "openclaw-edge.internal.replicated" -}}
 {{- $limits := pick .config "limits" "keys" "groups" "plans" | toJson -}}

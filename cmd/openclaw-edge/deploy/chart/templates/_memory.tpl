@@ -17,6 +17,8 @@
 {{- $limitBytes := include "openclaw-edge.internal.bytes" $limit | float64 -}}
 {{- if and (eq $max "auto") (not $limitBytes) -}}
 maxMemory is auto, but the pods have no memory limit. Unless a LimitRange adds one, each may fill its whole machine. Set resources.limits.memory, or set maxMemory to a size.
+{{- else if and (eq $max "auto") (lt $limitBytes 67108864.0) -}}
+maxMemory is auto, but a node needs at least 64Mi. Raise resources.limits.memory.
 {{- else if and $limitBytes (gt $maxBytes $limitBytes) -}}
 maxMemory is {{ $max }}, but the pods' lower memory limit applies instead. Raise resources.limits.memory, or set maxMemory to auto.
 {{- end -}}

@@ -3,6 +3,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "openclaw-edge.internal.name" . }}
   labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
+  annotations: {openclaw-edge/limits: {{ include "openclaw-edge.internal.activeLimits" . | quote }}}
 data:
   {{- with .Values.networkFiles }}{{ toYaml . | nindent 2 }}{{ end }}
   edge.yaml: |
