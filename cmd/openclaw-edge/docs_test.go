@@ -191,7 +191,7 @@ func receiver(fn *ast.FuncDecl) string {
 func TestFlagsInTheDocumentsExist(t *testing.T) {
 	tier.Integration(t)
 	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_TIER": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_STRESS_SECONDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
-		"--cacert": true, "--cert": true, "--key": true, // curl's
+		"--cacert": true, "--cert": true, "--key": true, "--noproxy": true, // curl's
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's

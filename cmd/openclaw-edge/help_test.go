@@ -31,7 +31,7 @@ func typedPath(c *cli.Command) string {
 
 // parseExample parses the arguments of a shell line with the parser that main would pick.
 func parseExample(line string) (*cli.Command, error) {
-	call := regexp.MustCompile(`openclaw-edge([^|>)]*)`).FindStringSubmatch(line)
+	call := regexp.MustCompile(`openclaw-edge([^|<>)]*)`).FindStringSubmatch(line)
 	if call == nil {
 		return nil, fmt.Errorf("%q does not run openclaw-edge", line)
 	}
