@@ -84,7 +84,7 @@ func statedInHelp(t *testing.T, c *cli.Command) (all []statement) {
 		return all
 	}
 	requires := regexp.MustCompile(`Requires [^.]*?the (read|API|operator) token( if the node sets api.require_token)?`)
-	for _, example := range regexp.MustCompile(`(?m)^[^#\n]*?openclaw-edge ([^|>)\n]*)`).FindAllStringSubmatch(c.Examples(), -1) {
+	for _, example := range regexp.MustCompile(`(?m)^[^#\n]*?openclaw-edge ([^|<>)\n]*)`).FindAllStringSubmatch(c.Examples(), -1) {
 		s, help := statement{c.Path() + " --help", argsOf(example[1]), "no"}, c.Details()
 		for _, f := range c.Flags {
 			if slices.Contains(s.args, "--"+f.Name) {
