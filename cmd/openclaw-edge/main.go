@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/cmd/cli"
@@ -163,6 +164,8 @@ func start(args []string) int {
 	case errors.Is(err, cli.ErrHelp):
 		if command == program {
 			command = overview()
+		} else if _, isInit := command.Struct.(*initCmd); isInit {
+			program.Flags = slices.DeleteFunc(program.Flags, initRejects)
 		}
 		command.PrintHelp(os.Stdout)
 		return 0
