@@ -58,6 +58,7 @@ import (
 //	denials         who is denied
 //	status          the findings of all members
 //	judge           the verdict on a config file
+//	server          listeners and reloads
 //
 // Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
 func New(cfg config.Config) (*Node, error) {
@@ -124,6 +125,7 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 
 	n.counts = newCounts(n)
 	n.judge = n.newJudge()
+	n.server = n.newServer()
 	n.warnOfOpenGossip()
 	if action := findings.LoopbackGossip(n.gossipListener(), n.cfg.Join); action != "" {
 		n.log.Warn("this node cannot join other machines; " + action)

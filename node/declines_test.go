@@ -51,16 +51,15 @@ func startHeld(t *testing.T) heldNode {
 	}
 	n.start.Open()
 	n.start.Set(startup.Data{IsStarting: true, IsLoading: true})
-	serve, release, err := n.openFrontEnds()
-	if err != nil {
+	if err := n.server.Open(); err != nil {
 		t.Fatal(err)
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer close(bound)
 		defer os.RemoveAll(dir)
-		defer release()
-		if err := serve(t.Context()); err != nil {
+		defer n.server.Close()
+		if err := n.server.Run(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/internal/settings/expiry"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
@@ -105,13 +104,7 @@ func (n *Node) facts() *findings.State {
 	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
 	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
 	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
-	s.TLSRejected = n.tlsRejected.Load()
-	if dates := n.expiries.Load(); dates != nil {
-		s.Expiring = expiry.Notices(*dates, time.Now())
-	}
-	if names := n.needRestart.Load(); names != nil {
-		s.NeedRestart = *names
-	}
+	n.server.Describe(s)
 	s.FileRejected = n.judge.Fault() != ""
 	s.WithholdsLimits = n.judge.WithholdsLimits()
 	s.HasJWTProblems = len(n.tokens.Problems()) > 0

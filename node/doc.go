@@ -35,7 +35,8 @@
 //
 // # Implementation
 //
-// This package assembles the packages below it. It starts and stops them, binds the listeners and reloads the config.
+// This package assembles the packages below it. It starts and stops them; see lifecycle.go. The listeners, TLS, systemd and the
+// reloading of files are in internal/server.
 //
 //	httpapi, envoy, redis, Go calls      peers      stores
 //	  │ requests                           ▲ frames   ▲ segments

@@ -223,16 +223,3 @@ var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 // Metrics returns a collector of the node's metrics, for the registry of the server that embeds the node. It omits the metrics of the process and of the
 // node's own listeners.
 func (n *Node) Metrics() prometheus.Collector { return n.counts }
-
-// follow applies changes of the config file until ctx is done. An embedded node calls it instead of server.serve, because it has no listeners or signal
-// handlers.
-func (n *Node) follow(ctx context.Context, reload *reloader) error {
-	if n.cfg.Started != nil {
-		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})
-	}
-	if n.cfg.File == "" {
-		<-ctx.Done()
-		return nil
-	}
-	return reload.watcher()(ctx)
-}

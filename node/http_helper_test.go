@@ -1,10 +1,11 @@
 package node
 
 import (
-	"net/http/httptest"
+	"net/http"
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/server"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
@@ -21,25 +22,23 @@ func startNode(t testing.TB, c config.Config) running {
 	return running{n, at}
 }
 
-func newTestServer(t testing.TB, c config.Config) *server {
+// testServer is a node that does not run yet, and its HTTP API.
+type testServer struct {
+	server.FrontEnds
+	node *Node
+}
+
+func (s testServer) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.API.ServeHTTP(w, r) }
+
+func newTestServer(t testing.TB, c config.Config) testServer {
 	t.Helper()
 	n, err := New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := newServer(n)
+	f, err := n.server.NewFrontEnds()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s
+	return testServer{f, n}
 }
-
-// page is what Prometheus gets.
-func (s *server) page() string {
-	w := httptest.NewRecorder()
-	s.metrics.handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
-	return w.Body.String()
-}
-
-// envoyNode is a node with limits that a test sees nothing refill of, and rules for each.
-func envoyNode(t testing.TB) running { return startNode(t, fixture.EnvoyConfig(t)) }

@@ -43,11 +43,11 @@ type part struct {
 	isAwaited bool // the next phase begins only when it has returned
 }
 
-// parts lists everything that runs in a node. serve comes from Node.openFrontEnds.
-func (c *lifeCycle) parts(serve func(context.Context) error) []part {
+// parts lists everything that runs in a node. A new goroutine of the node gets a line here, unless it belongs to one of these parts.
+func (c *lifeCycle) parts() []part {
 	n := c.node
 	return []part{
-		{name: "listeners", run: serve, endsIn: lifecycle.Draining, isAwaited: true, needsTick: true},
+		{name: "listeners", run: n.server.Run, endsIn: lifecycle.Draining, isAwaited: true, needsTick: true},
 		{name: "queues", run: infallible(n.waits.Run), endsIn: lifecycle.Draining, isAwaited: true},
 		{name: "webhooks", run: infallible(n.webhooks.Run), endsIn: lifecycle.Draining},
 		{name: "JWT keys", run: infallible(n.tokens.Run), endsIn: lifecycle.Draining},
@@ -90,7 +90,7 @@ func (s *stage) end() {
 }
 
 // run starts all parts, and stops them when ctx ends or one of them fails. It returns the first error.
-func (c *lifeCycle) run(ctx context.Context, serve func(context.Context) error) error {
+func (c *lifeCycle) run(ctx context.Context) error {
 	draining := newStage(ctx)
 	leaving := newStage(context.WithoutCancel(ctx))
 	saving := newStage(context.WithoutCancel(ctx))
@@ -118,7 +118,7 @@ func (c *lifeCycle) run(ctx context.Context, serve func(context.Context) error) 
 			return fmt.Errorf("node: %w", err)
 		})
 	}
-	parts := c.parts(serve)
+	parts := c.parts()
 	for _, p := range parts {
 		if !p.needsTick {
 			start(p)

@@ -1,60 +1,18 @@
 package node
 
 import (
-	"log"
-	"log/slog"
-	"net/http"
 	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/listen"
 )
 
-// metrics is everything on /metrics. What the node's core counts comes from one Stats a
-// scrape (metrics_stats.go). Other packages register their own.
-type metrics struct {
-	registry *prometheus.Registry
-	grpc     *prometheus.HistogramVec
-	refused  *prometheus.CounterVec // connections
-	panics   *prometheus.CounterVec
-	errors   *log.Logger
-}
-
-// A scrape walks the whole table, so few run at once; others get 503.
-const (
-	maxScrapes    = 4
-	scrapeTimeout = 20 * time.Second
-)
-
-func newMetrics(n *Node) *metrics {
-	m := &metrics{
-		errors:   slog.NewLogLogger(n.log.Handler(), slog.LevelWarn),
-		registry: prometheus.NewRegistry(),
-		grpc: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "openclaw_grpc_request_duration_seconds", Help: "Latency of gRPC requests, by method and status code.",
-			Buckets: []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5},
-		}, []string{"route", "status"}),
-		refused: listen.NewRefused(),
-		panics: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "openclaw_handler_panics_total", Help: "Requests whose handler panicked, by front end. The log has the stack trace.",
-		}, []string{"front_end"}),
-	}
-	m.registry.MustRegister(n.counts, m.grpc, m.refused, m.panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "openclaw_memory_limit_bytes",
-		Help: "Memory that the process can use: the lowest of --max-memory, the limit of its container or systemd unit, GOMEMLIMIT, and what other processes leave of the machine's memory.",
-	}, n.memory.Limit))
-	return m
-}
-
-// newCounts is what a node counts wherever it runs.
+// newCounts registers the metrics that every node has, also an embedded one. A part with metrics of its own is a prometheus.Collector, and is
+// listed here. Those of limits, gossip and stores come from one Stats for each scrape: see metrics_stats.go.
 func newCounts(n *Node) *prometheus.Registry {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "openclaw_build_info",
@@ -91,18 +49,6 @@ func newCounts(n *Node) *prometheus.Registry {
 		}))
 	}
 	return counts
-}
-
-func (m *metrics) handler() http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
-		MaxRequestsInFlight: maxScrapes,
-		Timeout:             scrapeTimeout,
-		EnableOpenMetrics:   true,
-		ErrorHandling:       promhttp.ContinueOnError, // one bad series must not blind every alert
-		ErrorLog:            m.errors,
-	}))
-	return mux
 }
 
 var version string // of a release, by -ldflags "-X github.com/openclaw/edge/node.version=…"

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
-
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
@@ -25,17 +23,6 @@ func TestVersionIncludesTheCommit(t *testing.T) {
 		if got := moduleVersion(info); got != c.want {
 			t.Errorf("module %s at commit %q: got %s, want %s", c.module, c.commit, got, c.want)
 		}
-	}
-}
-
-func TestMetricNamesPassTheLinter(t *testing.T) {
-	s := newTestServer(t, fixture.Config(t))
-	problems, err := testutil.GatherAndLint(s.metrics.registry)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range problems {
-		t.Errorf("%s: %s", p.Metric, p.Text)
 	}
 }
 

@@ -19,8 +19,9 @@ func (n *Node) newStorage() *storage.Service {
 		Data: n.replicated(), Limiter: n.Limiter, Reservations: n.Reservations, Accounts: n.accounts,
 		Gossip: n.gossip, Refill: n.refill,
 		Journal: n.journal, Committer: n.committer, Strict: n.strict, LogStore: n.logStore, Copier: n.copier,
-		Logger: n.log, Dropped: n.dropped, StillStopping: n.notifyStillStopping,
-		HasData: func() bool { return n.life.status().Data() == lifecycle.HasData },
+		Logger: n.log, Dropped: n.dropped,
+		StillStopping: func() { n.server.NotifyStillStopping() }, // the server is created later
+		HasData:       func() bool { return n.life.status().Data() == lifecycle.HasData },
 	})
 }
 

@@ -54,6 +54,8 @@ func (n *Node) shown() api.Stats {
 	store, l, waiters := n.storeStats(), n.Limiter.Stats(), n.waits.Waiters()
 	s := api.Stats{Failover: n.Limiter.Failover(), Stores: []string{}, SnapshotEvery: store.SnapshotEvery.Seconds(), Members: n.hearings(),
 		Join: append([]string{}, n.gossip.Seeds()...), Limits: make([]api.LimitStats, len(l.Limits))}
+	s.JWTProblems = n.tokens.Problems()
+	s.FileError = n.judge.Fault()
 	for i := range store.Stores {
 		name := store.Stores[i].Name
 		if name == "kv" && n.cfg.Persist.Backend == config.BackendLocal {

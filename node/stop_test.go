@@ -154,7 +154,7 @@ func usedOn(t *testing.T, n *Node) int64 {
 func withTLS(t *testing.T, c *config.Config) *tls.Config {
 	ca, dir := certs.New(t, "ours"), t.TempDir()
 	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
-	renew(t, dir, ca, 1)
+	fixture.RenewCertificate(t, dir, ca, 1)
 	secure := ca.Client(nil)
 	secure.ServerName = "127.0.0.1"
 	return secure

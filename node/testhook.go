@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/server"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
@@ -49,6 +50,7 @@ func (p testParts) Gossip() *gossip.Gossip           { return p.n.gossip }
 func (p testParts) LogStore() *raftlog.Store         { return p.n.logStore }
 func (p testParts) Refill() *refill.Clock            { return p.n.refill }
 func (p testParts) Replicated() replica.Config       { return p.n.replicated() }
+func (p testParts) Server() *server.Server           { return p.n.server }
 func (p testParts) Strict() *strict.Service          { return p.n.strict }
 func (p testParts) Writer() crdt.Writer              { return p.n.writer }
 func (p testParts) RestoredAll() bool                { return p.n.life.caughtUp() }
@@ -72,17 +74,12 @@ func (p testParts) TopUp(limit, key, id string, tokens int64) (copies int, err e
 }
 
 func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics http.Handler, redis func(context.Context, net.Listener) error, err error) {
-	s, err := newServer(p.n)
-	if err != nil {
-		return nil, nil, nil, nil, err
-	}
-	return s.API, s.envoy, s.metrics.handler(), s.serveRedis, nil
+	f, err := p.n.server.NewFrontEnds()
+	return f.API, f.Envoy, f.Metrics, f.Redis, err
 }
 
 func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err error) {
-	r := &reloader{node: p.n, file: path, applier: p.n.newApplier()}
-	r.applier.Applied.RatingsLimit = p.n.RatingsLimit()
-	done, err := r.onRequest(force)
+	done, err := p.n.server.ReloadFrom(path, force)
 	warnings = done.Warnings.List()
 	if done.StrictUnavailable != "" {
 		warnings = append(warnings, done.StrictUnavailable)
@@ -90,7 +87,10 @@ func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err e
 	return warnings, err
 }
 
-func (p testParts) Handler() (http.Handler, error) { return newServer(p.n) }
+func (p testParts) Handler() (http.Handler, error) {
+	f, err := p.n.server.NewFrontEnds()
+	return f.API, err
+}
 
 func (p testParts) Handlers() (api, metrics http.Handler, err error) {
 	api, _, metrics, _, err = p.FrontEnds()

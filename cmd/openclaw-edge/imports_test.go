@@ -41,10 +41,11 @@ var layers = map[string][]string{
 	"node/listen":    {"node/internal/diagnostics/handshake", "node/internal/support/connmem"},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
 	"node/client":    {"node/api", "node/middleware", "node/internal/request/forwarded", "node/internal/support/guarded", "node/internal/support/delay"},
-	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
-		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
+	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/api", "node/config", "node/envoy", "node/httpapi", "node/limiter", "node/middleware", "node/plan", "node/rating",
+		"node/refill", "node/replica", "node/reserve", "node/caller"},
 
 	"node/internal/diagnostics/findings": {"node/internal/settings/expiry", "gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
+	"node/internal/server":               {"node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/listen", "node/redis", "persist/datafile", "node/internal/diagnostics/...", "node/internal/settings/...", "node/internal/support/...", "node/internal/storage", "node/internal/strict"},
 	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},

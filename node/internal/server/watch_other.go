@@ -1,6 +1,6 @@
 //go:build !linux
 
-package node
+package server
 
 // isBeingWritten always returns false, because open writers can be detected only on Linux.
 func isBeingWritten(string) bool { return false }

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"encoding/base64"
@@ -21,7 +21,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-func versionOf(n *Node) uint64 { _, v := n.Limits(); return v }
+func versionOf(n running) uint64 { _, v := n.API.Limiter.Limits(); return v }
 
 func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
 	c := fixture.FileConfig(t, fixture.GoodFile)
@@ -34,7 +34,7 @@ func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
 	if !strings.Contains(gauge(), "\nopenclaw_config_last_reload_successful 0\n") {
 		t.Error("the metric does not show it")
 	}
-	if a := n.Call(t, "GET", "/v1/stats", "", "Authorization", fixture.OperatorBearer(t, &n.cfg)); !strings.Contains(a.Text, `"file_error":"`+c.File+`:4:32: limits[0].capacity`) {
+	if a := n.Call(t, "GET", "/v1/stats", "", "Authorization", fixture.OperatorBearer(t, n.Settings)); !strings.Contains(a.Text, `"file_error":"`+c.File+`:4:32: limits[0].capacity`) {
 		t.Errorf("the page does not show it: %s", a.Text)
 	}
 	if a := n.Call(t, "GET", "/v1/limits", ""); !strings.Contains(a.Text, `"version":7,`) || !strings.Contains(a.Text, `"capacity":5,`) {
@@ -54,7 +54,7 @@ func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
 			t.Errorf("%s %s", a.Status, a.Text)
 		}
 	}
-	nodetest.Eventually(t, "version 8 in force", func() bool { return versionOf(n.Node) == 8 })
+	nodetest.Eventually(t, "version 8 in force", func() bool { return versionOf(n) == 8 })
 
 	os.Remove(c.File)
 	fixture.CheckProblem(t, "reload of no file", n.Call(t, "POST", "/-/reload", ""), 422, "no such file")
@@ -66,16 +66,16 @@ func TestAChangedFileIsReloadedHoweverItChanged(t *testing.T) {
 	n := startNode(t, c)
 
 	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
-	nodetest.Eventually(t, "written in place", func() bool { return versionOf(n.Node) == 8 })
+	nodetest.Eventually(t, "written in place", func() bool { return versionOf(n) == 8 })
 
 	fixture.WriteFile(t, c.File+".new", strings.Replace(fixture.GoodFile, "7", "9", 1))
 	if err := os.Rename(c.File+".new", c.File); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "renamed over", func() bool { return versionOf(n.Node) == 9 })
+	nodetest.Eventually(t, "renamed over", func() bool { return versionOf(n) == 9 })
 
 	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "10", 1))
-	nodetest.Eventually(t, "written in place after the rename", func() bool { return versionOf(n.Node) == 10 })
+	nodetest.Eventually(t, "written in place after the rename", func() bool { return versionOf(n) == 10 })
 }
 
 func TestABusyDirectoryDoesNotPostponeAReload(t *testing.T) {
@@ -86,7 +86,7 @@ func TestABusyDirectoryDoesNotPostponeAReload(t *testing.T) {
 	for _, version := range []string{"8", "9"} { // the first may be found by the look at the start
 		noise()
 		fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", version, 1))
-		nodetest.Eventually(t, "reloaded", func() bool { noise(); return fmt.Sprint(versionOf(n.Node)) == version })
+		nodetest.Eventually(t, "reloaded", func() bool { noise(); return fmt.Sprint(versionOf(n)) == version })
 	}
 }
 
@@ -103,14 +103,14 @@ func TestHangupReloads(t *testing.T) {
 
 func TestOnlyAChangeOfContentReloads(t *testing.T) {
 	s := newTestServer(t, fixture.FileConfig(t, fixture.GoodFile))
-	s.node.reloaded.Set(-1) // any reload would set it
+	s.Applier.Judge.Accepted.Set(-1) // any reload would set it
 	s.reload.changed()
-	if got := testutil.ToFloat64(s.node.reloaded); got != -1 {
+	if got := testutil.ToFloat64(s.Applier.Judge.Accepted); got != -1 {
 		t.Error("reloaded for nothing")
 	}
-	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
+	fixture.WriteFile(t, s.Settings.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
 	s.reload.changed()
-	if got := testutil.ToFloat64(s.node.reloaded); got != 1 {
+	if got := testutil.ToFloat64(s.Applier.Judge.Accepted); got != 1 {
 		t.Errorf("not reloaded: %v", got)
 	}
 }
@@ -119,11 +119,11 @@ func TestOnlyAChangeOfContentReloads(t *testing.T) {
 func TestRulesForEnvoyNeedARestartWhereGRPCIsOff(t *testing.T) {
 	s := newTestServer(t, fixture.FileConfig(t, fixture.GoodFile))
 	s.reload.withoutGRPC()
-	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
+	fixture.WriteFile(t, s.Settings.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
 	if done, err := s.reload.now("test", false); err != nil || done.Restart {
 		t.Errorf("without rules: %+v %v", done, err)
 	}
-	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "9", 1)+"\nenvoy: {domains: {edge: []}}\n")
+	fixture.WriteFile(t, s.Settings.File, strings.Replace(fixture.GoodFile, "7", "9", 1)+"\nenvoy: {domains: {edge: []}}\n")
 	if done, err := s.reload.now("test", false); err != nil || !done.Restart {
 		t.Errorf("with rules: %+v %v", done, err)
 	}
@@ -146,7 +146,7 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 					s.reload.changed()
 					return log.String()[before:]
 				}
-				path := filepath.Join(filepath.Dir(s.node.cfg.File), name)
+				path := filepath.Join(filepath.Dir(s.Settings.File), name)
 				good, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
@@ -154,7 +154,7 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 				for range 2 { // a fault that returns is logged again
 					edit := func() {
 						if name == "gossip.keys" { // it is read only with the config file
-							fixture.WriteFile(t, s.node.cfg.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
+							fixture.WriteFile(t, s.Settings.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
 						}
 					}
 					if err := spoil(path); err != nil {
@@ -186,12 +186,12 @@ tls: {cert: cert.pem, key: key.pem, client_ca: clients.pem}
 `
 
 // serverWithWatchedFiles returns a server that is configured by watchedFile, and its log.
-func serverWithWatchedFiles(t *testing.T) (*server, *program.Output) {
+func serverWithWatchedFiles(t *testing.T) (*Server, *program.Output) {
 	c, ca, log := fixture.FileConfig(t, fixture.GoodFile), certs.New(t, "ours"), new(program.Output)
 	dir := filepath.Dir(c.File)
 	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ClientCA: filepath.Join(dir, "clients.pem")}
 	c.Logger = fixture.TextLogger(log)
-	renew(t, dir, ca, 1)
+	fixture.RenewCertificate(t, dir, ca, 1)
 	fixture.WriteFile(t, c.TLS.ClientCA, ca.PEM)
 	fixture.WriteFile(t, filepath.Join(dir, "gossip.keys"), base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	fixture.WriteFile(t, c.File, watchedFile)
@@ -201,6 +201,6 @@ func serverWithWatchedFiles(t *testing.T) (*server, *program.Output) {
 // Another node may accept the same file later, for example once a plan's last customer has moved.
 func TestARejectionEndsOnceTheFilesVersionIsActive(t *testing.T) {
 	n := startNode(t, fixture.FileConfig(t, fixture.GoodFile))
-	n.judge.Record(errors.New("the plan has customers"))
-	nodetest.Eventually(t, "the file is accepted", func() bool { return n.judge.Fault() == "" })
+	n.Applier.Judge.Record(errors.New("the plan has customers"))
+	nodetest.Eventually(t, "the file is accepted", func() bool { return n.Applier.Judge.Fault() == "" })
 }

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"context"
@@ -176,7 +176,7 @@ func TestAnAddressInUseSaysWhichFlagToChange(t *testing.T) {
 	} {
 		cfg := fixture.Config(t)
 		c.set(&cfg)
-		n, err := New(cfg)
+		n, err := NewNode(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -201,11 +201,7 @@ func TestAChargeRuleWithoutATokenIsWarnedOf(t *testing.T) {
 	}{{"0.0.0.0:8081", true, false, true}, {"0.0.0.0:8081", false, false, false}, {"0.0.0.0:8081", true, true, false}, {"127.0.0.1:8081", true, false, false}} {
 		cfg, log := fixture.EnvoyConfig(t), new(program.Output)
 		cfg.GRPC, cfg.APIRequireToken, cfg.Envoy["edge"][2].Charge, cfg.Logger = c.grpc, c.require, c.charge, fixture.TextLogger(log)
-		n, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		(&reloader{node: n}).warnOfOpenCharges(cfg.Envoy)
+		(&reloader{Config: Config{Settings: &cfg, Log: cfg.Logger}}).warnOfOpenCharges(cfg.Envoy)
 		if strings.Contains(log.String(), "api.require_token") != c.warns {
 			t.Errorf("%+v: %s", c, log)
 		}
@@ -213,7 +209,7 @@ func TestAChargeRuleWithoutATokenIsWarnedOf(t *testing.T) {
 }
 
 func TestAFaultInACallIsAnAnswer(t *testing.T) {
-	m := newMetrics(quietNode(t))
+	m := newTestServer(t, fixture.Config(t)).metrics
 	took, panics := m.grpc, m.panics.WithLabelValues("grpc")
 	call := unary(took, panics, slog.New(slog.DiscardHandler))
 	_, err := call(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: "/service/Method"}, func(context.Context, any) (any, error) { panic("a fault") })

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"errors"
@@ -37,7 +37,7 @@ func TestAFileBehindSymbolicLinksIsReloaded(t *testing.T) {
 	c.File = filepath.Join(root, "etc/edge.yaml")
 	n := startNode(t, c)
 	expectReload := func(after string) {
-		nodetest.Eventually(t, "a reload after "+after, func() bool { return versionOf(n.Node) == version })
+		nodetest.Eventually(t, "a reload after "+after, func() bool { return versionOf(n) == version })
 		version++
 	}
 

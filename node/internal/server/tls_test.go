@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"context"
@@ -31,35 +31,9 @@ func tlsNode(t *testing.T, ca, clients *certs.Authority) (n running, dir string)
 	c := fixture.EnvoyConfig(t)
 	dir = t.TempDir()
 	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ClientCA: filepath.Join(dir, "clients.pem")}
-	renew(t, dir, ca, 1)
+	fixture.RenewCertificate(t, dir, ca, 1)
 	fixture.WriteFile(t, c.TLS.ClientCA, clients.PEM)
 	return startNode(t, c), dir
-}
-
-// renew writes the two files one after the other: in between they do not fit.
-func renew(t *testing.T, dir string, ca *certs.Authority, serial int64) {
-	cert, key := ca.Issue(serial, time.Hour)
-	fixture.WriteFile(t, filepath.Join(dir, "cert.pem"), cert)
-	fixture.WriteFile(t, filepath.Join(dir, "key.pem"), key)
-}
-
-// get returns the serial of the server's certificate and the body; each call is a connection.
-func get(c *tls.Config, method, url string) (serial int64, body string, err error) {
-	h := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{TLSClientConfig: c.Clone(), DisableKeepAlives: true}}
-	r, err := http.NewRequest(method, url, nil)
-	if err != nil {
-		return 0, "", err
-	}
-	a, err := h.Do(r)
-	if err != nil {
-		return 0, "", err
-	}
-	defer a.Body.Close()
-	b, err := io.ReadAll(a.Body)
-	if err == nil && a.StatusCode != 200 {
-		err = fmt.Errorf("%s: %s", a.Status, b)
-	}
-	return a.TLS.PeerCertificates[0].SerialNumber.Int64(), string(b), err
 }
 
 func TestOnlyClientsOfTheAuthorityAreServed(t *testing.T) {
@@ -76,7 +50,7 @@ func TestOnlyClientsOfTheAuthorityAreServed(t *testing.T) {
 		"ours, two protocols late": {&tls.Config{RootCAs: ca.Client(ca).RootCAs, Certificates: ca.Client(ca).Certificates, MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}, false},
 	} {
 		for _, url := range []string{"https://" + n.HTTPAddr + "/healthz", "https://" + n.MetricsAddr + "/metrics"} {
-			if _, _, err := get(c.tls, "GET", url); (err == nil) != c.good {
+			if _, _, err := fixture.CallTLS(c.tls, "GET", url); (err == nil) != c.good {
 				t.Errorf("%s, %s: %v", name, url, err)
 			}
 		}
@@ -109,7 +83,7 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 	envoy := fixture.NewEnvoyClient(t, n.GRPCAddr, credentials.NewTLS(mine))
 	for _, call := range []func() error{
 		func() error { // a handshake each
-			_, _, err := get(mine, "POST", "https://"+n.HTTPAddr+"/v1/credit/per-user/alice")
+			_, _, err := fixture.CallTLS(mine, "POST", "https://"+n.HTTPAddr+"/v1/credit/per-user/alice")
 			return err
 		},
 		func() error { // one connection, of HTTP/2
@@ -135,9 +109,9 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 		})
 	}
 	for serial := int64(2); serial < 5; serial++ {
-		renew(t, dir, ca, serial)
+		fixture.RenewCertificate(t, dir, ca, serial)
 		nodetest.Eventually(t, "the new certificate", func() bool {
-			now, _, err := get(mine, "GET", "https://"+n.HTTPAddr+"/healthz")
+			now, _, err := fixture.CallTLS(mine, "GET", "https://"+n.HTTPAddr+"/healthz")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -155,7 +129,7 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 	mine := ca.Client(ca)
 	see := func(metric string) func() bool {
 		return func() bool {
-			serial, body, err := get(mine, "GET", "https://"+n.MetricsAddr+"/metrics")
+			serial, body, err := fixture.CallTLS(mine, "GET", "https://"+n.MetricsAddr+"/metrics")
 			return err == nil && serial == 1 && strings.Contains(body, "\nopenclaw_tls_last_reload_successful "+metric+"\n")
 		}
 	}
@@ -182,14 +156,14 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 		}
 		spoil()
 		nodetest.Eventually(t, what+": the metric falls", see("0"))
-		if got := fmt.Sprint(n.findings.Findings(time.Now(), n.facts())); !strings.Contains(got, "certificate_rejected") {
+		if got := fmt.Sprint(n.API.Cluster().Findings); !strings.Contains(got, "certificate_rejected") {
 			t.Errorf("%s: the findings are %s", what, got)
 		}
 		for name, text := range good {
 			fixture.WriteFile(t, filepath.Join(dir, name), text)
 		}
 		nodetest.Eventually(t, what+": mended", see("1"))
-		if n.facts().TLSRejected {
+		if strings.Contains(fmt.Sprint(n.API.Cluster().Findings), "certificate_rejected") {
 			t.Error(what, "is still reported")
 		}
 	}
@@ -197,7 +171,7 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 
 func TestHangupReadsTheCertificates(t *testing.T) {
 	ca, dir, cfg := certs.New(t, "ours"), t.TempDir(), fixture.Config(t)
-	renew(t, dir, ca, 1)
+	fixture.RenewCertificate(t, dir, ca, 1)
 	cfg.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 	s := newTestServer(t, cfg)
 	if s.certs.config.Load().ClientCAs != nil {
@@ -205,7 +179,7 @@ func TestHangupReadsTheCertificates(t *testing.T) {
 	}
 	hangup := make(chan os.Signal, 1)
 	go s.reload.watch(t.Context(), hangup, nil, nil) // no events of files
-	renew(t, dir, ca, 2)
+	fixture.RenewCertificate(t, dir, ca, 2)
 	hangup <- syscall.SIGHUP
 	nodetest.Eventually(t, "the signal is heard", func() bool {
 		return s.certs.config.Load().Certificates[0].Leaf.SerialNumber.Int64() == 2
@@ -221,7 +195,7 @@ func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
 		}
 		c, dir := fixture.EnvoyConfig(t), t.TempDir()
 		c.NoFastPath, c.TLS = parsed.NoFastPath, config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
-		renew(t, dir, ca, 1)
+		fixture.RenewCertificate(t, dir, ca, 1)
 		n := startNode(t, c)
 		for _, major := range []int{1, 2} {
 			client := http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(nil), ForceAttemptHTTP2: major == 2}}
@@ -240,7 +214,7 @@ func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := (&server{node: n.Node}).fastPath(tcp, nil, nil)
+		l := n.fastPath(tcp, nil, nil)
 		l.Close()
 		if _, isLane := l.(*lane.Listener); isLane != wantLane {
 			t.Errorf("%q: the listener is a %T", setting, l)

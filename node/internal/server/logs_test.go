@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"bytes"
@@ -13,32 +13,20 @@ import (
 )
 
 // logged returns a server that does not listen, and the buffer that it logs to.
-func logged(t *testing.T, text string) (*server, *bytes.Buffer) {
-	n, err := New(fixture.FileConfig(t, text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	log := new(bytes.Buffer)
-	n.log = slog.New(slog.NewTextHandler(log, nil))
-	s, err := newServer(n)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s, log
+func logged(t *testing.T, text string) (*Server, *bytes.Buffer) {
+	c, log := fixture.FileConfig(t, text), new(bytes.Buffer)
+	c.Logger = slog.New(slog.NewTextHandler(log, nil))
+	return newTestServer(t, c), log
 }
 
 // The log file may be in the config's directory, where each new log line wakes the file watcher again.
 func TestAMissingConfigIsLoggedOnce(t *testing.T) {
 	s, log := logged(t, fixture.GoodFile)
-	r, err := newReloader(s.node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(s.node.cfg.File); err != nil {
+	if err := os.Remove(s.Settings.File); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		r.changed()
+		s.reload.changed()
 	}
 	if n := strings.Count(log.String(), "no such file"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, log)
@@ -58,11 +46,11 @@ func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 		if err == nil {
 			d := fixture.Config(t)
 			d.APITokenEnv, d.AdminTokenEnv = c.APITokenEnv, c.AdminTokenEnv
-			n, bad := New(d)
+			n, bad := NewNode(d)
 			if bad != nil {
 				t.Fatal(bad)
 			}
-			_, err = newServer(n)
+			err = n.Server.newFrontEnds()
 		}
 		if err == nil || strings.Contains(err.Error()+strings.Join(warnings, ""), secret) {
 			t.Errorf("%s: %v %v", setting, err, warnings)
@@ -77,7 +65,7 @@ func TestRefusalsAreLoggedOnceAMinute(t *testing.T) {
 	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	s := newTestServer(t, c)
 	for range 100 {
-		fixture.Serve(s, "GET /v1/limits", "localhost", "Authorization", "Bearer guess")
+		fixture.Serve(s.api, "GET /v1/limits", "localhost", "Authorization", "Bearer guess")
 	}
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "127.0.0.1:5000") || strings.Contains(text, "guess") {
 		t.Errorf("%s", text)

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"bytes"
@@ -19,10 +19,9 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/handshake"
 	"github.com/openclaw/edge/node/internal/settings/expiry"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// certificates is the TLS of a node's listeners, read again by the reloader (watch.go) when
+// certificates is the TLS of a node's listeners, read again by the reloader (reload.go) when
 // the files change, and on SIGHUP. What cannot be used leaves what was in force in force, is
 // logged and sets the metric to 0. Connections that are open keep what they began with.
 //
@@ -33,25 +32,23 @@ type certificates struct {
 	ok       prometheus.Gauge
 	expiry   prometheus.Gauge
 	lifetime prometheus.Gauge
-	texts    [][]byte                       // of the files, as last read, good or bad; one reload at a time: see reloader
-	fault    string                         // why the last reload failed; empty if it succeeded
-	config   atomic.Pointer[tls.Config]     // in force
-	dates    *atomic.Pointer[[]expiry.Date] // of config; the node reads them for its findings
-
-	isRejected *atomic.Bool // fault is set; also for the findings
-	failures   tlsFailures
+	texts    [][]byte                   // of the files, as last read, good or bad; one reload at a time: see reloader
+	fault    string                     // why the last reload failed; empty if it succeeded
+	config   atomic.Pointer[tls.Config] // in force
+	report   *report
+	failures tlsFailures
 
 	reloaded chan struct{} // holds an item after a reload, until awaitReload takes it
 }
 
 // newCertificates reads the files. Their metrics are there only if there is TLS.
-func newCertificates(n *Node, registry prometheus.Registerer) (*certificates, error) {
-	files := n.cfg.TLS
+func newCertificates(cfg *Config, report *report, registry prometheus.Registerer) (*certificates, error) {
+	files := cfg.Settings.TLS
 	if files.Cert == "" {
 		return nil, nil
 	}
-	c := &certificates{files: files, log: n.log, dates: &n.expiries, isRejected: &n.tlsRejected, reloaded: make(chan struct{}, 1),
-		failures: tlsFailures{monitor: private.Of(n.Limiter).Rejections(), log: n.log, loggedAt: map[handshake.Cause]time.Time{}},
+	c := &certificates{files: files, log: cfg.Log, report: report, reloaded: make(chan struct{}, 1),
+		failures: tlsFailures{monitor: cfg.Rejections, log: cfg.Log, loggedAt: map[handshake.Cause]time.Time{}},
 		ok: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_last_reload_successful",
 			Help: "1 if the last reload of the certificate, private key and client CA succeeded, 0 if the previous ones remain active.",
@@ -89,7 +86,7 @@ func (c *certificates) reload(cause string) {
 	if err == nil {
 		err = c.use(texts)
 	}
-	c.isRejected.Store(err != nil)
+	c.report.tlsRejected.Store(err != nil)
 	if err != nil {
 		c.texts, c.fault = texts, err.Error()
 		c.ok.Set(0)
@@ -141,7 +138,7 @@ func (c *certificates) use(texts [][]byte) error {
 		return err
 	}
 	dates := expiry.Of(texts)
-	c.dates.Store(&dates)
+	c.report.expiries.Store(&dates)
 	c.config.Store(config)
 	c.texts, c.fault = texts, ""
 	c.ok.Set(1)
@@ -168,7 +165,7 @@ func (c *certificates) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error
 	if active.ClientCAs == nil || !slices.Contains(hello.SupportedProtos, handshake.Command) {
 		return active, nil
 	}
-	first := slices.MinFunc(*c.dates.Load(), func(a, b expiry.Date) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
+	first := slices.MinFunc(*c.report.expiries.Load(), func(a, b expiry.Date) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
 	if time.Now().After(first.Cert.NotAfter) {
 		return acceptOwnCertificate(active, first.Cert.NotAfter), nil
 	}

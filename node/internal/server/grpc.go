@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"context"
@@ -55,23 +55,24 @@ const (
 )
 
 // listenGRPC binds the door. It returns nil if that cannot be and need not.
-func (s *server) listenGRPC() (*grpcDoor, error) {
-	cfg := &s.node.cfg
+func (s *Server) listenGRPC() (*grpcDoor, error) {
+	cfg := s.Settings
 	if cfg.NoListen {
 		return nil, nil
 	}
 	l, err := s.bind(cfg.GRPC, listen.GRPC, "address with --grpc")
 	switch {
 	case err != nil && grpcDispensable(cfg, err):
-		s.log.Debug("grpc: disabled because the default address is in use; choose another with --grpc", "address", cfg.GRPC)
+		s.Log.Debug("grpc: disabled because the default address is in use; choose another with --grpc", "address", cfg.GRPC)
 		s.reload.withoutGRPC()
 		return nil, nil
 	case err != nil:
 		return nil, err
 	}
-	d := &grpcDoor{listener: l, health: health.NewServer(), ready: s.node.Ready, hasStrict: s.node.HasStrict}
+	d := &grpcDoor{listener: l, health: health.NewServer(), ready: s.Ready, hasStrict: s.API.Limiter.HasStrict}
 	options := []grpc.ServerOption{
-		grpc.UnaryInterceptor(unary(s.metrics.grpc, s.metrics.panics.WithLabelValues("grpc"), s.log)), grpc.InTapHandle(endInTime), grpc.ForceServerCodecV2(envoy.Codec()),
+		grpc.UnaryInterceptor(unary(s.metrics.grpc, s.metrics.panics.WithLabelValues("grpc"), s.Log)),
+		grpc.InTapHandle(endInTime), grpc.ForceServerCodecV2(envoy.Codec()),
 		grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(callTimeout), grpc.WaitForHandlers(true), grpc.NumStreamWorkers(streamWorkers),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingIdle, Timeout: pingTimeout, MaxConnectionAge: maxConnAge, MaxConnectionAgeGrace: callTimeout}),

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"context"
@@ -12,20 +12,20 @@ import (
 // systemd's to notice.
 
 // notifySystemd sends a state, unless the node only adds its API to another program, whose unit it is.
-func (n *Node) notifySystemd(state string) {
-	if !n.cfg.NoListen || !n.cfg.ServeAPI {
+func (s *Server) notifySystemd(state string) {
+	if !s.Settings.NoListen || !s.Settings.ServeAPI {
 		_, _ = daemon.SdNotify(false, state)
 	}
 }
 
-// notifyStillStopping asks for half a minute more: systemd kills only a stop that is silent for longer.
-func (n *Node) notifyStillStopping() {
-	n.notifySystemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n%s", (30 * time.Second).Microseconds(), daemon.SdNotifyWatchdog))
+// NotifyStillStopping asks for half a minute more: systemd kills only a stop that is silent for longer.
+func (s *Server) NotifyStillStopping() {
+	s.notifySystemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n%s", (30 * time.Second).Microseconds(), daemon.SdNotifyWatchdog))
 }
 
 // watchdog tells systemd that the node lives, twice as often as it asks, each time after
 // Ready has returned: a call that hangs on a lock gets the process restarted.
-func (n *Node) watchdog(ctx context.Context) error {
+func (s *Server) watchdog(ctx context.Context) error {
 	interval, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || interval == 0 {
 		return nil
@@ -37,8 +37,8 @@ func (n *Node) watchdog(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			n.Ready()
-			n.notifySystemd(daemon.SdNotifyWatchdog)
+			s.Ready()
+			s.notifySystemd(daemon.SdNotifyWatchdog)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/openclaw/edge/node/config"
 )
 
 // apiPort is the API's listener on a node with DeferAPI.
@@ -17,10 +15,9 @@ type apiPort struct {
 	close func() error                 // nil while the port is closed
 }
 
-// SetAPIOpen opens or closes the API's port, on a running node with [config.Config.DeferAPI]. Closing it also ends its connections. The node keeps
-// deciding requests in either state, and after an error.
-func (n *Node) SetAPIOpen(open bool) (err error) {
-	p := &n.apiPort
+// SetAPIOpen opens or closes the API's port while Run is running, on a node with DeferAPI.
+func (s *Server) SetAPIOpen(open bool) (err error) {
+	p := &s.apiPort
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -42,19 +39,16 @@ func (p *apiPort) setOpener(open func() (func() error, error)) {
 }
 
 // listenOnDemand lets SetAPIOpen control the listeners until ctx is done.
-func (s *server) listenOnDemand(ctx context.Context) error {
-	n := s.node
-	n.apiPort.setOpener(func() (func() error, error) { return s.open(ctx) })
-	if n.cfg.Started != nil {
-		n.cfg.Started(config.Addresses{Gossip: n.gossipAddr()})
-	}
+func (s *Server) listenOnDemand(ctx context.Context) error {
+	s.apiPort.setOpener(func() (func() error, error) { return s.open(ctx) })
+	s.startedWithoutPorts()
 	<-ctx.Done()
-	n.apiPort.setOpener(nil)
-	return n.SetAPIOpen(false)
+	s.apiPort.setOpener(nil)
+	return s.SetAPIOpen(false)
 }
 
 // open listens until stop is called.
-func (s *server) open(ctx context.Context) (stop func() error, err error) {
+func (s *Server) open(ctx context.Context) (stop func() error, err error) {
 	if err := s.bindAll(); err != nil {
 		return nil, err
 	}

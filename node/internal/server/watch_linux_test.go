@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"os"
@@ -21,9 +21,9 @@ func TestAFileIsNotReloadedWhileItIsBeingWritten(t *testing.T) {
 	}
 	f.WriteString(strings.Replace(fixture.GoodFile, "7", "8", 1))
 	time.Sleep(4 * pollEvery)
-	if versionOf(n.Node) != 7 {
+	if versionOf(n) != 7 {
 		t.Error("the open file was applied")
 	}
 	f.Close()
-	nodetest.Eventually(t, "a reload of the closed file", func() bool { return versionOf(n.Node) == 8 })
+	nodetest.Eventually(t, "a reload of the closed file", func() bool { return versionOf(n) == 8 })
 }

@@ -1,4 +1,4 @@
-package node
+package server
 
 import (
 	"fmt"
@@ -32,8 +32,8 @@ func TestAnEditedAddressListIsReloaded(t *testing.T) {
 			synctest.Wait()
 			fixture.WriteFile(t, step.path, step.text)
 			time.Sleep(8 * pollEvery)
-			limits, _ := s.node.Limits()
-			active, fault := limits[0].Exempt[0].Addr().String(), s.node.judge.Fault()
+			limits, _ := s.API.Limiter.Limits()
+			active, fault := limits[0].Exempt[0].Addr().String(), s.Applier.Judge.Fault()
 			if active != step.active || !strings.Contains(fault, step.fault) || (fault == "") != (step.fault == "") {
 				t.Fatalf("%+v: %s is exempt, and the fault is %q", step, active, fault)
 			}

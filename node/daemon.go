@@ -1,0 +1,49 @@
+package node
+
+import (
+	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/server"
+	"github.com/openclaw/edge/node/internal/settings/reload"
+	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// This file gives package server what its listeners and its reloads need of the node.
+
+func (n *Node) newServer() *server.Server {
+	return server.New(server.Config{
+		Settings: &n.cfg, Log: n.log, API: n.apiConfig(), Metrics: n.counts, Memory: n.memory,
+		Ready: n.Ready, GossipAddr: n.gossipAddr, Stopping: n.start.Stop, Rejections: private.Of(n.Limiter).Rejections(),
+		Applier: n.newApplier(), Mistakes: n.mistakes, EditWarnings: n.history.TakeWarnings, StrictObstacle: n.firstStrictObstacle,
+	})
+}
+
+func (n *Node) apiConfig() httpapi.Config {
+	return httpapi.Config{
+		Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts,
+		Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens, Audit: n.audit,
+		Cluster: n.Cluster, Stats: n.shown, State: n.State,
+		Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused,
+		Snapshot: n.Snapshot, Backup: n.writeBackup, Uploads: private.Uploads{Room: n.memory.Room, ReadBackup: n.readBackup},
+	}
+}
+
+// newJudge creates the part that accepts or rejects the limits of a config file.
+func (n *Node) newJudge() *reload.Judge {
+	return reload.NewJudge(reload.JudgeConfig{
+		Settings: &n.cfg, Limits: limiter.AgreementOf(n.Limiter), Customers: n.customers.PerPlan, Log: n.log, Accepted: n.reloaded,
+		HasMajority: func() bool { return n.refill.State.Load().Majority },
+		HasAllData:  func() bool { return !n.HasStrict() || n.strict.Available() },
+	})
+}
+
+func (n *Node) newApplier() reload.Applier {
+	return reload.Applier{
+		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials, SetRatingsLimit: n.SetRatingsLimit,
+		Level: private.Of(n.Limiter).Compatibility(), Voters: n.membership.Voters, SetVoters: n.membership.SetVoters, Isolated: n.isolated(),
+	}
+}
+
+// SetAPIOpen opens or closes the API's port, on a running node with [config.Config.DeferAPI]. Closing it also ends its connections. The node keeps
+// deciding requests in either state, and after an error.
+func (n *Node) SetAPIOpen(open bool) error { return n.server.SetAPIOpen(open) }

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+// checkWritable returns an error if files cannot be created in dir, unless its disk is full or read-only.
+func checkWritable(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	path := filepath.Join(dir, "write-check")
+	switch err := datafile.Write(path, nil, 0o600); {
+	case err == nil:
+		storage.RemoveFile(path)
+	case !storage.IsDiskUnavailable(err):
+		return fmt.Errorf("data directory: %w; run as the user who owns it, or choose another with --data-dir", err)
+	}
+	return nil
+}
+
+// writeAddresses puts the file in place whole: a program that polls for it never reads half of it.
+// forget removes it, so that nobody talks to a node that is gone.
+func writeAddresses(dir string, a config.Addresses, certs *certificates) (forget func(), err error) {
+	if dir == "" {
+		return func() {}, nil
+	}
+	b, err := json.Marshal(struct {
+		config.Addresses
+		tlsIdentity
+	}{a, certs.identity()})
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(dir, "addresses.json")
+	if err := datafile.Write(path, append(b, '\n'), 0o644); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	return func() { storage.RemoveFile(path) }, nil
+}
