@@ -37,7 +37,7 @@ func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) er
 	var relays sync.WaitGroup
 	for _, via := range v.Members {
 		isEndpoint := via.Node == v.Self || via.Node == to.Node
-		if asked == maxRelays || isEndpoint || via.Version < peerapi.RelayCommitSince || !a.Reaches(via.Node) {
+		if asked == maxRelays || isEndpoint || !peerapi.Supports(via, peerapi.RelayCommitSince, peerapi.AssumeOlder) || !a.Reaches(via.Node) {
 			continue
 		}
 		asked++

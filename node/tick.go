@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refill"
@@ -144,7 +145,7 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 	}
 	if c.caughtUp() {
 		a := n.refill.State.Load()
-		p.CanGetVote = a.CanGrantVotes(func(gossip.Member) bool { return true })
+		p.CanGetVote = a.CanGrantVotes(peerapi.AssumeOlder)
 		p.MayGetVote = a.CanGrantVotes(n.gossip.VersionKnown)
 		p.HasStrictVote, p.CanGetStrictVote = n.strict.Counts(), n.strict.CanGetVote()
 	}

@@ -20,7 +20,7 @@ var layers = map[string][]string{
 	"node/config":    {"node/internal/settings/expiry", "node/internal/request/netset", "node/internal/settings/datachange", "node/internal/request/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/settings/mistake", "node/internal/settings/ratetext", "node/internal/request/jwks", "node/internal/settings/compat"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip", "node/internal/peerapi"},
-	"node/agreement": {"crdt/...", "gossip", "node/api", "node/config", "node/internal/settings/mistake"},
+	"node/agreement": {"crdt/...", "gossip", "node/api", "node/config", "node/internal/settings/mistake", "node/internal/peerapi"},
 	"node/timeofday": {"gossip", "node/refill"},
 	"node/items":     {"node/internal/support/bitset"},
 	"node/plan":      {"node/internal/request/key", "crdt/...", "node/api", "node/internal/support/bitset", "node/internal/diagnostics/dropped", "node/internal/account/ledger", "node/internal/account/plancsv", "node/items", "node/internal/peerapi"},

@@ -1,11 +1,10 @@
 package agreement
 
 import (
-	"slices"
-
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -191,7 +190,7 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 // hasFirstRelease reports whether a member runs the first release. That release sends limits with invalid values as if they worked, although it
 // enforces none of them.
 func (a *Agreement) hasFirstRelease() bool {
-	return slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool { return m.Version == 0 && a.VersionKnown != nil && a.VersionKnown(m) })
+	return a.VersionKnown != nil && !peerapi.AllSupport(a.View().Members, peerapi.ValidLimitsSince, peerapi.AssumeNewer(a.VersionKnown))
 }
 
 // isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values, so any file may replace them.
@@ -264,7 +263,7 @@ func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
 	for _, m := range v.Members {
 		switch {
 		case m.Node == v.Self:
-		case m.HeardAt.IsZero(), a.VersionKnown != nil && !a.VersionKnown(m):
+		case m.HeardAt.IsZero(), a.isUnknown(m):
 			silent++
 		default:
 			heard++

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A set may need a gossip version (crdt.Set.NeedsVersion). An older node that receives it either cannot read it and stops being ready, or does not
@@ -73,8 +74,8 @@ func (a *Agreement) withheldVersion() int {
 func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	for _, m := range v.Members {
 		switch {
-		case m.Version >= needs || m.Node == v.Self:
-		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m, needs):
+		case peerapi.Supports(m, needs, peerapi.AssumeOlder) || m.Node == v.Self:
+		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m):
 			silent = append(silent, m.Node)
 		default:
 			older = append(older, m.Node)
@@ -83,9 +84,9 @@ func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	return older, silent
 }
 
-// isUnknown reports whether a member may have the needed version, although its Version does not say so.
-func (a *Agreement) isUnknown(m gossip.Member, needs int) bool {
-	return m.Version < needs && a.VersionKnown != nil && !a.VersionKnown(m)
+// isUnknown reports whether the current run of a member has yet to announce its version.
+func (a *Agreement) isUnknown(m gossip.Member) bool {
+	return a.VersionKnown != nil && !a.VersionKnown(m)
 }
 
 // awaitVersions waits up to two seconds for the members' versions to become known, if limits would raise the version in use. Otherwise a reload could
@@ -93,7 +94,9 @@ func (a *Agreement) isUnknown(m gossip.Member, needs int) bool {
 func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	unknown := func(needs int) bool {
-		return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool { return a.isUnknown(m, needs) })
+		return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool {
+			return !peerapi.Supports(m, needs, peerapi.AssumeOlder) && a.isUnknown(m)
+		})
 	}
 	if !unknown(gossip.Version) {
 		return

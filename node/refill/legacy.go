@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // bridge keeps the refill clock compatible with the first release. In that release the shared clock is a sum, to which each node adds its own part of
@@ -31,16 +32,19 @@ const (
 
 // announces reports whether a member has announced a version, which means that it supports the new clock.
 func announces(node string, v *gossip.View) bool {
-	return slices.ContainsFunc(v.Members, func(m gossip.Member) bool { return m.Node == node && m.Version > 0 })
+	return slices.ContainsFunc(v.Members, func(m gossip.Member) bool {
+		return m.Node == node && peerapi.Supports(m, peerapi.SharedClockSince, peerapi.AssumeOlder)
+	})
 }
 
 // mix updates r.mixed, which says whether a node of the first release is a member. A member must also have sent a header in the older format, because
 // a newer node's version announcement may arrive after its first frames.
 func (r *Clock) mix(v *gossip.View) {
-	mixed := slices.ContainsFunc(v.Members, func(m gossip.Member) bool {
+	sentOlder := func(m gossip.Member) bool {
 		p := r.peers[m.Node]
-		return m.Version == 0 && p != nil && p.report.older
-	})
+		return p != nil && p.report.older
+	}
+	mixed := !peerapi.AllSupport(v.Members, peerapi.SharedClockSince, peerapi.AssumeNewer(sentOlder))
 	if mixed && !r.mixed {
 		r.parts = r.inParts()
 	}

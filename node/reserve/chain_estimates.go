@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/estimate"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
@@ -23,7 +22,7 @@ func (r *Reservations) splitsByConfirmed(l *limiter.Limit) bool {
 	}
 	chain := r.Takes.InForce().AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l)
 	forgetsWindows := slices.ContainsFunc(chain, func(l *limiter.Limit) bool { return l.Window != crdt.Lifetime && l.Previous() == nil })
-	return !forgetsWindows && !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < peerapi.ConfirmedSplitsSince })
+	return !forgetsWindows && peerapi.AllSupport(r.View().Members, peerapi.ConfirmedSplitsSince, peerapi.AssumeOlder)
 }
 
 // estimates implements private.Estimates.

@@ -8,7 +8,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -52,7 +51,7 @@ func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) re
 		return id
 	}
 	members := r.View().Members
-	if len(members) < 2 || slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < peerapi.ReservationTagsSince }) {
+	if len(members) < 2 || !peerapi.AllSupport(members, peerapi.ReservationTagsSince, peerapi.AssumeOlder) {
 		return id
 	}
 	return r.withTag(id, tagOf(limit))

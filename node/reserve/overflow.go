@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -17,7 +16,7 @@ import (
 // marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they do, an estimate from an overflow bucket is
 // recorded with Estimate.Apart, and is therefore never refunded.
 func (r *Reservations) marksOverflow() bool {
-	return !slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version < peerapi.OverflowMarksSince })
+	return peerapi.AllSupport(r.View().Members, peerapi.OverflowMarksSince, peerapi.AssumeOlder)
 }
 
 // noteOverflow is called after a take, or the charge of a spending chain. It leaves a.Chain.Overflow true for each quota whose record has to be marked

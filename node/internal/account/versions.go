@@ -10,7 +10,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // errVersionUnknown aborts the first attempt of a write whose format depends on a member whose version is not known yet. Nothing has been changed.
@@ -37,8 +36,8 @@ func (s *Service) versions() (v versions) {
 	}
 	for _, m := range s.Members() {
 		switch {
-		case m.Version >= peerapi.ExpiringOverridesSince:
-		case m.Version >= plan.RecordsSince:
+		case peerapi.Supports(m, peerapi.ExpiringOverridesSince, peerapi.AssumeOlder):
+		case peerapi.Supports(m, peerapi.RecordsSince, peerapi.AssumeOlder):
 			v.noExpiry = append(v.noExpiry, m.Node)
 		case s.VersionKnown(m):
 			v.older = append(v.older, m.Node)
@@ -93,7 +92,7 @@ func (s *Service) IgnoresPlans(node string) bool {
 	}
 	for _, m := range s.Members() {
 		if m.Node == node {
-			return m.Version < plan.Since && s.VersionKnown(m)
+			return !peerapi.Supports(m, peerapi.PlansSince, peerapi.AssumeNewer(s.VersionKnown))
 		}
 	}
 	return false

@@ -95,7 +95,7 @@ func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
 // removes the member for good with Gossip.Forget.
 func (s *Service) evict(v *gossip.View, node string) error {
 	a, absentSince := s.Refill.State.Load(), s.Limiter.Now()
-	if !allEvict(v.Members, func(m gossip.Member) bool { return a.HasLinkTo(m.Node) && s.Gossip.VersionKnown(m) }) {
+	if !allEvict(v.Members, s.Gossip.VersionKnown, a.HasLinkTo) {
 		return s.Gossip.Forget(node)
 	}
 	for _, m := range v.Members {
@@ -106,9 +106,11 @@ func (s *Service) evict(v *gossip.View, node string) error {
 	return s.Gossip.Evict(node, absentSince)
 }
 
-// allEvict reports whether no running member is too old for evictions. Dead members are never upgraded, so they do not count.
-func allEvict(members []gossip.Member, running func(gossip.Member) bool) bool {
-	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < peerapi.EvictionSince && running(m) })
+// allEvict reports whether no running member is too old for evictions. Dead members are never upgraded, so they do not count. Neither
+// does a member that is still joining, because a removal for good cannot be undone.
+func allEvict(members []gossip.Member, known func(gossip.Member) bool, isRunning func(node string) bool) bool {
+	running := func(m gossip.Member) bool { return isRunning(m.Node) }
+	return peerapi.AllSupport(members, peerapi.EvictionSince, peerapi.Among(running, peerapi.AssumeNewer(known)))
 }
 
 // Rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after the cluster has removed it as unreachable. It may

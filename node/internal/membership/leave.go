@@ -86,7 +86,7 @@ func (s *Service) askVoters(ctx context.Context) (int, int) {
 	for _, m := range s.Gossip.View().Members {
 		switch {
 		case m.Node == s.Settings.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node):
-		case m.Version < peerapi.IsStoppingSince:
+		case !peerapi.Supports(m, peerapi.IsStoppingSince, peerapi.AssumeOlder):
 			running.Add(1)
 		default:
 			asking.Go(func() {
@@ -129,7 +129,7 @@ func (s *Service) announceStop(ctx context.Context) {
 	defer cancel()
 	var telling sync.WaitGroup
 	for _, m := range s.Gossip.View().Members {
-		if m.Node != s.Settings.Node && m.Version >= peerapi.VotersSince && a.HasLinkTo(m.Node) {
+		if m.Node != s.Settings.Node && peerapi.Supports(m, peerapi.VotersSince, peerapi.AssumeOlder) && a.HasLinkTo(m.Node) {
 			telling.Go(func() { _, _ = s.Gossip.Call(ctx, m, peerapi.MethodStopped, request) })
 		}
 	}

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"slices"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -22,11 +21,11 @@ func (s *Service) SetVoters(count int) {
 }
 
 // reachesOlder reports whether a reachable voter runs a release without gossip.voters. Dead members are never upgraded, so they do not count.
+// Neither does a member that is still joining, which would make a needed voter leave.
 func (s *Service) reachesOlder() bool {
 	a := s.Refill.State.Load()
-	return slices.ContainsFunc(s.Gossip.View().Members, func(m gossip.Member) bool {
-		return m.Version < peerapi.VotersSince && !m.NonVoter && a.Reaches(m.Node) && s.Gossip.VersionKnown(m)
-	})
+	reachableVoters := func(m gossip.Member) bool { return !m.NonVoter && a.Reaches(m.Node) }
+	return !peerapi.AllSupport(s.Gossip.View().Members, peerapi.VotersSince, peerapi.Among(reachableVoters, peerapi.AssumeNewer(s.Gossip.VersionKnown)))
 }
 
 // votersAdvice is the state of adviseVoters.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -58,7 +59,33 @@ func TestThisNodeAnnouncesEveryFeature(t *testing.T) {
 }
 
 func TestNoOtherPackageHasSuchNumbers(t *testing.T) {
-	declaration := regexp.MustCompile(`gossip\.Method *= *\d+|gossip\.Method\(\d+\)|\w+Since *= *[1-9]\d*`)
+	for _, found := range search(t, `gossip\.Method *= *\d+|gossip\.Method\(\d+\)|\w+Since *= *[1-9]\d*`) {
+		t.Errorf("%s belongs into package peerapi", found)
+	}
+}
+
+// The search is textual. It finds the Version of a variable named m, and any Version that is compared with a feature's constant.
+func TestNoOtherPackageComparesVersions(t *testing.T) {
+	allowed := []string{
+		"agreement/upgrade.go: m.Version == 0",                         // only decides whether a member is silent
+		"internal/diagnostics/findings/members.go: m.Version < newest", // compares members with each other
+		"node.go: m.Version < peerapi.IdempotencyKeysSince",
+		"node.go: m.Version > 0",
+	}
+	const compared = ` (?:[<>]=?|[=!]=) `
+	const versionFirst = `\bm\.Version` + compared + `[\w.]+|\.Version` + compared + `[\w.]*Since\b`
+	const versionLast = compared + `m\.Version\b|Since` + compared + `\S+\.Version\b`
+	for _, found := range search(t, versionFirst+"|"+versionLast) {
+		if !slices.Contains(allowed, found) {
+			t.Errorf("%s: use peerapi.Supports or peerapi.AllSupport", found)
+		}
+	}
+}
+
+// search returns the matches of a pattern in the other packages below node, without their tests. Each has the form "path: text".
+func search(t *testing.T, pattern string) (matches []string) {
+	t.Helper()
+	expression := regexp.MustCompile(pattern)
 	err := filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -69,12 +96,13 @@ func TestNoOtherPackageHasSuchNumbers(t *testing.T) {
 			return nil
 		}
 		text, err := os.ReadFile(path)
-		for _, found := range declaration.FindAll(text, -1) {
-			t.Errorf("%s: %s belongs into package peerapi", path, found)
+		for _, found := range expression.FindAllString(string(text), -1) {
+			matches = append(matches, strings.TrimPrefix(filepath.ToSlash(path), "../../")+": "+found)
 		}
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return matches
 }

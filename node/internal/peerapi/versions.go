@@ -1,11 +1,14 @@
 package peerapi
 
-// The first gossip version with each feature. A node uses a feature with a member only if the member announces at least that version. A new
-// feature raises protocol.Version, and gets a line here.
+// The first gossip version with each feature. Pass it to Supports or AllSupport. A new feature raises protocol.Version, and gets a line here.
 //
 // Packages crdt and gossip cannot import this one. The versions of limit settings are in crdt/versions.go, and those of the transport in
 // gossip/protocol/version.go.
 const (
+	SharedClockSince = 1 // has the refill clock that is not a sum of parts
+	OwnWindowsSince  = 1 // supports the windows for which crdt.Window.Own is true
+	ValidLimitsSince = 1 // does not send limits with invalid values as if they worked
+
 	PlansSince = 2 // replicates customers' plans
 
 	RecordsSince      = 3 // replicates accounts, grants and erasures as plan.Records

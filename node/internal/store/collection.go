@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see replica.Collection. Item 0 is the set of limits. Every other item is a
@@ -57,9 +56,9 @@ func (s *Store) isReplicated(r *record) bool {
 	return r.isQuota() && r.since != 0 && s.CaughtUp() && !s.hasLapsed(r)
 }
 
-// allKnow reports whether all members have at least a gossip version.
-func (s *Store) allKnow(version int) bool {
-	return !slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version < version })
+// allKnow reports whether all members are known to support a feature.
+func (s *Store) allKnow(since int) bool {
+	return peerapi.AllSupport(s.cfg.View().Members, since, peerapi.AssumeOlder)
 }
 
 const setItem = 0
@@ -222,7 +221,7 @@ func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
 	switch {
 	case t.Opened && t.N > int64(l.Capacity): // the takes exceed the capacity, so some were refilled, and only the whole bucket records the refill
 		return false
-	case l.Window.Own() && !c.store.allKnow(1): // the first release does not support this kind of window, and would request the whole bucket forever
+	case l.Window.Own() && !c.store.allKnow(peerapi.OwnWindowsSince): // the first release does not support this kind of window, and would request the whole bucket forever
 		return false
 	}
 	return e.ErasedBefore() == 0
@@ -248,7 +247,7 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 // same copy. It hashes the takes but not the refill: each node applies a new rate at a slightly different time, so the refill can differ permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
-	withWindows := s.allKnow(plan.RecordsSince)                                       // older nodes keep only the present window
+	withWindows := s.allKnow(peerapi.RecordsSince)                                    // older nodes keep only the present window
 	withAside := s.allKnow(peerapi.AsideBucketsSince) && s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
 	s.walk(false, func(here row) {
 		l := s.holder(here)

@@ -19,18 +19,19 @@ const (
 // until every member has been reachable for two gossip leases. The parameter coordinates is true on the leader of strict limits.
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
 	a := s.cfg.Refill.State.Load()
+	expected := a.Expected(v)
+	if e.Folds() && !peerapi.AllSupport(expected, peerapi.FoldsSince, peerapi.AssumeOlder) {
+		return false
+	}
 	var live []crdt.Writer
-	for _, m := range a.Expected(v) {
+	for _, m := range expected {
 		live = append(live, crdt.Writer(m.Writer))
-		if e.Folds() && m.Version < peerapi.FoldsSince {
-			return false
-		}
 	}
 	switch {
 	case l.Strict: // compacting a token bucket here could discard changes that are not committed yet, so Draft.Pack does that
 		return coordinates && e.Folds() && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
-		return owner(a.Expected(v), e.key()) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
+		return owner(expected, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
 	}
 	reached := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return !a.Reaches(m.Node) })
 	return a.Majority && owner(reached, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart

@@ -64,11 +64,13 @@ func (s *Service) reachable() []gossip.Member {
 	if s.isMixed() {
 		reaches = state.Reaches
 	}
-	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < peerapi.QueuesSince || !reaches(m.Node) })
+	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool {
+		return !peerapi.Supports(m, peerapi.QueuesSince, peerapi.AssumeOlder) || !reaches(m.Node)
+	})
 }
 
-// isMixed reports whether any member runs a version before peerapi.QueueRelaysSince. It ignores version 0, which only means that a member has not
-// announced its version yet.
+// isMixed reports whether any member runs a version before peerapi.QueueRelaysSince. A member that is still joining must not move the queues.
+// Released nodes use the same assumption, and any other would give a queue two owners.
 func (s *Service) isMixed() bool {
-	return slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < peerapi.QueueRelaysSince })
+	return !peerapi.AllSupport(s.cfg.View().Members, peerapi.QueueRelaysSince, peerapi.IgnoreZero)
 }

@@ -51,7 +51,8 @@ func (s *Service) reportTo(owner uint64, m *message) ([]byte, error) {
 		return s.onReport(m), nil
 	}
 	to, _ := s.member(owner)
-	if to.Version == peerapi.QueuesSince {
+	hasQueues := peerapi.Supports(to, peerapi.QueuesSince, peerapi.AssumeOlder)
+	if hasQueues && !peerapi.Supports(to, peerapi.QueueRelaysSince, peerapi.AssumeOlder) {
 		return nil, &api.Refusal{Status: http.StatusConflict, Detail: to.Node + " owns this queue, and runs a release without reports; upgrade it"}
 	}
 	ctx, cancel := context.WithTimeout(s.calls, tellWithin)

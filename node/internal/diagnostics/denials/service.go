@@ -107,7 +107,7 @@ func (s *Service) recordsSince() time.Time {
 
 // ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without that call.
 func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
-	if m.Version < peerapi.DenialsSince || !s.cfg.Reaches(m.Node) {
+	if !peerapi.Supports(m, peerapi.DenialsSince, peerapi.AssumeOlder) || !s.cfg.Reaches(m.Node) {
 		return nil
 	}
 	request, err := msgpack.Marshal(&q)

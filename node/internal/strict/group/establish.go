@@ -137,7 +137,7 @@ func (g *Group) askMembers(ctx context.Context) (unanswered []string, source *go
 		}
 		switch {
 		case v.At.Sub(m.ProvenAt) > silence:
-		case answered && !isNew, m.Version < peerapi.EstablishedSince && g.cfg.Peers.VersionKnown(m):
+		case answered && !isNew, !peerapi.Supports(m, peerapi.EstablishedSince, peerapi.AssumeNewer(g.cfg.Peers.VersionKnown)):
 			source = &m
 		case due && !e.asking[m.Writer]:
 			g.ask(ctx, m)

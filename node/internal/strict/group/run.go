@@ -196,5 +196,5 @@ func (g *Group) updateView() {
 
 // isOlder reports whether a member is known to run a release without the log.
 func (g *Group) isOlder(m gossip.Member) bool {
-	return m.Version < peerapi.RaftLogSince && m.Writer != g.cfg.Writer && g.cfg.Peers.VersionKnown(m)
+	return !peerapi.Supports(m, peerapi.RaftLogSince, peerapi.AssumeNewer(g.cfg.Peers.VersionKnown))
 }

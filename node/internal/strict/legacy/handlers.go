@@ -104,7 +104,7 @@ func (b *Bridge) present(caller *status) status {
 func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	for _, m := range b.cfg.Peers.View().Members {
 		id := idOf(m.Node)
-		if m.Version >= peerapi.RaftLogSince && id != caller && b.saved.lists(id) {
+		if peerapi.Supports(m, peerapi.RaftLogSince, peerapi.AssumeOlder) && id != caller && b.saved.lists(id) {
 			ids = append(ids, id)
 		}
 	}

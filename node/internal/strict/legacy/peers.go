@@ -43,8 +43,8 @@ func (b *Bridge) survey() *survey {
 		}
 		m := &member{Member: known, id: idOf(known.Node), waived: b.waived[known.Writer]}
 		m.votes, m.replaced = b.own.Votes.HasVote(m.Node), b.own.Votes.IsReplaced(m.Node)
-		m.older = m.id != b.id && m.Version < peerapi.RaftLogSince && b.cfg.Peers.VersionKnown(known)
-		m.tooOld = m.older && m.Version < peerapi.StrictUpgradesSince
+		m.older = !peerapi.Supports(known, peerapi.RaftLogSince, peerapi.AssumeNewer(b.cfg.Peers.VersionKnown))
+		m.tooOld = m.older && !peerapi.Supports(known, peerapi.StrictUpgradesSince, peerapi.AssumeOlder)
 		p := b.peers[m.Writer]
 		switch {
 		case m.id == b.id:

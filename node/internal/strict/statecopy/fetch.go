@@ -28,7 +28,7 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 // compares reports whether the peer can compare checksums and send only the differences. A peer of unknown version is assumed to be able to,
 // because treating it as old would silently omit its top-ups.
 func (a *attempt) compares() bool {
-	return a.from.Version == 0 || a.from.Version >= peerapi.DifferencesSince
+	return peerapi.Supports(a.from, peerapi.DifferencesSince, peerapi.IgnoreZero)
 }
 
 func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
