@@ -69,8 +69,6 @@ func TestNoOtherPackageComparesVersions(t *testing.T) {
 	allowed := []string{
 		"agreement/upgrade.go: m.Version == 0",                         // only decides whether a member is silent
 		"internal/diagnostics/findings/members.go: m.Version < newest", // compares members with each other
-		"node.go: m.Version < peerapi.IdempotencyKeysSince",
-		"node.go: m.Version > 0",
 	}
 	const compared = ` (?:[<>]=?|[=!]=) `
 	const versionFirst = `\bm\.Version` + compared + `[\w.]+|\.Version` + compared + `[\w.]*Since\b`
