@@ -1,5 +1,9 @@
 // Package chart tests the Helm chart that is shipped. Most tests only render it with Helm's engine. Those named TestKubernetes install
 // it on a real control plane. It is a module of its own, as Helm brings 400 packages with it.
+//
+// The cluster runs in namespaces of its own, and the tests change no setting of the machine. They use a real kubelet if the machine has cgroup v1,
+// br_netfilter, containerd, runc, iptables and the CNI plugins. Otherwise a stand-in runs each pod's program, without kube-proxy or memory limits. Each
+// test logs which one it uses. TESTNET_KUBELET=real or TESTNET_KUBELET=stand-in forces the choice.
 package chart
 
 import (

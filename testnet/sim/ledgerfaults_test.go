@@ -14,6 +14,14 @@ import (
 
 // After random faults, a strict quota counts exactly what its callers have used, and an ordinary one differs only by calls that met a crash.
 // OPENCLAW_LONG=1 plays 1,000 histories. A seed does not fix the order of goroutines, so replay one with -count=20.
+//
+// Callers send takes, refunds, reservations, renewals, charges, credits, top-ups, revocations and invoices to three or five nodes over HTTP, with
+// idempotency keys, and retry as the guides say. One response in eight is lost. Every node's strict usage and top-ups must equal the callers' own
+// ledger. An ordinary quota may also differ by the calls that met a long absence.
+//
+// Each history has two faults of the network, processes or disks, which begin while requests are in flight. Some outages last longer than idempotency
+// keys are remembered. A sync of the log takes 1, 5 or 60 ms. A power failure truncates the log and the journal to their synced sizes, and leaves other
+// files as they are.
 func TestUsageEqualsTheLedger(t *testing.T) {
 	count := 10
 	if seeds.Long() {

@@ -17,6 +17,9 @@ import (
 
 // Under the faults of the ledger, takes, top-ups and invoices behave as if one machine had executed each of them at some moment between its first
 // request and its final response. OPENCLAW_LONG=1 plays 200 histories.
+//
+// The requests go to a chain of three strict quotas, and Porcupine must find one order of them that explains all of their responses. Reads and cached
+// denials are not covered.
 func TestStrictHistoriesAreLinearizable(t *testing.T) {
 	count := 4
 	if seeds.Long() {

@@ -19,6 +19,11 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
+// In these tests, 4,000 customers take up to minutes to load from slow links, stores or disks. Nodes also stop or crash during a load.
+//
+// Callers send HTTP requests to every node throughout, and only an unready node may decline. No node may allow a used-up quota or a blocked customer, or
+// deny a paying one. In the end, each node's charges and votes must equal the callers' ledger.
+
 // Three voters without a shared store are replaced over narrow links, each as soon as its successor is ready.
 func TestReplacingAllNodesOverSlowLinksLosesNothing(t *testing.T) {
 	tier.Integration(t)

@@ -21,6 +21,9 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
+// In these tests, empty nodes start without their store, or without the member that has the only copy, and restart meanwhile. No export may be partial.
+// A lockout must end exactly when a larger allowance arrives. Every start must end once the source returns or is removed.
+
 // All nodes lose their disks, and start while their store is down or hangs. Later ones copy the incomplete earlier ones.
 func TestStartsWithoutTheStore(t *testing.T) {
 	seeds.Run(t, 9, func(t *testing.T, seed uint64) {

@@ -17,6 +17,9 @@ import (
 var betweenRegions = memnet.Link{Delay: 75 * time.Millisecond, SlowStart: true}
 
 // While faults last, a healthy majority decides every request, and no strict limit is exceeded. OPENCLAW_LONG=1 plays 1,000 histories.
+//
+// The links have round trips of 150 ms and TCP's slow start. The histories include power failures at any moment of an outage, and a lagging voter
+// together with a lost disk and a replacement.
 func TestAHealthyMajorityDecides(t *testing.T) {
 	count := 6
 	if seeds.Long() {

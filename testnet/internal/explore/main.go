@@ -4,6 +4,9 @@
 //
 // It finds the tests that get their seeds from package seeds, or those of them whose package or name matches the regular expression. Each run
 // is one process with one seed, so that a panic or a deadlock ends only that run. All tests get about the same share of the time.
+//
+// It ends with each test's counts, and lists the tests that lacked a tool or time. It fails if a history has failed, or if none was played. A history
+// that hangs fails after 10 minutes, and a test stops after 100 failures.
 package main
 
 import (

@@ -48,10 +48,13 @@ const (
 	beforeTLSLines = "57bd7ac"
 )
 
+// With round trips of 150 ms, each caller serves one customer and denies a blocked one.
 func TestEveryCallerWorksWithTheClusterOfInit(t *testing.T) {
 	connect(t, production.Options{RoundTrip: distance}, checkout(t), table).checkDecisions()
 }
 
+// From 5 s after the nearest node is killed or cut off, nodes decide 99% of requests, and no blocked one passes. During restarts, they decide all of
+// them. Envoy needs the pause that its page asks for.
 func TestCallersSurviveFaults(t *testing.T) {
 	tier.Full(t)
 	several := slices.DeleteFunc(slices.Clone(table), func(c caller) bool { return !c.failover })
@@ -59,6 +62,7 @@ func TestCallersSurviveFaults(t *testing.T) {
 	w.play(killed, partitioned, unreachable, restarted, allRestarted, allRestartedSlowly)
 }
 
+// The bounds of TestCallersSurviveFaults hold for the clients and LiteLLM with round trips of 300 ms, while the nearest node is dead or unreachable.
 func TestClientsReachNodesAt300ms(t *testing.T) {
 	tier.Full(t)
 	connect(t, production.Options{RoundTrip: 2 * distance}, checkout(t), slices.Concat(libraries, liteLLM)).play(killed, unreachable)

@@ -53,6 +53,8 @@ type shop struct {
 	ledger map[string]int // what callers were told, by "LIMIT ORG COLUMN" of the export
 }
 
+// With one node down, ten times the addresses that fit into 128 MiB crawl a rate limit, and then a daily quota. Nodes stay below that size, serve 99% of
+// logins and buyers, and bill exactly. New visitors are served afterward.
 func TestACrawlHarmsOnlyTheLimitThatItFills(t *testing.T) {
 	tier.Full(t)
 	wallclock.AvoidResets(t, crawlLimits)

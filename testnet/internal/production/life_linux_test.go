@@ -22,6 +22,9 @@ type life struct {
 	callers *customers
 }
 
+// A cluster of firstRelease is upgraded, rotates its secrets, refreshes a list, replaces its CA and recovers its directory. No request through nginx or
+// the Go client fails. Usage equals the ledger, except that a request in flight may count twice when an old node stops. A warning reaches Slack, and
+// nobody is paged.
 func TestTheClusterServesForItsWholeLife(t *testing.T) {
 	tier.Full(t)
 	for _, tool := range []string{"nginx", "jq"} {

@@ -5,6 +5,9 @@
 //
 // It compares the working tree with the merge base of HEAD and BASE, which defaults to the main branch. PATTERN is a regular expression that
 // keeps only the tests whose package or name matches. OPENCLAW_STRESS_SECONDS sets the time for each test.
+//
+// By default, each changed test is repeated for 20 s, and at least three times. A change to a helper in the package's _test.go files counts too, but one
+// to another package or to testdata does not.
 package main
 
 import (
