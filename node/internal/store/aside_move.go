@@ -39,6 +39,7 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 		if r.was != nil && r.was.Sliding > 0 && to.Sliding > 0 && r.was.Sliding != to.Sliding { // as in Limit.Adopt, the cells have the rest
 			b.Forgive(debt)
 		}
+		s.refillAdapted(&b, &r, to)
 		b.Mark = min(b.Mark, to.Reading()) // a former window shorter than a minute had a clock that ran ahead
 		b.Touched = min(b.Touched, to.Reading())
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"maps"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -34,6 +35,10 @@ func (s *Store) RefillDowntime() {
 	if len(jumped) == 0 {
 		return
 	}
+	if !s.CaughtUp() {
+		s.upAt = maps.Clone(s.resumedAt)
+		maps.DeleteFunc(s.upAt, func(id uint32, _ crdt.Instant) bool { return !jumped[id] })
+	}
 	s.walk(false, func(b row) {
 		if !jumped[b.series] || b.is(setAside) {
 			return
@@ -45,6 +50,14 @@ func (s *Store) RefillDowntime() {
 		b.Advance(&e.old.bySeries[b.series].For(b.key()).Definition, s.resumedAt[b.series])
 		b.touch(dirtyBucket)
 	})
+}
+
+// refillAdapted is RefillDowntime for b, the copy of a stored bucket that FinishStart has adapted to the limit to. A merge keeps the larger of two
+// refills, so without this, the usage that a lower capacity forgives would replace the refill of the downtime.
+func (s *Store) refillAdapted(b *crdt.Bucket, r *record, to *Limit) {
+	if at, ok := s.upAt[to.Series]; ok && r.stoppedAt != 0 && r.was != nil {
+		b.Advance(&r.was.For(r.key).Definition, at)
+	}
 }
 
 func refillsByRate(l *Limit) bool { return l.RefillRate() != crdt.Rate{} && l.Sliding == 0 }

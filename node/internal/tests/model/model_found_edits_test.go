@@ -358,3 +358,15 @@ func TestChargeThatWaitedForItsQuotaCountsInTheWindowOfTheStart(t *testing.T) {
 		})
 	}
 }
+
+func TestLowerCapacityByRestartKeepsTheRefillOfTheDowntime(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		for _, used := range []int64{15, 30} { // the second is a debt
+			playFound(t, nodes, []model.Limit{tokenBucket(20, perMinute(6))}, func(s scenario) {
+				s.charge(used)
+				s.editWhileStopped(time.Minute, func(l *model.Limit) { l.Capacity = 8 })
+				auditAll(s.world, s.g)
+			})
+		}
+	}
+}
