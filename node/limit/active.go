@@ -20,14 +20,14 @@ type InForce struct {
 	named  map[string][]*Limit // by limit or group name; each list is sorted by limit name
 	byID   []*Limit            // indexed by ID; includes the last version of each removed limit
 	locks  map[string]*Limit   // the hidden lockout limits (see Limit.Locks), by their own names
-	steps  []*stepClock
+	steps  []*stepClock        // includes those of removed short windows, whose anchors a restart needs if it reverts the edit
 }
 
 // newInForce indexes the limits of a set, which must be sorted by name. Limits that only old has stay available through At, marked as Removed. names
 // is the number of limit names that the Registry has indexed.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
-		Set: set, All: slices.Clone(limits), Tick: tickOf(set),
+		Set: set, All: slices.Clone(limits), Tick: tickOf(set), steps: slices.Clone(old.steps),
 		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, names*idsPerName),
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })

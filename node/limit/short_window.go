@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -167,7 +168,9 @@ func (l *Limit) RefillRate() crdt.Rate {
 func (f *InForce) Step(now time.Time) (next time.Time) {
 	for _, c := range f.steps {
 		c.advance(now)
-		if end := time.Unix(c.end.Load(), 0); next.IsZero() || end.Before(next) {
+		end := time.Unix(c.end.Load(), 0)
+		isFirst := next.IsZero() || end.Before(next)
+		if isFirst && slices.ContainsFunc(f.All, func(l *Limit) bool { return l.step == c }) {
 			next = end
 		}
 	}

@@ -44,7 +44,7 @@ func (c *stepClock) name() string {
 	return fmt.Sprint(c.window.Length(), " strict")
 }
 
-// SaveSteps encodes the anchors of all short windows for RestoreSteps. It returns nil if there are no short windows. It is for use within this
+// SaveSteps encodes the anchors of all short windows of this run for RestoreSteps. It returns nil if there were none. It is for use within this
 // module.
 func SaveSteps(f *InForce) json.RawMessage {
 	if len(f.steps) == 0 {

@@ -370,3 +370,15 @@ func TestLowerCapacityByRestartKeepsTheRefillOfTheDowntime(t *testing.T) {
 		}
 	}
 }
+
+// A restart withholds a second from the refill clock. In a cluster that was founded just before a window began, that second decides about a whole step.
+func TestShortWindowThatReturnsByRestartCountsEachWindowOfTheDowntime(t *testing.T) {
+	founded := time.Date(2027, 1, 20, 11, 59, 59, 5e8, time.UTC)
+	history{nodes: 1, start: founded}.playFound(t, []model.Limit{quota("a", 5, "10s", "")}, func(s scenario) {
+		s.pause(2 * time.Second)
+		s.charge(25)
+		s.reload(func(l *model.Limit) { l.Capacity, l.Window = model.Unlimited, "" })
+		s.editWhileStopped(20*time.Second, func(l *model.Limit) { l.Capacity, l.Window = 5, "10s" })
+		s.wantUsed(15)
+	})
+}

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -9,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// playFound plays a history of one customer, which begins with the first limit. It starts at noon, together with all windows below a day.
+// playFound plays a history of one customer, which begins with the first limit. By default it starts at noon, together with all windows below a day.
 func playFound(t *testing.T, nodes int, limits []model.Limit, play func(s scenario)) {
 	t.Helper()
 	history{nodes: nodes}.playFound(t, limits, play)
@@ -24,7 +25,7 @@ func (h history) playFound(t *testing.T, limits []model.Limit, play func(s scena
 	}
 	h.config = model.Config{Limits: limits}
 	h.generator = generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: h.nodes, config: h.config, callers: []model.Keys{{"org": "acme", "ip": "203.0.113.7"}}}
-	h.start = time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC)
+	h.start = cmp.Or(h.start, time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC))
 	h.steps = []step{{run: func(w *world, g *generator) {
 		play(scenario{w, g, limits[0].Name, "acme"})
 		w.betweenOperations()
