@@ -18,12 +18,13 @@ const (
 	ReasonUndecided       Reason = "undecided"        // a strict limit could not be checked, so it fails closed
 )
 
-// Refusal is a request that can never succeed. Nothing was taken.
+// Refusal is a request that has failed. With status 503, a write may still have been applied, unless Code rules that out.
 type Refusal struct {
 	Status int    // of HTTP
 	Detail string // what to do about it
 	Again  bool   // the same call may succeed in a second
 	Reason Reason // set if the request was valid and denied
+	Code   Code   // "" is sent as CodeOther
 }
 
 func (r *Refusal) Error() string { return r.Detail }
@@ -49,7 +50,7 @@ func ExceedsCapacity(limit string, cost, capacity int64) *Refusal {
 // Denial returns why the request was denied, or "" if it failed. It also understands the errors of nodes that send no reason.
 func (r *Refusal) Denial() Reason {
 	switch {
-	case r.Reason != "":
+	case r.Reason != "", r.Code != "":
 		return r.Reason
 	case r.Status == 403 && strings.Contains(r.Detail, isBlocked):
 		return ReasonBlocked
@@ -73,6 +74,7 @@ type Problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail"`
+	Code   Code   `json:"code,omitempty"`   // in every error of a node, except of an older one
 	State  State  `json:"state,omitempty"`  // of the node, from /readyz
 	Reason Reason `json:"reason,omitempty"` // of a denial
 

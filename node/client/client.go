@@ -246,6 +246,9 @@ type CallError struct {
 
 	// Reason is set if the request was denied: the customer is blocked, or the cost exceeds the capacity. Do not fail open then.
 	Reason api.Reason
+
+	// Code identifies the error. Use it instead of the words of Detail. It may be empty if the error is not from a current node.
+	Code api.Code
 }
 
 func (e *CallError) Error() string { return fmt.Sprintf("client: %d: %s", e.Status, e.Detail) }
@@ -372,7 +375,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 			out, err = got, c.review(call, resp, body)
 			c.noteGrant(call, n, resp)
 		}
-		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !call.hadNoEffect(err)
+		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !hadNoEffect(err)
 		if ctx.Err() != nil && !responded(err) {
 			err = fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 		}
@@ -479,6 +482,7 @@ func refusal(resp *http.Response, body []byte) error {
 	var p struct {
 		Detail string
 		Reason api.Reason
+		Code   api.Code
 	}
 	_ = json.Unmarshal(body, &p)
 	switch status {
@@ -488,5 +492,6 @@ func refusal(resp *http.Response, body []byte) error {
 	if p.Detail == "" {
 		return nil
 	}
-	return &CallError{status, p.Detail, (&api.Refusal{Status: status, Detail: p.Detail, Reason: p.Reason}).Denial()}
+	sent := api.Refusal{Status: status, Detail: p.Detail, Reason: p.Reason, Code: p.Code}
+	return &CallError{Status: status, Detail: p.Detail, Reason: sent.Denial(), Code: sent.InferCode()}
 }

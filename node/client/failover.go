@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/sony/gobreaker/v2"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 var (
@@ -134,7 +136,7 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) err
 	_, err := c.breaker.Execute(func() (struct{}, error) {
 		err := c.watch(c.nodes[0], attempt)
 		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
-			if second := attempt(c.nodes[0]); !call.once || !call.hadNoEffect(second) {
+			if second := attempt(c.nodes[0]); !call.once || !hadNoEffect(second) {
 				err = second
 			}
 		}
@@ -169,7 +171,7 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) er
 				call.silent = slices.DeleteFunc(reached, func(other *node) bool { return other == n })
 				return err
 			}
-			if !call.unsent && !call.hadNoEffect(err) {
+			if !call.unsent && !hadNoEffect(err) {
 				reached = append(reached, n)
 				c.noteSilent(call, reached)
 			}
@@ -216,7 +218,7 @@ const checkAddress = "; check that the address is that of a node's HTTP API"
 // isMisdirected reports whether err shows that a URL is wrong.
 func isMisdirected(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && (lacksRoute(err) || strings.HasSuffix(refused.Detail, checkAddress))
+	return ok && (lacksRoute(err) || refused.Code == "" && strings.HasSuffix(refused.Detail, checkAddress))
 }
 
 // hasLastResort reports whether an unready node could still serve a call after n.
@@ -296,17 +298,15 @@ func (p *progress) traceConnections(ctx context.Context) (_ context.Context, fin
 
 // hadNoEffect reports whether err is a node's confirmation that it did not apply the call. A plain 503 is not enough, because a reset of a strict
 // limit may have been applied despite that status.
-func (c call) hadNoEffect(err error) bool {
+func hadNoEffect(err error) bool {
 	e, ok := errors.AsType[*CallError](err)
 	switch {
 	case !ok:
 		return false
 	case isRejection(err), e.Status == http.StatusNotImplemented:
 		return true
-	case c.operation() == "reserve" && strings.Contains(e.Detail, "has reached its maximum"):
-		return true
 	}
-	return e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was ")
+	return e.Status == http.StatusServiceUnavailable && (e.Code == api.CodeNotApplied || e.Code == api.CodeLoading)
 }
 
 // gatewayRefusal returns an error for a 4xx response that did not come from a node, such as a proxy's 401. Such a response is not an outage, so the

@@ -95,7 +95,7 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := &fakeResponse{header: http.Header{}, status: http.StatusOK}
 	switch problem := call.check(r.Header.Get(api.HeaderRequest) != ""); {
 	case f.failing:
-		api.Problem{Status: http.StatusServiceUnavailable, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
+		api.Problem{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
 	case isRating:
 		f.respondToRating(w, call)
 	case problem != "":

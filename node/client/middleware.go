@@ -115,14 +115,14 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
 	take.failover = g.OnFailure == middleware.FailOpenOnOutage // the breaker would report a gateway's 401 as an outage
 	res, err := g.takeDescribed(r, &take)
-	if cost == 0 && isBadRequest(err, "cost must be an integer from 1") { // an older node
+	if cost == 0 && olderNodeSays(err, "cost must be an integer from 1") {
 		if !hasAmount(params) {
 			return out, nil
 		}
 		take.path = g.path(key, keys, 1) + encode(params)
 		res, err = g.takeDescribed(r, &take)
 	}
-	if preflight && (hasStatus(err, http.StatusUnprocessableEntity) || isBadRequest(err, " is keyed by ")) { // an older node
+	if preflight && (hasStatus(err, http.StatusUnprocessableEntity) || olderNodeSays(err, " is keyed by ")) {
 		return out, nil
 	}
 	for name, value := range keys {
@@ -134,7 +134,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 		out.Needs = known.keys
 	}
 	if no := (*CallError)(nil); errors.As(err, &no) {
-		return out, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
+		return out, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason, Code: no.Code}
 	}
 	if err != nil {
 		return out, err
@@ -190,9 +190,10 @@ func hasAmount(params map[string]string) bool {
 	return false
 }
 
-func isBadRequest(err error, detail string) bool {
+// olderNodeSays reports whether err is a 400 with these words from a node that sends no codes.
+func olderNodeSays(err error, detail string) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status == http.StatusBadRequest && strings.Contains(refused.Detail, detail)
+	return ok && refused.Status == http.StatusBadRequest && refused.Code == "" && strings.Contains(refused.Detail, detail)
 }
 
 // maxAttempts allows for a config that changes, or differs between nodes, while the client learns what the limits need.

@@ -128,7 +128,7 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 		err = unexpected(n.base, resp)
 	}
 	if err != nil {
-		w.call.inDoubt = w.call.inDoubt || !w.call.unsent && !w.call.hadNoEffect(err)
+		w.call.inDoubt = w.call.inDoubt || !w.call.unsent && !hadNoEffect(err)
 		return outcome{}, err
 	}
 	w.client.noteGrant(w.call, n, resp)
@@ -172,7 +172,7 @@ func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *n
 // lacksRoute reports whether err is the 404 of an older node that lacks the endpoint, as opposed to the 404 for an unknown limit.
 func lacksRoute(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
+	return ok && refused.Status == http.StatusNotFound && refused.Code == api.CodeNoRoute
 }
 
 // noteWait updates whether the node is avoided, given the result of a wait on it.

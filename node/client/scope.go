@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -316,7 +315,7 @@ func (l *lease) deduct() {
 // crash, it may have been renewed, so its usage may have counted.
 func isForgotten(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status == http.StatusGone && strings.Contains(refused.Detail, "reservation expired")
+	return ok && refused.Status == http.StatusGone && refused.Code == api.CodeReservationExpired
 }
 
 func hasUsage(amounts map[string]int64) bool {

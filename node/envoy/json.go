@@ -2,6 +2,7 @@ package envoy
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -30,7 +31,11 @@ func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize 
 	a, err := e.decide(ctx, &q, access.Authorized, authorize)
 	if err != nil {
 		if s, ok := status.FromError(err); ok && s.Code() == codes.Unavailable {
-			err = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: s.Message()}
+			unavailable := &api.Refusal{Status: http.StatusServiceUnavailable, Detail: s.Message()}
+			if cause, ok := errors.AsType[*api.Refusal](err); ok {
+				unavailable.Code = cause.Code
+			}
+			err = unavailable
 		} else if ok {
 			err = api.Refuse("%s", s.Message())
 		}

@@ -218,7 +218,7 @@ func (e *Service) execute(ctx context.Context, parts []part, takes []decision.Re
 		e.countUnlimited(parts)
 	}
 	if unconfirmed != nil && !denied {
-		return nil, statusOf(unconfirmed)
+		return nil, status.Convert(statusOf(unconfirmed)).Err() // drop the code of the cause, because other descriptors may have counted
 	}
 	return e.answer(parts, &all), nil
 }
@@ -361,9 +361,18 @@ func (e *Service) charge(parts []part) (found bool) {
 // statusOf returns the gRPC status for an error of the decision service.
 func statusOf(err error) error {
 	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusServiceUnavailable {
-		return status.Error(codes.Unavailable, err.Error())
+		return unavailableError{err}
 	}
 	return status.Error(codes.Unimplemented, err.Error()) // a concurrency limit, or a setting that this version does not know
+}
+
+// unavailableError has the gRPC status Unavailable, and keeps its cause, whose code the JSON endpoint returns.
+type unavailableError struct{ error }
+
+func (e unavailableError) Unwrap() error { return e.error }
+
+func (e unavailableError) GRPCStatus() *status.Status {
+	return status.New(codes.Unavailable, e.Error())
 }
 
 // noteOverride says once for each rule that a limit which Envoy sends has no effect.

@@ -44,8 +44,9 @@ func (s *API) restore(w http.ResponseWriter, r *http.Request, rest string) (int,
 	return s.bulk(func(t *transfer) (int, error) { return s.restoreFile(t, merge) })(w, r, rest)
 }
 
-var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Detail: "this cluster already has usage or customers, and merging a backup with them " +
-	"can cancel newer usage or count some twice; nothing was changed; restore into an empty cluster, or add --merge (over HTTP, ?merge=true)"}
+var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApplied,
+	Detail: "this cluster already has usage or customers, and merging a backup with them " +
+		"can cancel newer usage or count some twice; nothing was changed; restore into an empty cluster, or add --merge (over HTTP, ?merge=true)"}
 
 // hasData reports whether the node holds a customer, a top-up or a bucket that was used.
 func (s *API) hasData() bool {
@@ -61,10 +62,10 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 		}
 		restore, err = s.uploads().ReadBackup(body)
 		if errors.As(err, new(*memory.NoRoomError)) {
-			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: err.Error() + "; nothing was changed"}
+			return &api.Refusal{Status: http.StatusInsufficientStorage, Code: api.CodeNotApplied, Detail: err.Error() + "; nothing was changed"}
 		}
 		if err != nil {
-			return api.Refuse("%v; nothing was changed", err)
+			return api.Refuse("%v; nothing was changed", err).WithCode(api.CodeNotApplied)
 		}
 		return nil
 	})

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"hash/maphash"
@@ -36,14 +37,15 @@ func writeJSON(w http.ResponseWriter, status int, v any) int {
 // maxDetail is the maximum length of the detail in an error response, in bytes. Some details quote the request, so they can be long.
 const maxDetail = 2000
 
-// refuse writes the error response for err, which comes from the node or from reading the request, and returns its status. No tokens were taken.
+// refuse writes the error response for err, which comes from the node or from reading the request, and returns its status.
 func (s *API) refuse(w http.ResponseWriter, err error) int {
-	p := api.Problem{Status: http.StatusInternalServerError, Detail: err.Error()}
+	p := api.Problem{Status: http.StatusInternalServerError, Code: api.CodeOther, Detail: err.Error()}
 	var refusal *api.Refusal
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &refusal):
 		p.Status, p.Reason = refusal.Status, refusal.Reason
+		p.Code = cmp.Or(refusal.Code, api.CodeOther)
 		if refusal.Again {
 			w.Header().Set("Retry-After", "1")
 		}

@@ -56,7 +56,8 @@ func (s *API) requireCaughtUp() error {
 	if s.Limiter.CaughtUp() {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the node is still loading its data; try again in a few seconds", Again: true}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeLoading,
+		Detail: "the node is still loading its data; try again in a few seconds", Again: true}
 }
 
 func (t *transfer) idleDeadline() time.Time {
@@ -76,7 +77,8 @@ func (t *transfer) Write(p []byte) (int, error) {
 // receive passes the request's body to the function parse, which should return as soon as the content is wrong. The parameter most is the maximum size of
 // the body in bytes. If the upload fails, receive returns that error instead of the parser's.
 func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
-	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
+	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Code: api.CodeNotApplied,
+		Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
 	if t.r.ContentLength > most {
 		return tooLarge
 	}
@@ -86,7 +88,7 @@ func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	case errors.As(body.err, new(*http.MaxBytesError)):
 		return tooLarge
 	case body.err != nil:
-		return api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err)
+		return api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err).WithCode(api.CodeNotApplied)
 	case err != nil:
 		// Many clients read the response only after they have sent everything, and would report a broken connection instead of the reason.
 		t.until = time.Now().Add(bulkDrain)

@@ -82,7 +82,7 @@ func (s *API) readyz(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 	}
 	if state, why := s.State(); state != api.Ready {
 		api.Problem{
-			Status: http.StatusServiceUnavailable, Detail: why, State: state, StrictUnavailable: c.StrictUnavailable,
+			Status: http.StatusServiceUnavailable, Code: api.CodeOther, Detail: why, State: state, StrictUnavailable: c.StrictUnavailable,
 			Finding: firstFinding(c.Findings, "not_ready", "no_majority", "paused"),
 		}.Write(w)
 		return http.StatusServiceUnavailable, nil

@@ -96,7 +96,7 @@ func rejectImport(why error) error {
 		status = http.StatusInsufficientStorage
 		why = fmt.Errorf("%w, or split the file if its data fits", why)
 	}
-	return &api.Refusal{Status: status, Detail: "nothing was applied: " + why.Error()}
+	return &api.Refusal{Status: status, Code: api.CodeNotApplied, Detail: "nothing was applied: " + why.Error()}
 }
 
 func changeOf(row *plancsv.Row) (c account.Change, err error) {

@@ -44,7 +44,7 @@ func dataUseOf(methods, pattern string, who access.Who) dataUse {
 var (
 	requireReadyHeader = http.CanonicalHeaderKey(api.HeaderRequireReady)
 
-	errNotReady = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	errNotReady = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 		Detail: "this node is not ready; nothing was changed; retry on another node, or without " + api.HeaderRequireReady}
 )
 

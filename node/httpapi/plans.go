@@ -140,7 +140,7 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	p, err := readParams(w, r)
 	if err == nil && len(p) > 0 {
-		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name))
+		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name)).WithCode(api.CodeNotApplied)
 	}
 	return err
 }

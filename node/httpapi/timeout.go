@@ -27,6 +27,6 @@ func (s *API) checkTimeout(w http.ResponseWriter, r *http.Request, req *decision
 	}
 	needed := strconv.Itoa(strictTimeout)
 	w.Header()[api.HeaderTimeout] = []string{needed}
-	return &api.Refusal{Status: http.StatusPreconditionRequired,
+	return &api.Refusal{Status: http.StatusPreconditionRequired, Code: api.CodeNotApplied,
 		Detail: "a strict limit can take longer than the client waits, so nothing was done; retry with a timeout of " + needed + " ms"}
 }

@@ -18,7 +18,7 @@ import (
 const answerTimeout = 10 * time.Second
 
 // errCallerGone has the status that nginx logs for a closed connection. It appears in the metrics, where it must not look like a fault of the node.
-var errCallerGone = &api.Refusal{Status: 499, Detail: "the connection was closed before the request's turn; nothing was taken"}
+var errCallerGone = &api.Refusal{Status: 499, Code: api.CodeNotApplied, Detail: "the connection was closed before the request's turn; nothing was taken"}
 
 // wait returns the handler of POST /v1/wait/take or /v1/wait/reserve.
 func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {

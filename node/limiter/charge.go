@@ -45,7 +45,9 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	if l == nil || l.Window == crdt.NoWindow && !l.Strict || n.KnowsTime() {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; nothing was counted; retry in a second or on another node"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
+		Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; " +
+			"nothing was counted; retry in a second or on another node"}
 }
 
 // Credit returns up to the given number of tokens to a key's bucket, but no more than were used. The Cost of the result is the number of tokens

@@ -28,5 +28,5 @@ func (n internals) CheckNoAllowance(l *Limit, key string) error {
 		return nil
 	}
 	return api.Refuse("%s is a lifetime quota with an allowance %s, so every reset would give this top-up away again; nothing was changed; "+
-		"top up a separate quota with a capacity of 0, and link the two with then", l.Name, where)
+		"top up a separate quota with a capacity of 0, and link the two with then", l.Name, where).WithCode(api.CodeNotApplied)
 }

@@ -94,8 +94,10 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	case (group != "" || r.running(id) == nil) && !r.isIssued(id, group) || early(&id, now):
 		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
 	case id.Absent(now) && !r.keepsOverdue(id):
-		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
-			time.Unix(id.Deadline(), 0).UTC().Format(time.RFC3339))}
+		return id, &api.Refusal{Status: http.StatusGone, Code: api.CodeReservationExpired,
+			Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; "+
+				"if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
+				time.Unix(id.Deadline(), 0).UTC().Format(time.RFC3339))}
 	}
 	r.checked = checkedID{append(r.checked.text[:0], client...), id}
 	return id, nil

@@ -21,11 +21,11 @@ import (
 type Keyed struct{ R *Reservations }
 
 var (
-	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable,
+	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
 		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
-	errCannotReset = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	errCannotReset = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 		Detail: "idempotency keys are unavailable while a member runs an older release, so the cleared amount could not be reported; nothing was reset"}
-	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 		Detail: "idempotency keys are unavailable, because a member runs an older release or this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
 	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 		Detail: "the leader of strict limits did not confirm this request; retry it with the same idempotency key"}

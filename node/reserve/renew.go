@@ -134,7 +134,9 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	if heard {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "the reservation has not reached this node yet, or was already settled; nothing was changed; retry up to three times, a second apart, then make a new reservation"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
+		Detail: "the reservation has not reached this node yet, or was already settled; nothing was changed; " +
+			"retry up to three times, a second apart, then make a new reservation"}
 }
 
 // renewalID returns the ID for a renewal. It is that of nextID, with the creation time moved into the current window of all quotas, because the rest

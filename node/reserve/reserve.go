@@ -117,13 +117,16 @@ func correction(rec *reservation, more int64) string {
 	return fmt.Sprintf("refund the difference with POST /v1/credit/%s?tokens=%d", bucket, -more)
 }
 
-var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "this node has reached its maximum number of reservations (see openclaw_reservations_fill_ratio); use a shorter ttl, " +
-	"because each is kept until five minutes after it expires; meanwhile, use POST /v1/take before the work and POST /v1/charge after it"}
+var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
+	Detail: "this node has reached its maximum number of reservations (see openclaw_reservations_fill_ratio); use a shorter ttl, " +
+		"because each is kept until five minutes after it expires; meanwhile, use POST /v1/take before the work and POST /v1/charge after it"}
 
 var errTooManyUnknown = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "this node has no record of the reservation, and already holds more such settlements than a node can issue reservations; retry on the node that made it"}
 
 func errKeyFull(held int) error {
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf("this key has reached its maximum of %d reservations that are not settled; settle each one, or it counts until five minutes after it expires; "+
-		"meanwhile, use POST /v1/take before the work and POST /v1/charge after it", held)}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
+		Detail: fmt.Sprintf("this key has reached its maximum of %d reservations that are not settled; "+
+			"settle each one, or it counts until five minutes after it expires; "+
+			"meanwhile, use POST /v1/take before the work and POST /v1/charge after it", held)}
 }

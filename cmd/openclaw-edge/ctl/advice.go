@@ -46,7 +46,7 @@ func (s *session) unreachable(err error) error {
 }
 
 // advice adds to a node's words what the node cannot know.
-func (s *session) advice(status int, detail, method, path string) string {
+func (s *session) advice(status int, code api.Code, method, path string) string {
 	switch {
 	case status == http.StatusUnauthorized:
 		return s.tokens.advice(method, path)
@@ -54,7 +54,7 @@ func (s *session) advice(status int, detail, method, path string) string {
 		return "On the node's machine, set --data-dir to its data directory to authenticate with the operator token"
 	case status == http.StatusMethodNotAllowed:
 		return "The node may run an older release, which does not support this command"
-	case status == http.StatusNotFound && strings.HasPrefix(detail, "nothing is at this path"):
+	case code == api.CodeNoRoute:
 		path, _, _ = strings.Cut(path, "?")
 		if parts := strings.SplitAfterN(path, "/", 4); len(parts) == 4 { // the rest may be a secret key
 			path = strings.Join(parts[:3], "") + "…"

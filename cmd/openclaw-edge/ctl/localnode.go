@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 const (
@@ -95,7 +97,11 @@ func hasNode(ctx context.Context, base string) bool {
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // a part may suffice
-	return strings.Contains(string(body), "nothing is at this path")
+	var said struct{ Code api.Code }
+	if json.Unmarshal(body, &said) == nil && said.Code != "" {
+		return said.Code == api.CodeNoRoute
+	}
+	return strings.Contains(string(body), "nothing is at this path") // an older node
 }
 
 // readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.

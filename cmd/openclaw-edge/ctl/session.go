@@ -162,8 +162,9 @@ func baseURL(addr, scheme string) (string, error) {
 type problem struct {
 	status int
 	body   []byte
-	detail string // the node's error message
-	advice string // advice that this program adds
+	detail string   // the node's error message
+	code   api.Code // may be empty if the node runs an older release
+	advice string   // advice that this program adds
 }
 
 func (p *problem) Error() string {
@@ -257,9 +258,13 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	if resp.StatusCode < 300 || resp.StatusCode == http.StatusTooManyRequests && !strings.HasPrefix(kind, "application/problem+json") {
 		return resp.StatusCode, body, nil
 	}
-	var said struct{ Detail string }
+	var said struct {
+		Detail string
+		Code   api.Code
+	}
 	if err := json.Unmarshal(body, &said); err != nil || said.Detail == "" {
 		return 0, nil, fmt.Errorf("%s returned %s without an error message; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
-	return 0, nil, &problem{resp.StatusCode, body, said.Detail, s.advice(resp.StatusCode, said.Detail, r.method, r.path)}
+	code := (&api.Refusal{Status: resp.StatusCode, Detail: said.Detail, Code: said.Code}).InferCode()
+	return 0, nil, &problem{resp.StatusCode, body, said.Detail, code, s.advice(resp.StatusCode, code, r.method, r.path)}
 }

@@ -30,7 +30,7 @@ func (b *bucketArgs) check() error {
 }
 
 // ask makes a call about the buckets, with its parameters: name, value, name, value. One word with = in it may be a key with
-// its name, or a key that has one in it. The node knows: if the limit has no key of that name, its answer begins with it, and nothing
+// its name, or a key that has one in it. The node knows: if the limit has no key of that name, it rejects the name, and nothing
 // was taken.
 func (b *bucketArgs) ask(s *session, method, call string, body any, params ...string) (status int, err error) {
 	status, response, err := b.call(s, method, call, params)
@@ -46,10 +46,18 @@ func (b *bucketArgs) call(s *session, method, call string, params []string) (sta
 	status, body, err = s.call(method, b.path(call, byName, params))
 	var p *problem
 	name, _, _ := strings.Cut(b.Key[0], "=")
-	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.status == 400 && strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name)) {
+	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.rejectsName(name) {
 		status, body, err = s.call(method, b.path(call, false, params))
 	}
 	return status, body, s.meant(err, b.Limit, s.limitNames)
+}
+
+// rejectsName reports whether the node may have rejected a parameter with this name as unknown. An older node begins its message with the name.
+func (p *problem) rejectsName(name string) bool {
+	if p.code != "" {
+		return p.code == api.CodeUnknownName
+	}
+	return p.status == 400 && strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name))
 }
 
 func (b *bucketArgs) path(call string, byName bool, params []string) string {

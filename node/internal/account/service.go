@@ -99,7 +99,8 @@ func (s *Service) Run(ctx context.Context) {
 // buckets that a plan downgrade must adjust, the grants that identify a retried top-up, and the cluster's time.
 func (s *Service) awaitStart(ctx context.Context) error {
 	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
-		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
+		return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
+			Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
 	}
 	return nil
 }

@@ -216,7 +216,7 @@ func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli)
 func (s *Service) conflict(g *ledger.Grant) error {
 	used := fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens", g.Amount.Whole())
 	if s.LacksMajority != nil && s.LacksMajority() {
-		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 			Detail: used + ", but this node has no majority, and may have missed an erasure of the customer; nothing was changed; retry on another node"}
 	}
 	return &api.Refusal{Status: http.StatusConflict, Detail: used + "; send the same amount to retry it, or use a new Idempotency-Key for a new top-up"}

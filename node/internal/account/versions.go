@@ -68,7 +68,9 @@ func (v versions) require(feature string) error {
 	case v.noNode:
 		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " are available only on a full node"}
 	}
-	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
+	return &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApplied,
+		Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; "+
+			"upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
 }
 
 // withVersions passes the members' versions to the function try. If that returns errVersionUnknown, withVersions waits up to two seconds for the missing
@@ -81,7 +83,7 @@ func (s *Service) withVersions(ctx context.Context, try func(versions) error) er
 	if waitUntil(ctx, func() bool { v = s.versions(); _, err := v.upgraded(); return err == nil }) {
 		return try(v)
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: fmt.Sprintf(
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true, Detail: fmt.Sprintf(
 		"the version of these members is not known yet: %s; nothing was changed; retry, and if they are down, start or forget them", strings.Join(v.unknown, ", "))}
 }
 

@@ -69,7 +69,8 @@ func (args Args) only(kind string, names []string, show func(string) string) err
 				known = append(known, IdempotencyArg)
 			}
 			accepted := cmp.Or(strings.Join(names, ", "), "none")
-			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it"))
+			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")).
+				WithCode(api.CodeUnknownName)
 		}
 	}
 	return nil
@@ -228,7 +229,7 @@ func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	}
 	keys := appendKeyNames(nil, limits)
 	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-		// The request has no key, so the unknown argument may be a key that contains "=", such as a=b. The command line detects that case by an error
+		// The request has no key, so the unknown argument may be a key that contains "=", such as a=b. Released command lines detect that case by an error
 		// message that begins with the whole name and a colon, so do not redact the name.
 		return args.only("parameter", s.ArgNames(req), strings.Clone)
 	}

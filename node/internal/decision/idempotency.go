@@ -93,7 +93,7 @@ func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 	return given && hasCustomer
 }
 
-var errEnded = &api.Refusal{Status: http.StatusConflict,
+var errEnded = &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApplied,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
 // operation is a limiter.Operation with room for the asks of a typical request. Service.once takes it from a pool to avoid allocations.

@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	errNoRecord = &api.Refusal{Status: http.StatusNotFound,
+	errNoRecord = &api.Refusal{Status: http.StatusNotFound, Code: api.CodeNotApplied,
 		Detail: "this node has no record of a reservation with this idempotency key; nothing was taken"}
-	errReplayUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	errReplayUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 		Detail: "the leader of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
 )
 

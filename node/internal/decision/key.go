@@ -63,7 +63,7 @@ func invalid(err error) error {
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
-			return api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name)
+			return api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name).WithCode(api.CodeUnknownName)
 		}
 	}
 	if req.HasSize && !req.Clamp && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {

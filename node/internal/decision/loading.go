@@ -11,7 +11,7 @@ import (
 )
 
 // ErrLoading declines a call to a node that is loading. Released clients recognize the words "nothing was", and try their next node.
-var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeLoading, Again: true,
 	Detail: "this node is still loading its data; nothing was changed; retry when /readyz returns 200, or on another node"}
 
 // Decline replaces Service.Do on a node that is loading, and changes nothing. It returns ErrLoading, except that it denies a take or a reservation of

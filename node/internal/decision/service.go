@@ -225,7 +225,8 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 		}
 	}
 	if req.Op == Reset && !s.Limiter.CaughtUp() {
-		return nil, &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still loading its data, so nothing was reset; retry in a second or on another node"}
+		return nil, &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeLoading, Again: true,
+			Detail: "this node is still loading its data, so nothing was reset; retry in a second or on another node"}
 	}
 	if err := req.checkNames(limits); err != nil {
 		return nil, err

@@ -29,8 +29,10 @@ func (s *Service) Forget(node string, force bool) error {
 		if loss != "" {
 			risks += "; " + loss
 		}
-		return &api.Refusal{Status: 409, Detail: "this node cannot reach a majority of the members, so nothing was changed; " + risks +
-			"; first restore connectivity, or start the members with their disks; add --force (force=true) only if you have checked on their machines that they are permanently gone"}
+		return &api.Refusal{Status: 409, Code: api.CodeNotApplied,
+			Detail: "this node cannot reach a majority of the members, so nothing was changed; " + risks +
+				"; first restore connectivity, or start the members with their disks; " +
+				"add --force (force=true) only if you have checked on their machines that they are permanently gone"}
 	}
 	switch err := s.Gossip.Forget(node); {
 	case errors.Is(err, gossip.ErrUnknown):

@@ -202,7 +202,7 @@ func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 	case c.err != nil:
 		return endError, c.err
 	case m.Refusal != nil:
-		return endError, m.Refusal
+		return endError, m.Refusal.WithCode(m.Refusal.InferCode())
 	case m.Ending == endTimeout && c.cutFor != "":
 		s.deny(p, retryAfter)
 		return c.cutFor, nil

@@ -222,8 +222,10 @@ func (s *Service) executed(j *job, p *prepared, err error) {
 	m := message{Kind: kindAnswer, Ending: endingOf(&p.res, err)}
 	if err == nil {
 		m.Outcome = decision.OutcomeOf(&p.res)
-	} else if !errors.As(err, &m.Refusal) {
-		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: err.Error()}
+	} else if refusal, ok := errors.AsType[*api.Refusal](err); ok {
+		m.Refusal = refusal.WithCode(cmp.Or(refusal.Code, api.CodeOther)) // only older owners send no code
+	} else {
+		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeOther, Detail: err.Error()}
 	}
 	if m.Ending == endGranted && len(j.tickets) > 0 {
 		s.undelivered[j.id] = time.Now()

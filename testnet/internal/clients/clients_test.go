@@ -67,6 +67,8 @@ type scenario struct {
 	Steps  []step
 
 	NotForLiteLLM string `json:"not_for_litellm"` // why the callback differs; see TestLiteLLMCallback
+
+	isReworded bool
 }
 
 // A step's fields apply in this order. All are optional.
@@ -105,6 +107,9 @@ func TestClients(t *testing.T) {
 	scenarios, nodes := append(readScenarioFile(t, "readiness.json"), readScenarios(t)...), startCluster(t, config)
 	t.Run("scenarios", func(t *testing.T) {
 		eachDriver(t, func(t *testing.T, command []string) { playAll(t, command, nodes, scenarios) })
+	})
+	t.Run("reworded errors", func(t *testing.T) {
+		eachDriver(t, func(t *testing.T, command []string) { playAll(t, command, nodes, reworded(scenarios)) })
 	})
 	t.Run("frozen node", func(t *testing.T) {
 		n := loseNode(t, nodes, (*process.Node).Pause)
@@ -196,6 +201,7 @@ func newKey() string { return fmt.Sprint("key", keys.Add(1)) }
 
 func play(t *testing.T, d *driver, nodes []*process.Node, s scenario) {
 	key, began := newKey(), time.Now()
+	d.rewords = s.isReworded
 	d.connect(t, s.Client)
 	for i, step := range s.Steps {
 		what := fmt.Sprint("step ", i+1)

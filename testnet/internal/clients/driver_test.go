@@ -41,6 +41,7 @@ type driver struct {
 	stderr  program.Output
 	child   *program.Child
 	proxies []*proxy
+	rewords bool // for the proxies of the next connect
 }
 
 func startDriver(t *testing.T, command []string, nodes []*process.Node) *driver {
@@ -83,7 +84,7 @@ func (d *driver) connect(t *testing.T, options object) {
 	var urls []string
 	for i, p := range d.proxies {
 		p.inject(t, refuse)
-		p = &proxy{addr: process.FreeAddr(t), node: p.node, seen: map[string]int{}} // the last client may still retry in the background
+		p = &proxy{addr: process.FreeAddr(t), node: p.node, rewords: d.rewords, seen: map[string]int{}} // the last client may still retry in the background
 		d.proxies[i] = p
 		p.inject(t, "")
 		urls = append(urls, "http://"+p.addr)

@@ -21,7 +21,9 @@ func TestLiteLLMCallback(t *testing.T) {
 	// The callback knows only the amounts tokens and usd_micros, so its driver sends a cost as tokens, and cents as usd_micros.
 	nodes := startCluster(t, strings.NewReplacer("counts: cents", "counts: usd_micros",
 		"name: hundred,", "name: hundred, counts: tokens,", "name: exact,", "name: exact, counts: tokens,", ", then: exact", "").Replace(config))
-	playAll(t, []string{"python3", "../../cmd/openclaw-edge/deploy/testdata/litellm/driver.py"}, nodes, scenarios)
+	command := []string{"python3", "../../cmd/openclaw-edge/deploy/testdata/litellm/driver.py"}
+	playAll(t, command, nodes, scenarios)
+	t.Run("reworded errors", func(t *testing.T) { playAll(t, command, nodes, reworded(scenarios)) })
 }
 
 func needsWholeClient(s step) bool {

@@ -33,7 +33,7 @@ const (
 	crowded  fault = "crowded"   // respond with a node's 503 for a key that has too many reservations
 	website  fault = "website"   // respond with 200 and HTML
 	gone     fault = "gone"      // respond with a node's 410
-	noReason fault = "released"  // remove the reason, like a node of the first release
+	noReason fault = "released"  // remove the reason and the code, like a node of the first release
 	noQuorum fault = "undecided" // respond like a strict limit without a coordinator
 
 	lost      fault = "lost"      // like drop, but a 428 is passed on
@@ -60,6 +60,7 @@ const (
 // proxy stands between one client and one node.
 type proxy struct {
 	addr, node string
+	rewords    bool // see reword
 
 	mu     sync.Mutex // guards the rest
 	server *http.Server
@@ -170,21 +171,21 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if f == unready && (r.URL.Path == "/readyz" || r.Header.Get(api.HeaderRequireReady) != "") {
 		w.Header().Set(api.HeaderNotReady, "1")
-		api.Problem{Status: 503, State: api.NoMajority, Detail: "this node is not ready; nothing was changed"}.Write(w)
+		p.fail(w, api.CodeNotApplied, api.Problem{Status: 503, State: api.NoMajority, Detail: "this node is not ready; nothing was changed"})
 		return
 	}
 	switch f {
 	case hang:
 		<-r.Context().Done()
 	case internal:
-		api.Problem{Status: 500, Detail: "internal error"}.Write(w)
+		p.fail(w, api.CodeOther, api.Problem{Status: 500, Detail: "internal error"})
 	case starting:
 		w.Header().Set("Retry-After", "1")
-		api.Problem{Status: 503, Detail: "this node has not learned the cluster time yet; nothing was counted; retry in a second or on another node"}.Write(w)
+		p.fail(w, api.CodeNotApplied, api.Problem{Status: 503, Detail: "this node has not learned the cluster time yet; nothing was counted"})
 	case crowded:
-		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
+		p.fail(w, api.CodeNotApplied, api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"})
 	case blocked:
-		api.Problem{Status: 403, Detail: "this customer is blocked: card declined"}.Write(w)
+		p.fail(w, api.CodeOther, api.Problem{Status: 403, Reason: api.ReasonBlocked, Detail: "this customer is blocked: card declined"})
 	case exhausted:
 		w.WriteHeader(http.StatusTooManyRequests)
 		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Again: new(bool)})
@@ -192,13 +193,13 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Queue: api.QueueState(f)})
 	case noRoom:
-		api.Problem{Status: 507, Detail: "the cluster has reached its maximum number of subjects"}.Write(w)
+		p.fail(w, api.CodeOther, api.Problem{Status: 507, Detail: "the cluster has reached its maximum number of subjects"})
 	case noRoute:
-		api.Problem{Status: 404, Detail: "nothing is at this path"}.Write(w)
+		p.fail(w, api.CodeNoRoute, api.Problem{Status: 404, Detail: "nothing is at this path"})
 	case gone:
-		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
+		p.fail(w, api.CodeOther, api.Problem{Status: 410, Detail: "no node has this reservation"})
 	case forgotten:
-		api.Problem{Status: 410, Detail: "this reservation expired at 2030-01-01T00:00:00Z and its estimate was refunded"}.Write(w)
+		p.fail(w, api.CodeReservationExpired, api.Problem{Status: 410, Detail: "this reservation expired at 2030-01-01T00:00:00Z"})
 	case unapplied:
 		json.NewEncoder(w).Encode(api.Settled{ID: strings.TrimPrefix(r.URL.Path, "/v1/settle/")})
 	case unpaid:
@@ -219,6 +220,17 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		p.forward(w, r, string(sent), f)
 	}
+}
+
+// fail responds with an error. Unless the proxy rewords errors, it has neither code nor reason, as from an older node, so the client must read its words.
+func (p *proxy) fail(w http.ResponseWriter, code api.Code, problem api.Problem) {
+	if p.rewords {
+		problem.Code = code
+		problem = reword(problem)
+	} else {
+		problem.Reason = ""
+	}
+	problem.Write(w)
 }
 
 func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f fault) {
@@ -246,7 +258,7 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 		io.WriteString(w, `{"allowed":false,"limit":"exact","reason":"undecided","retry_after_ms":1000,"again":false}`)
 		return
 	case f == muddled:
-		api.Problem{Status: 503, Detail: "the coordinator did not confirm this request"}.Write(w)
+		p.fail(w, api.CodeOther, api.Problem{Status: 503, Detail: "the coordinator did not confirm this request"})
 		return
 	case f == gateway:
 		http.Error(w, "<html>Bad Gateway</html>", http.StatusBadGateway)
@@ -255,8 +267,14 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 		var fields map[string]any
 		json.Unmarshal(body, &fields)
 		delete(fields, "reason")
+		delete(fields, "code")
 		body, _ = json.Marshal(fields)
 		resp.Header.Del(api.HeaderReason)
+		resp.Header.Del("Content-Length")
+	case p.rewords && resp.Header.Get("Content-Type") == "application/problem+json":
+		var problem api.Problem
+		json.Unmarshal(body, &problem)
+		body, _ = json.Marshal(reword(problem))
 		resp.Header.Del("Content-Length")
 	}
 	maps.Copy(w.Header(), resp.Header)

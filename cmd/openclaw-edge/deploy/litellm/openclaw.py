@@ -101,6 +101,19 @@ class Answer(NamedTuple):
         return str(self.body.get("detail", ""))
 
     @property
+    def code(self) -> str:
+        """The code of an error. Older nodes send none, so it is derived from their words, as in node/api/code.go."""
+        if "code" in self.body:
+            return str(self.body["code"])
+        if self.status == 404 and self.detail.startswith("nothing is at this path"):
+            return "no_route"
+        if self.status == 410 and "reservation expired" in self.detail:
+            return "reservation_expired"
+        if "nothing was " in self.detail or (self.status == 503 and "has reached its maximum" in self.detail):
+            return "not_applied"
+        return ""
+
+    @property
     def unconfirmed(self) -> bool:
         """Whether a further attempt may improve this: a settlement that is not applied yet, or an undecided reservation."""
         undecided = self.body.get("reason") == "undecided" and "again" in self.body
@@ -109,7 +122,7 @@ class Answer(NamedTuple):
     @property
     def declined(self) -> bool:
         """Whether this error says that the node has counted nothing."""
-        return self.status == 503 and ("nothing was " in self.detail or "has reached its maximum" in self.detail)
+        return self.status == 503 and self.code in ("not_applied", "loading")
 
 
 class Request:
@@ -192,7 +205,7 @@ class Cluster:
                 last.add(node)
                 nodes.append(node)
                 continue
-            if answer and answer.detail.startswith("nothing is at this path") and last.intersection(filter(self._is_up, nodes)):
+            if answer and answer.code == "no_route" and last.intersection(filter(self._is_up, nodes)):
                 misdirected = answer
                 continue
             if answer and not (answer.unconfirmed and (retry or request.operation == "reserve")):
@@ -436,7 +449,7 @@ class Reservation:
         if answer and answer.status == 200:
             return True
         may_have_counted = bool(request.silent) or delayed is None
-        if answer and answer.status == 410 and not (may_have_counted and "reservation expired" in answer.detail):
+        if answer and answer.status == 410 and not (may_have_counted and answer.code == "reservation_expired"):
             await self._release(self._previous_id)  # a crash may have lost only the last renewal
             await self._adjust("charge", self._settled)
         else:
@@ -823,7 +836,8 @@ def denial(answer: Answer) -> HTTPException:
         advice = f"try again in {seconds} s" if seconds else "retrying will not help"
         return HTTPException(429, f'rate limit "{answer.body.get("limit")}" exceeded; {advice}', headers)
     # Return 403, as callers would retry a 500. Older nodes send no reason. The detail is for operators only.
-    if answer.status == 403 and (answer.body.get("reason") == "blocked" or " is blocked: " in answer.detail):
+    says_blocked = "code" not in answer.body and " is blocked: " in answer.detail
+    if answer.status == 403 and (answer.body.get("reason") == "blocked" or says_blocked):
         return HTTPException(403, "rate limiter: this customer is blocked")
     log.error("rate limit check failed: %s", answer.detail)  # failing open on a wrong token or limit would silently allow everything
     return HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.detail}")

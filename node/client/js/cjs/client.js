@@ -277,7 +277,7 @@ class Client {
     async #fetch(call) {
         const { status, headers, body } = await this.#cluster.ask(call, (body, status) => status === 200 && ("limit" in body || "limits" in body));
         if (status !== 200)
-            throw new errors_js_1.RequestError(status, body.detail, headers);
+            throw new errors_js_1.RequestError(status, body.detail, headers, body.code);
         return body;
     }
 }

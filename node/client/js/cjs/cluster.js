@@ -119,9 +119,10 @@ class Cluster {
             const { status, headers } = reply;
             const body = (0, nodes_js_1.parseObject)(reply.text);
             const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
+            const code = (0, protocol_js_1.codeOf)(status, body);
             const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== errors_js_1.noDetail);
             const served = status < 500 && valid(body, status);
-            const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));
+            const declined = status === 503 && (0, errors_js_1.isDeclined)(code);
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
             if (end(served || rejected || explained))
                 this.#doubtFailuresBefore(started);
@@ -130,12 +131,12 @@ class Cluster {
                 call.granter = this.#nodes.indexOf(node);
                 this.#noteGrant(call, node);
             }
-            if (call.newRoute && (0, errors_js_1.lacksRoute)(status, detail)) {
+            if (call.newRoute && code === "no_route") {
                 fail("it lacks this route; upgrade the node", true);
                 continue;
             }
-            if (!served && (isForeign(status, body) || (0, errors_js_1.lacksRoute)(status, detail)) && lastResort) {
-                misdirected = new errors_js_1.RequestError(status, detail, headers);
+            if (!served && (isForeign(status, body) || code === "no_route") && lastResort) {
+                misdirected = new errors_js_1.RequestError(status, detail, headers, code);
                 continue;
             }
             if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"]))
@@ -149,10 +150,10 @@ class Cluster {
             }
             if (served || rejected)
                 call.silent &&= call.silent.filter((other) => other !== name);
-            if (served || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
+            if (served || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, code: body.code, status, detail })))
                 return { status, headers, body };
             if (rejected)
-                throw new errors_js_1.RequestError(status, detail, headers);
+                throw new errors_js_1.RequestError(status, detail, headers, code);
             fail(`${status}: ${detail}`, declined);
         }
         if (unconfirmed)
@@ -165,8 +166,10 @@ class Cluster {
         const up = this.#nodes.filter((node) => !node.failed);
         const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
         const { status, headers, text } = await transport.send(call);
-        if (status !== 200)
-            throw new errors_js_1.RequestError(status, (0, nodes_js_1.parseObject)(text).detail ?? errors_js_1.noDetail, headers);
+        if (status === 200)
+            return;
+        const body = (0, nodes_js_1.parseObject)(text);
+        throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, protocol_js_1.codeOf)(status, body));
     }
     get positions() {
         return [...this.#nodes.keys()];

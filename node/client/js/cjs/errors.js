@@ -1,16 +1,17 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.lacksRoute = exports.noDetail = exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
+exports.isDeclined = exports.noDetail = exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
 class EdgeError extends Error {
     name = "EdgeError";
 }
 exports.EdgeError = EdgeError;
 class RequestError extends EdgeError {
     name = "RequestError";
-    constructor(status, detail, headers = {}) {
+    constructor(status, detail, headers = {}, code) {
         super(`openclaw-edge: ${status}: ${detail}`);
         this.status = status;
         this.detail = detail;
+        this.code = code;
         this.headers = headers;
     }
 }
@@ -24,5 +25,5 @@ class OutcomeUnknownError extends EdgeError {
 }
 exports.OutcomeUnknownError = OutcomeUnknownError;
 exports.noDetail = "unexpected response";
-const lacksRoute = (status, detail) => status === 404 && detail.startsWith("nothing is at this path");
-exports.lacksRoute = lacksRoute;
+const isDeclined = (code) => code === "not_applied" || code === "loading";
+exports.isDeclined = isDeclined;

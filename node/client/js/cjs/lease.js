@@ -175,7 +175,7 @@ class Lease {
             if (!(error instanceof errors_js_1.RequestError && error.status === 410))
                 throw error;
             this.#lost = true;
-            this.#forgotten = error.detail.includes("reservation expired");
+            this.#forgotten = error.code === "reservation_expired";
         }
     }
 }

@@ -63,7 +63,7 @@ class Waiter {
         this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
         call.strict = "x-ratelimit-timeout" in answer.headers;
         delete answer.headers["x-ratelimit-timeout"];
-        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !(0, errors_js_1.isDeclined)((0, protocol_js_1.codeOf)(answer.status, answer.body))) || answer.body.reason === "undecided";
         if (answer.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
             return answer;
         Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });
@@ -89,7 +89,7 @@ async function control(cluster, request, field) {
     const valid = (body, status) => status === 429 || typeof body[field] === "number";
     const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
     if (answer && answer.status !== 200)
-        throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers);
+        throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers, answer.body.code);
     return Number(answer?.body[field] ?? 0);
 }
 async function firstAnswer(targets, send, valid) {
@@ -107,13 +107,14 @@ async function firstAnswer(targets, send, valid) {
             continue;
         }
         const detail = detailOf(answer);
+        const code = (0, protocol_js_1.codeOf)(status, body);
         const rejected = status >= 400 && status < 500 && status !== 429;
-        if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
+        if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, code: body.code, status, detail })))
             return answer;
-        if ((0, errors_js_1.lacksRoute)(status, detail))
+        if (code === "no_route")
             older = true;
         else if (rejected)
-            throw new errors_js_1.RequestError(status, detail, headers);
+            throw new errors_js_1.RequestError(status, detail, headers, code);
         else
             failures.push(`nodes[${node}]: ${status}: ${detail}`);
     }

@@ -45,7 +45,7 @@ function rankingCall(options) {
 async function readRatings(cluster, call) {
     const { status, headers, body } = await cluster.ask({ ...call, newRoute: true }, (body, status) => status === 200 && Array.isArray(body.ratings));
     if (status !== 200)
-        throw new errors_js_1.RequestError(status, body.detail, headers);
+        throw new errors_js_1.RequestError(status, body.detail, headers, body.code);
     return { ratings: body.ratings.map(ratingOf), next: body.next };
 }
 function ratingOf({ subject, up, down, votes, score, wilson_lower_bound: wilsonLowerBound, vote = 0 }) {

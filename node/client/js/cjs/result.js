@@ -16,7 +16,7 @@ function resultOf(limit, { status, headers, body }) {
         allowed,
         ...(body.again !== undefined && { again: body.again }),
         ...(body.spent && { spent: body.spent }),
-        reason: allowed ? undefined : (body.reason ?? (0, protocol_js_1.denialOf)({ status, detail: body.detail }) ?? "rate_limited"),
+        reason: allowed ? undefined : (body.reason ?? (0, protocol_js_1.denialOf)({ code: body.code, status, detail: body.detail }) ?? "rate_limited"),
         degraded: false,
         retryAfterMs: allowed ? 0 : wait,
         limit: body.limit || limit,

@@ -77,7 +77,7 @@ const ratingMethods = { ratings: "vote", "rating-lookup": "ratings", ranking: "r
 function ratingAfter(subject, vote) {
     return { subject, up: Number(vote > 0), down: Number(vote < 0), votes: Math.abs(vote), score: vote, wilson_lower_bound: 0, vote };
 }
-const outage = () => reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+const outage = () => reply(503, { code: "not_applied", detail: "the fake was told to fail, so nothing was counted" });
 function denied({ reason, retryAfterMs }, body) {
     if (reason === "blocked" || reason === "exceeds_capacity")
         return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });

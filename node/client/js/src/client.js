@@ -385,7 +385,7 @@ export class Client {
   /** @param {import("./transport.js").Call} call @returns {Promise<Record<string, any>>} */
   async #fetch(call) {
     const { status, headers, body } = await this.#cluster.ask(call, (body, status) => status === 200 && ("limit" in body || "limits" in body));
-    if (status !== 200) throw new RequestError(status, body.detail, headers);
+    if (status !== 200) throw new RequestError(status, body.detail, headers, body.code);
     return body;
   }
 }

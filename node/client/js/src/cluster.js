@@ -1,10 +1,10 @@
 import { connect } from "#transport";
-import { OutcomeUnknownError, RequestError, UnavailableError, lacksRoute, noDetail } from "./errors.js";
+import { OutcomeUnknownError, RequestError, UnavailableError, isDeclined, noDetail } from "./errors.js";
 import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { Homes, Node, inOrder, parseObject, ranks, trialNode } from "./nodes.js";
-import { denialOf } from "./protocol.js";
+import { codeOf, denialOf } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 /** @typedef {{node: number, requireReady: boolean}} Target  `node` is a position. */
@@ -145,9 +145,10 @@ export class Cluster {
       const { status, headers } = reply;
       const body = parseObject(reply.text);
       const detail = typeof body.detail === "string" ? body.detail : noDetail;
+      const code = codeOf(status, body);
       const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== noDetail); // 507: no room for a vote
       const served = status < 500 && valid(body, status);
-      const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));
+      const declined = status === 503 && isDeclined(code);
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
       if (end(served || rejected || explained)) this.#doubtFailuresBefore(started);
@@ -156,12 +157,12 @@ export class Cluster {
         call.granter = this.#nodes.indexOf(node);
         this.#noteGrant(call, node);
       }
-      if (call.newRoute && lacksRoute(status, detail)) {
+      if (call.newRoute && code === "no_route") {
         fail("it lacks this route; upgrade the node", true);
         continue;
       }
-      if (!served && (isForeign(status, body) || lacksRoute(status, detail)) && lastResort) {
-        misdirected = new RequestError(status, detail, headers);
+      if (!served && (isForeign(status, body) || code === "no_route") && lastResort) {
+        misdirected = new RequestError(status, detail, headers, code);
         continue;
       }
       if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"])) this.honorsKeys = "again" in body;
@@ -172,8 +173,8 @@ export class Cluster {
         continue;
       }
       if (served || rejected) call.silent &&= call.silent.filter((other) => other !== name);
-      if (served || (rejected && denialOf({ reason: body.reason, status, detail }))) return { status, headers, body };
-      if (rejected) throw new RequestError(status, detail, headers);
+      if (served || (rejected && denialOf({ reason: body.reason, code: body.code, status, detail }))) return { status, headers, body };
+      if (rejected) throw new RequestError(status, detail, headers, code);
       fail(`${status}: ${detail}`, declined);
     }
     if (unconfirmed) return unconfirmed; // undecided must not fail open
@@ -190,7 +191,9 @@ export class Cluster {
     const up = this.#nodes.filter((node) => !node.failed);
     const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
     const { status, headers, text } = await transport.send(call);
-    if (status !== 200) throw new RequestError(status, parseObject(text).detail ?? noDetail, headers);
+    if (status === 200) return;
+    const body = parseObject(text);
+    throw new RequestError(status, body.detail ?? noDetail, headers, codeOf(status, body));
   }
 
   /** The positions of all nodes. */

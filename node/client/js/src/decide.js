@@ -101,7 +101,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     try {
       return await take(request);
     } catch (error) {
-      if (!(isRequestError(error) && error.detail.includes("cost must be an integer from 1"))) throw error;
+      if (!(isRequestError(error) && !error.code && error.detail.includes("cost must be an integer from 1"))) throw error;
       if (Object.values(request.price.amounts ?? {}).some(Boolean)) return take({ ...request, price: { ...request.price, cost: 1 } });
     }
   }

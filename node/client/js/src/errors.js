@@ -7,13 +7,15 @@ export class EdgeError extends Error {
 export class RequestError extends EdgeError {
   name = "RequestError";
 
-  /** @param {number} status @param {string} detail @param {Record<string, string>} [headers] */
-  constructor(status, detail, headers = {}) {
+  /** @param {number} status @param {string} detail @param {Record<string, string>} [headers] @param {string} [code] */
+  constructor(status, detail, headers = {}, code) {
     super(`openclaw-edge: ${status}: ${detail}`);
     /** The HTTP status. */
     this.status = status;
     /** The node's explanation. */
     this.detail = detail;
+    /** Identifies the error, whatever its wording. It may be missing if the error is not from a current node. */
+    this.code = code;
     /** The rate limit headers of the response. */
     this.headers = headers;
   }
@@ -32,5 +34,5 @@ export class OutcomeUnknownError extends EdgeError {
 /** The detail of a response that has none, and so is not a node's. */
 export const noDetail = "unexpected response";
 
-/** Reports whether a response is the 404 of an older node. @param {number} status @param {string} detail */
-export const lacksRoute = (status, detail) => status === 404 && detail.startsWith("nothing is at this path");
+/** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
+export const isDeclined = (code) => code === "not_applied" || code === "loading";

@@ -203,7 +203,7 @@ export class Lease {
     } catch (error) {
       if (!(error instanceof RequestError && error.status === 410)) throw error;
       this.#lost = true;
-      this.#forgotten = error.detail.includes("reservation expired");
+      this.#forgotten = error.code === "reservation_expired";
     }
   }
 }

@@ -2,12 +2,26 @@
 export const pause = 2_000;
 
 /**
- * Returns the reason if a problem is a denial. Older nodes send no reason.
- * @param {{reason?: string, status?: number, detail?: string}} problem
+ * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
+ * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
  */
-export function denialOf({ reason, status, detail = "" }) {
-  if (reason === "blocked" || (status === 403 && detail.includes(" is blocked: "))) return "blocked";
-  if (reason === "exceeds_capacity" || (status === 400 && detail.includes("more than the capacity"))) return "exceeds_capacity";
+export function codeOf(status, { code, detail }) {
+  if (typeof code === "string") return code;
+  if (typeof detail !== "string") return;
+  if (status === 404 && detail.startsWith("nothing is at this path")) return "no_route";
+  if (status === 410 && detail.includes("reservation expired")) return "reservation_expired";
+  if (status === 503 && detail.includes("loading its data")) return "loading";
+  if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum"))) return "not_applied";
+}
+
+/**
+ * Returns the reason if a problem is a denial. Older nodes send no reason.
+ * @param {{reason?: string, code?: string, status?: number, detail?: string}} problem
+ */
+export function denialOf({ reason, code, status, detail = "" }) {
+  const words = code ? "" : detail;
+  if (reason === "blocked" || (status === 403 && words.includes(" is blocked: "))) return "blocked";
+  if (reason === "exceeds_capacity" || (status === 400 && words.includes("more than the capacity"))) return "exceeds_capacity";
 }
 
 /** Reports whether a key is too long for a bucket, or is a dot segment. @param {string} key */

@@ -1,8 +1,8 @@
 // Calls to /v1/wait. Their duration says nothing about a node's health, and older nodes lack the routes, so they do not use Cluster.ask.
 
-import { RequestError, UnavailableError, lacksRoute } from "./errors.js";
+import { RequestError, UnavailableError, isDeclined } from "./errors.js";
 import { generateKey, isGenerated, placeKey } from "./idempotency.js";
-import { denialOf } from "./protocol.js";
+import { codeOf, denialOf } from "./protocol.js";
 import { isDecision } from "./result.js";
 
 /**
@@ -84,7 +84,7 @@ export class Waiter {
     this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
     call.strict = "x-ratelimit-timeout" in answer.headers;
     delete answer.headers["x-ratelimit-timeout"]; // not for the application's own clients
-    call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+    call.inDoubt = queued.inDoubt || (answer.status >= 500 && !isDeclined(codeOf(answer.status, answer.body))) || answer.body.reason === "undecided";
     if (answer.status !== 409 || !isGenerated(call.key)) return answer;
     Object.assign(call, { key: generateKey(), inDoubt: false }); // the node has undone a grant that it could not deliver
     if (replaced) throw new Error("409 for a new idempotency key");
@@ -115,7 +115,7 @@ async function control(cluster, request, field) {
   /** @type {typeof isDecision} */
   const valid = (body, status) => status === 429 || typeof body[field] === "number";
   const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
-  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers);
+  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers, answer.body.code);
   return Number(answer?.body[field] ?? 0);
 }
 
@@ -138,10 +138,11 @@ async function firstAnswer(targets, send, valid) {
       continue;
     }
     const detail = detailOf(answer);
+    const code = codeOf(status, body);
     const rejected = status >= 400 && status < 500 && status !== 429;
-    if (valid(body, status) || (rejected && denialOf({ reason: body.reason, status, detail }))) return answer;
-    if (lacksRoute(status, detail)) older = true;
-    else if (rejected) throw new RequestError(status, detail, headers);
+    if (valid(body, status) || (rejected && denialOf({ reason: body.reason, code: body.code, status, detail }))) return answer;
+    if (code === "no_route") older = true;
+    else if (rejected) throw new RequestError(status, detail, headers, code);
     else failures.push(`nodes[${node}]: ${status}: ${detail}`);
   }
   if (declined) return declined;

@@ -29,7 +29,7 @@ export function resultOf(limit, { status, headers, body }) {
     allowed,
     ...(body.again !== undefined && { again: body.again }),
     ...(body.spent && { spent: body.spent }),
-    reason: allowed ? undefined : (body.reason ?? denialOf({ status, detail: body.detail }) ?? "rate_limited"),
+    reason: allowed ? undefined : (body.reason ?? denialOf({ code: body.code, status, detail: body.detail }) ?? "rate_limited"),
     degraded: false,
     retryAfterMs: allowed ? 0 : wait,
     limit: body.limit || limit,

@@ -96,7 +96,7 @@ function ratingAfter(subject, vote) {
   return { subject, up: Number(vote > 0), down: Number(vote < 0), votes: Math.abs(vote), score: vote, wilson_lower_bound: 0, vote };
 }
 
-const outage = () => reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+const outage = () => reply(503, { code: "not_applied", detail: "the fake was told to fail, so nothing was counted" });
 
 /** @param {{reason: string, retryAfterMs: number}} denial @param {object} body */
 function denied({ reason, retryAfterMs }, body) {

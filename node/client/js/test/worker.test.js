@@ -71,7 +71,7 @@ test("a settlement is given up before Cloudflare stops the Worker", async (t) =>
   assert.match(warning, /gave up on a settlement.*used=7/);
 });
 
-/** Simulates the nodes a, b and c in virtual time. A state is "unready", "wrong", or a latency in milliseconds. */
+/** Simulates the nodes a, b and c in virtual time. A state is "unready", "wrong", an error response, or a latency in milliseconds. */
 function simulate(t, states, timeout) {
   t.mock.timers.enable({ apis: ["Date"] });
   t.mock.method(console, "warn", () => {});
@@ -79,6 +79,7 @@ function simulate(t, states, timeout) {
   const served = [];
   t.mock.method(globalThis, "fetch", async ({ host, pathname }, { headers, signal }) => {
     if (states[host] === "wrong") return Response.json({ detail: "nothing is at this path" }, { status: 404 });
+    if (states[host].code) return Response.json(states[host], { status: states[host].status });
     const latency = states[host] === "unready" ? 1 : states[host];
     if (pathname === "/readyz") return latency > signal.ms ? Promise.reject(new Error("timeout")) : new Response(); // concurrent with a take
     t.mock.timers.tick(Math.min(latency, signal.ms));
@@ -149,6 +150,15 @@ test("after all nodes have hung, any that resumes is found within seconds", asyn
     await run(3_000);
     assert.equal((await run(10_000)).undecided, 0, node);
   }
+});
+
+test("a Worker reads the code of an error, and not its words", async (t) => {
+  const states = { a: "unready", b: { status: 404, code: "no_route", detail: "no" }, c: { status: 503, code: "loading", detail: "no" } };
+  const { edge, run } = simulate(t, states, 500);
+  assert.equal((await run(5_000)).undecided, 0);
+
+  states.a = states.b = states.c = { status: 403, code: "other", detail: "the token is blocked: yes" };
+  await assert.rejects(edge.take({ key: "k" }), /the token is blocked/);
 });
 
 test("an unready node decides if the other URLs are wrong", async (t) => {

@@ -8,11 +8,13 @@ export declare class RequestError extends EdgeError {
     status: number;
     /** The node's explanation. */
     detail: string;
+    /** Identifies the error, whatever its wording. It may be missing if the error is not from a current node. */
+    code: string | undefined;
     /** The rate limit headers of the response. */
     headers: Record<string, string>;
     name: string;
-    /** @param {number} status @param {string} detail @param {Record<string, string>} [headers] */
-    constructor(status: number, detail: string, headers?: Record<string, string>);
+    /** @param {number} status @param {string} detail @param {Record<string, string>} [headers] @param {string} [code] */
+    constructor(status: number, detail: string, headers?: Record<string, string>, code?: string);
 }
 /** No node served the call. */
 export declare class UnavailableError extends EdgeError {
@@ -24,5 +26,5 @@ export declare class OutcomeUnknownError extends EdgeError {
 }
 /** The detail of a response that has none, and so is not a node's. */
 export declare const noDetail = "unexpected response";
-/** Reports whether a response is the 404 of an older node. @param {number} status @param {string} detail */
-export declare const lacksRoute: (status: number, detail: string) => boolean;
+/** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
+export declare const isDeclined: (code?: string) => code is "loading" | "not_applied";

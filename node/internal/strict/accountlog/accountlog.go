@@ -54,7 +54,7 @@ func (l *Log) Merge(b durable.Batch) error {
 	return l.Accounts.Customers.Records().Load(b.Data, limits.Now(), limits.Readings())
 }
 
-var errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+var errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 	Detail: "this quota is strict, and this node reaches no leader that can decide; nothing was changed; retry, or use another node"}
 
 // WriteGrant implements account.Log. It resends a request only if the leader is known not to have executed it.
@@ -77,7 +77,7 @@ func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Com
 		case committed:
 			return res.Committed, l.mergeRecord(res.Record)
 		case rejected:
-			return account.Committed{}, &res.refusal
+			return account.Committed{}, res.refusal.WithCode(res.refusal.InferCode())
 		case inDoubt:
 			return account.Committed{}, account.ErrInDoubt
 		case notExecuted:

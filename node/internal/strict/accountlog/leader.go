@@ -1,6 +1,7 @@
 package accountlog
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -39,7 +40,7 @@ func (l *Log) execute(req *request) response {
 	case err == nil:
 		return response{outcome: committed, Committed: out}
 	case isRefusal:
-		return response{outcome: rejected, refusal: *refusal}
+		return response{outcome: rejected, refusal: *refusal.WithCode(cmp.Or(refusal.Code, api.CodeOther))}
 	case errors.Is(err, account.ErrInDoubt):
 		return response{outcome: inDoubt}
 	}

@@ -17,7 +17,7 @@ import (
 //
 //	request   nonce, log, term, hash of the limits, limit, key, ID, tokens, flags
 //	response  outcome, and then if committed: tokens, debt paid, flags, record
-//	                            if rejected:  status, flags, detail
+//	                            if rejected:  status, flags, detail, code (older nodes send none)
 
 type request struct {
 	account.GrantWrite
@@ -70,7 +70,11 @@ func (res response) encode() []byte {
 	case committed:
 		return w.Int(res.Tokens).Uint(math.Float64bits(res.DebtPaid)).Flags(&res.Again, &res.Revoked).Bytes(res.Record)
 	case rejected:
-		return w.Uint(uint64(res.refusal.Status)).Flags(&res.refusal.Again).String(res.refusal.Detail)
+		w = w.Uint(uint64(res.refusal.Status)).Flags(&res.refusal.Again).String(res.refusal.Detail)
+		if res.refusal.Code == "" { // relayed from an older leader
+			return w
+		}
+		return w.String(string(res.refusal.Code))
 	default:
 		return w
 	}
@@ -89,6 +93,9 @@ func decodeResponse(b []byte) (res response, err error) {
 		res.refusal.Status = int(r.UpTo(maxStatus))
 		r.Flags(&res.refusal.Again)
 		res.refusal.Detail = string(r.Bytes())
+		if len(r.Rest()) > 0 {
+			res.refusal.Code = api.Code(r.Bytes())
+		}
 		if res.refusal.Status < http.StatusBadRequest {
 			r.Fail()
 		}

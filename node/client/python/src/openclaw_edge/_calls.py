@@ -100,9 +100,9 @@ def decision(limit: str, response: Response) -> Result:
         )
     reason = body.get("reason")
     # Released nodes send no reason; see node/api/refusal.go.
-    if not reason and status == 403 and " is blocked: " in response.detail:
+    if not reason and response.older_node_says(403, " is blocked: "):
         reason = "blocked"
-    if not reason and status == 400 and " tokens are more than the capacity of " in response.detail:
+    if not reason and response.older_node_says(400, " tokens are more than the capacity of "):
         reason = "exceeds_capacity"
     if not reason:
         raise response.error()

@@ -170,6 +170,28 @@ class Response:
         return str(self.body.get("detail", ""))
 
     @property
+    def code(self) -> str:
+        """The code of an error. Older nodes send none, so it is derived from their words, as in node/api/code.go."""
+        if "code" in self.body:
+            return str(self.body["code"])
+        if self.status == 404 and self.detail.startswith("nothing is at this path"):
+            return "no_route"
+        if self.status == 410 and "reservation expired" in self.detail:
+            return "reservation_expired"
+        if "nothing was " in self.detail or (self.status == 503 and "has reached its maximum" in self.detail):
+            return "not_applied"
+        return ""
+
+    @property
+    def declined(self) -> bool:
+        """Whether this server error guarantees that the call changed nothing."""
+        return self.code in ("not_applied", "loading")
+
+    def older_node_says(self, status: int, words: str) -> bool:
+        """Whether this is an error with these words from a node that sends no codes."""
+        return self.status == status and "code" not in self.body and words in self.detail
+
+    @property
     def queue_unavailable(self) -> bool:
         """Whether the node cannot serve the queue, so that another node should be asked."""
         return self.body.get("queue") == "unavailable"
@@ -177,7 +199,7 @@ class Response:
     @property
     def lacks_route(self) -> bool:
         """Whether this is the 404 of an older node."""
-        return self.status == 404 and self.detail.startswith("nothing is at this path")
+        return self.code == "no_route"
 
     @property
     def foreign(self) -> bool:
@@ -399,7 +421,7 @@ class Cluster:
             if "again" in outcome.body:
                 self.honors_keys = True
             return outcome
-        return Failure(f"status {status}: {outcome.detail or 'unexpected response'}", sent="nothing was " not in outcome.detail)
+        return Failure(f"status {status}: {outcome.detail or 'unexpected response'}", sent=not outcome.declined)
 
     def _exchange(self, node: Node, call: Call, asked: float | None) -> Steps[Response | Failure]:
         """`asked` is the timeout that a node has asked for. It reveals a strict limit, so a take always announces a short one first."""
@@ -460,8 +482,7 @@ class Cluster:
             node.responded()
         else:
             node.failed(cause, began)
-        declined = "nothing was " in outcome.detail or (call.takes and "has reached its maximum" in outcome.detail)
-        return Failure(cause, sent=not (status == 503 and declined))
+        return Failure(cause, sent=not (status == 503 and outcome.declined))
 
     def warn_degraded(self, error: UnavailableError) -> None:
         self.complain(f"requests are {'allowed without a limit' if self.fail_open else 'rejected'}: {error}")

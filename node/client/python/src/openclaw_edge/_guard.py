@@ -121,7 +121,7 @@ class Guard:
         describe = partial(self._describe, request, peer, client)
         try:
             call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
-            if cost == 0 and response.status == 400 and "cost must be an integer from 1" in response.detail:  # an older node
+            if cost == 0 and response.older_node_says(400, "cost must be an integer from 1"):
                 if not any(amounts.values()):
                     return Pass(Result(True, limit=rule.limit))
                 call, response = yield from self._take(_calls.bucket_path(rule.limit, key, 1, params), describe)

@@ -20,7 +20,7 @@ SETTLE_PAUSES = (0.1, 1.0, 1.0)  # together longer than a failed node is skipped
 
 def _is_forgotten(response: Response) -> bool:
     """Reports whether a reservation is too old to be remembered. Unlike one that a crash has lost, it may have counted."""
-    return response.status == 410 and "reservation expired" in response.detail
+    return response.code == "reservation_expired"
 
 
 class Ledger:

@@ -17,7 +17,7 @@ __all__ = ["FakeAsyncClient", "FakeCall", "FakeClient"]
 
 NODE = "http://fake.invalid"
 
-_OUTAGE = Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
+_OUTAGE = Response(503, {}, {"code": "not_applied", "detail": "the fake was told to fail, so nothing was counted"})
 _RATING_METHODS = {"ratings": "vote", "rating-lookup": "ratings", "ranking": "ranking"}  # by endpoint
 
 
