@@ -50,7 +50,7 @@ func TestRateLimitFieldsRoundUpAndNeverGoNegative(t *testing.T) {
 // Programs read the state, and people the detail.
 func TestReadyzSaysWhatIsMissing(t *testing.T) {
 	s, w := &API{Config: Config{State: func() (api.State, string) { return api.NoMajority, "no majority: wait" }}}, httptest.NewRecorder()
-	if s.readyz(w, nil, ""); w.Code != 503 || !strings.Contains(w.Body.String(), `"detail":"no majority: wait","state":"no_majority"`) {
+	if s.readyz(w, nil, ""); w.Code != 503 || !strings.Contains(w.Body.String(), `"detail":"no majority: wait","code":"other","state":"no_majority"`) {
 		t.Error(w.Code, w.Body)
 	}
 	s.Config.State = func() (api.State, string) { return api.Ready, "" }
