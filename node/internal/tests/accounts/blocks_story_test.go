@@ -41,7 +41,7 @@ func TestABlockEndsOnAllNodes(t *testing.T) {
 		b.Restart()
 		time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 1, 59, 0, time.UTC)))
 		blocked := []string{"daily/acme", "burst/acme", "daily/sheet", "address/10.1.2.3"}
-		wantAll(`^403 .* is blocked: abuse","reason":"blocked"`, blocked...)
+		wantAll(`^403 .* is blocked: abuse","code":"other","reason":"blocked"`, blocked...)
 		time.Sleep(2 * time.Second)
 		wantAll("^200 ", blocked...)
 		harness.NewOperator(c.Machine).Do("POST /-/restore", backup)
