@@ -40,19 +40,6 @@ class Distance {
 const pause = 2_000;
 
 /**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
- * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
- */
-function codeOf(status, { code, detail }) {
-  if (typeof code === "string") return code;
-  if (typeof detail !== "string") return;
-  if (status === 404 && detail.startsWith("nothing is at this path")) return "no_route";
-  if (status === 410 && detail.includes("reservation expired")) return "reservation_expired";
-  if (status === 503 && detail.includes("loading its data")) return "loading";
-  if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum"))) return "not_applied";
-}
-
-/**
  * Returns the reason if a problem is a denial. Older nodes send no reason.
  * @param {{reason?: string, code?: string, status?: number, detail?: string}} problem
  */
@@ -256,7 +243,7 @@ class Cluster {
       // In a rolling restart, the nodes that failed before are back when the next one fails.
       if (wasUp && !answer) for (const state of failedBefore) state.doubted ||= !state.timedOut;
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
-      const misdirected = answer?.code === "no_route";
+      const misdirected = hasCode(answer?.body, "no_route", "nothing is at this path");
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);
@@ -436,11 +423,15 @@ async function post(url, headers, signal) {
     /** @type {any} */
     const body = await response.json().catch(() => ({}));
     if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
-    const code = codeOf(status, body);
-    if (code === "loading") throw new Error(body.detail);
+    if (status === 503 && hasCode(body, "loading", "loading its data")) throw new Error(body.detail);
     if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
-    return { body, code, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
+    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
   } catch (reason) {
     console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
   }
+}
+
+/** Older nodes send no code, only words. @param {any} body @param {string} code @param {string} words */
+function hasCode(body, code, words) {
+  return body?.code ? body.code === code : `${body?.detail}`.includes(words);
 }

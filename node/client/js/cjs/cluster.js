@@ -119,7 +119,7 @@ class Cluster {
             const { status, headers } = reply;
             const body = (0, nodes_js_1.parseObject)(reply.text);
             const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
-            const code = (0, protocol_js_1.codeOf)(status, body);
+            const code = (0, errors_js_1.codeOf)(status, body);
             const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== errors_js_1.noDetail);
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (0, errors_js_1.isDeclined)(code);
@@ -169,7 +169,7 @@ class Cluster {
         if (status === 200)
             return;
         const body = (0, nodes_js_1.parseObject)(text);
-        throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, protocol_js_1.codeOf)(status, body));
+        throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, errors_js_1.codeOf)(status, body));
     }
     get positions() {
         return [...this.#nodes.keys()];

@@ -1,24 +1,9 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.pause = void 0;
-exports.codeOf = codeOf;
 exports.denialOf = denialOf;
 exports.digest = digest;
 exports.pause = 2_000;
-function codeOf(status, { code, detail }) {
-    if (typeof code === "string")
-        return code;
-    if (typeof detail !== "string")
-        return;
-    if (status === 404 && detail.startsWith("nothing is at this path"))
-        return "no_route";
-    if (status === 410 && detail.includes("reservation expired"))
-        return "reservation_expired";
-    if (status === 503 && detail.includes("loading its data"))
-        return "loading";
-    if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum")))
-        return "not_applied";
-}
 function denialOf({ reason, code, status, detail = "" }) {
     const words = code ? "" : detail;
     if (reason === "blocked" || (status === 403 && words.includes(" is blocked: ")))

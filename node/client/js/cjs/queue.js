@@ -63,7 +63,7 @@ class Waiter {
         this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
         call.strict = "x-ratelimit-timeout" in answer.headers;
         delete answer.headers["x-ratelimit-timeout"];
-        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !(0, errors_js_1.isDeclined)((0, protocol_js_1.codeOf)(answer.status, answer.body))) || answer.body.reason === "undecided";
+        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !(0, errors_js_1.isDeclined)((0, errors_js_1.codeOf)(answer.status, answer.body))) || answer.body.reason === "undecided";
         if (answer.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
             return answer;
         Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });
@@ -107,7 +107,7 @@ async function firstAnswer(targets, send, valid) {
             continue;
         }
         const detail = detailOf(answer);
-        const code = (0, protocol_js_1.codeOf)(status, body);
+        const code = (0, errors_js_1.codeOf)(status, body);
         const rejected = status >= 400 && status < 500 && status !== 429;
         if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, code: body.code, status, detail })))
             return answer;

@@ -136,7 +136,7 @@ class Cluster {
                 for (const state of failedBefore)
                     state.doubted ||= !state.timedOut;
             time -= Math.min(share, Date.now() - began);
-            const misdirected = answer?.code === "no_route";
+            const misdirected = hasCode(answer?.body, "no_route", "nothing is at this path");
             if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
                 this.#unready.set(node, Date.now() + protocol_js_1.pause);
                 last.add(node);
@@ -293,14 +293,16 @@ async function post(url, headers, signal) {
         const body = await response.json().catch(() => ({}));
         if ([413, 414, 431].includes(status))
             body.detail ??= `${status}`;
-        const code = (0, protocol_js_1.codeOf)(status, body);
-        if (code === "loading")
+        if (status === 503 && hasCode(body, "loading", "loading its data"))
             throw new Error(body.detail);
         if (status === 500 || !(body.detail || "allowed" in body || "id" in body))
             throw new Error(`unexpected response with status ${status}`);
-        return { body, code, fields: Object.fromEntries([...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name))) };
+        return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name))) };
     }
     catch (reason) {
         console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
     }
+}
+function hasCode(body, code, words) {
+    return body?.code ? body.code === code : `${body?.detail}`.includes(words);
 }

@@ -1,10 +1,10 @@
 import { connect } from "#transport";
-import { OutcomeUnknownError, RequestError, UnavailableError, isDeclined, noDetail } from "./errors.js";
+import { OutcomeUnknownError, RequestError, UnavailableError, codeOf, isDeclined, noDetail } from "./errors.js";
 import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { Homes, Node, inOrder, parseObject, ranks, trialNode } from "./nodes.js";
-import { codeOf, denialOf } from "./protocol.js";
+import { denialOf } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 /** @typedef {{node: number, requireReady: boolean}} Target  `node` is a position. */

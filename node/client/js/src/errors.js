@@ -34,5 +34,18 @@ export class OutcomeUnknownError extends EdgeError {
 /** The detail of a response that has none, and so is not a node's. */
 export const noDetail = "unexpected response";
 
+/**
+ * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
+ * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
+ */
+export function codeOf(status, { code, detail }) {
+  if (typeof code === "string") return code;
+  if (typeof detail !== "string") return;
+  if (status === 404 && detail.startsWith("nothing is at this path")) return "no_route";
+  if (status === 410 && detail.includes("reservation expired")) return "reservation_expired";
+  if (status === 503 && detail.includes("loading its data")) return "loading";
+  if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum"))) return "not_applied";
+}
+
 /** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
 export const isDeclined = (code) => code === "not_applied" || code === "loading";

@@ -2,19 +2,6 @@
 export const pause = 2_000;
 
 /**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
- * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
- */
-export function codeOf(status, { code, detail }) {
-  if (typeof code === "string") return code;
-  if (typeof detail !== "string") return;
-  if (status === 404 && detail.startsWith("nothing is at this path")) return "no_route";
-  if (status === 410 && detail.includes("reservation expired")) return "reservation_expired";
-  if (status === 503 && detail.includes("loading its data")) return "loading";
-  if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum"))) return "not_applied";
-}
-
-/**
  * Returns the reason if a problem is a denial. Older nodes send no reason.
  * @param {{reason?: string, code?: string, status?: number, detail?: string}} problem
  */

@@ -1,8 +1,8 @@
 // Calls to /v1/wait. Their duration says nothing about a node's health, and older nodes lack the routes, so they do not use Cluster.ask.
 
-import { RequestError, UnavailableError, isDeclined } from "./errors.js";
+import { RequestError, UnavailableError, codeOf, isDeclined } from "./errors.js";
 import { generateKey, isGenerated, placeKey } from "./idempotency.js";
-import { codeOf, denialOf } from "./protocol.js";
+import { denialOf } from "./protocol.js";
 import { isDecision } from "./result.js";
 
 /**

@@ -26,5 +26,13 @@ export declare class OutcomeUnknownError extends EdgeError {
 }
 /** The detail of a response that has none, and so is not a node's. */
 export declare const noDetail = "unexpected response";
+/**
+ * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
+ * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
+ */
+export declare function codeOf(status: number, { code, detail }: {
+    code?: unknown;
+    detail?: unknown;
+}): string | undefined;
 /** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
 export declare const isDeclined: (code?: string) => code is "loading" | "not_applied";
