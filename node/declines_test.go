@@ -107,7 +107,7 @@ func (n heldNode) expect(call, header, want string) {
 
 func TestLoadingNodeDeclinesOnEveryListener(t *testing.T) {
 	n := startHeld(t)
-	const declined, undecided = "loading its data; nothing was changed", `"reason":"undecided"`
+	const declined, undecided = `or on another node","code":"loading"`, `"reason":"undecided"`
 	n.expect("POST /v1/take/api/a", "X-RateLimit-Timeout:20", declined)
 	n.start.Stop() // the other calls need not wait
 	for _, c := range [][3]string{
