@@ -13,8 +13,12 @@
 //	watch*.go       when a reload happens
 //	systemd.go      Type=notify and the watchdog
 //
-// To add a listener, give it a field in ports and a line in bindAll, unbind and listen, all in listen.go. Its protocol gets a file like redis.go. Its
-// address is a setting in config.Config, is reported in config.Addresses, and has a share of the connections in package listen.
+// To add a listener, follow the Redis port:
+//
+//  1. Give it a field in ports, and a line in bindAll, unbind and listen, all in listen.go.
+//  2. Parse its protocol in a package of its own. A file like redis.go gives that package TLS and the tokens, and serves it until the stop.
+//  3. Add its address to config.Config and config.Addresses, and its flag to cmd/openclaw-edge/main.go.
+//  4. Declare its listen.Share, which limits its connections. Add that to listen.NewRefused, which counts the refused ones.
 package server
 
 import (
