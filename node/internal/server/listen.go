@@ -107,13 +107,12 @@ func (s *Server) bindSocket() (l net.Listener, err error) {
 // listen starts what serves and stops the bound listeners. started may be nil.
 func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(config.Addresses)) {
 	cfg, p := s.Settings, s.ports
-	api, metrics, socket, grpc := p.api, p.metrics, p.socket, p.grpc
-	bound := config.Addresses{HTTP: api.Addr().String(), Gossip: s.GossipAddr()}
-	if metrics != nil {
-		bound.Metrics = metrics.Addr().String()
+	bound := config.Addresses{HTTP: p.api.Addr().String(), Gossip: s.GossipAddr()}
+	if p.metrics != nil {
+		bound.Metrics = p.metrics.Addr().String()
 	}
-	if grpc != nil {
-		bound.GRPC = grpc.listener.Addr().String()
+	if p.grpc != nil {
+		bound.GRPC = p.grpc.listener.Addr().String()
 	}
 	if p.redis != nil {
 		bound.Redis = p.redis.Addr().String()
@@ -124,19 +123,19 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		s.Log.Error("cannot write addresses.json", "err", err)
 		forget = func() {}
 	}
-	if grpc != nil {
-		g.Go(grpc.serve)
-		g.Go(func() error { grpc.watch(ctx); return nil })
+	if p.grpc != nil {
+		g.Go(p.grpc.serve)
+		g.Go(func() error { p.grpc.watch(ctx); return nil })
 	}
 	var callers drain.Drain
 	handler := callers.Handler(s.api)
 	servers := []*http.Server{s.httpServer(handler), s.httpServer(s.metrics.handler())}
-	listeners := map[net.Listener]*http.Server{watchHandshakes{s.fastPath(api, handler, s.certs)}: servers[0]}
-	if metrics != nil {
-		listeners[watchHandshakes{s.certs.listener(metrics)}] = servers[1]
+	listeners := map[net.Listener]*http.Server{watchHandshakes{s.fastPath(p.api, handler, s.certs)}: servers[0]}
+	if p.metrics != nil {
+		listeners[watchHandshakes{s.certs.listener(p.metrics)}] = servers[1]
 	}
-	if socket != nil {
-		listeners[s.fastPath(socket, handler, nil)] = servers[0]
+	if p.socket != nil {
+		listeners[s.fastPath(p.socket, handler, nil)] = servers[0]
 	}
 	for l, srv := range listeners {
 		g.Go(func() error {
@@ -155,14 +154,14 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		s.notifySystemd(daemon.SdNotifyStopping)
 		forget()
 		end := time.Now().Add(stopTimeout)
-		callers.Run(api, socket)
+		callers.Run(p.api, p.socket)
 		shutdown(servers[0], end)
 		shutdown(servers[1], time.Now().Add(stopTimeout))
 		return nil
 	})
 	s.Log.Log(ctx, s.startLevel(), "listening", "http", bound.HTTP, "grpc", bound.GRPC, "metrics", bound.Metrics, "gossip", bound.Gossip, "redis", bound.Redis)
-	s.logAccess(grpc != nil)
-	if grpc != nil {
+	s.logAccess(p.grpc != nil)
+	if p.grpc != nil {
 		s.reload.warnOfOpenCharges(cfg.Envoy)
 	}
 	if started != nil {

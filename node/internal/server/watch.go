@@ -28,11 +28,12 @@ func (r *reloader) watcher() func(context.Context) error {
 	}
 	var events chan fsnotify.Event
 	var failures chan error
-	closeDir := func() error { return nil }
+	closeDir := func() {}
 	files := r.files()
 	if len(files) > 0 {
 		if w, err := watchDirs(files); err == nil {
-			events, failures, closeDir = w.Events, w.Errors, w.Close
+			events, failures = w.Events, w.Errors
+			closeDir = func() { w.Close() }
 		} else {
 			r.Log.Warn("config: cannot watch the directory for changes; polling the file instead", "err", err)
 		}

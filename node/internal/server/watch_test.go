@@ -139,44 +139,46 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 	}
 	for _, name := range []string{"edge.yaml", "gossip.keys", "cert.pem", "key.pem", "clients.pem"} {
 		for fault, spoil := range faults {
-			t.Run(name+" "+fault, func(t *testing.T) {
-				s, log := serverWithWatchedFiles(t)
-				wake := func() string {
-					before := len(log.String())
-					s.reload.changed()
-					return log.String()[before:]
-				}
-				path := filepath.Join(filepath.Dir(s.Settings.File), name)
-				good, err := os.ReadFile(path)
-				if err != nil {
-					t.Fatal(err)
-				}
-				for range 2 { // a fault that returns is logged again
-					edit := func() {
-						if name == "gossip.keys" { // it is read only with the config file
-							fixture.WriteFile(t, s.Settings.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
-						}
-					}
-					if err := spoil(path); err != nil {
-						t.Fatal(err)
-					}
-					edit()
-					if first, second := wake(), wake(); strings.Count(first, "reload failed") != 1 || second != "" {
-						t.Fatalf("the first wake-up logged %q, and the second %q", first, second)
-					}
-					before := strings.Count(log.String(), "reload failed")
-					_, _ = s.reload.now("SIGHUP", false)
-					if strings.Count(log.String(), "reload failed") == before {
-						t.Error("SIGHUP did not log the fault")
-					}
-					os.Remove(path)
-					fixture.WriteFile(t, path, string(good))
-					edit()
-					if first, second := wake(), wake(); !strings.Contains(first, ": reloaded") || second != "" {
-						t.Fatalf("after the repair, the first wake-up logged %q, and the second %q", first, second)
-					}
-				}
-			})
+			t.Run(name+" "+fault, func(t *testing.T) { checkFaultIsLoggedOnce(t, name, spoil) })
+		}
+	}
+}
+
+func checkFaultIsLoggedOnce(t *testing.T, name string, spoil func(path string) error) {
+	s, log := serverWithWatchedFiles(t)
+	wake := func() string {
+		before := len(log.String())
+		s.reload.changed()
+		return log.String()[before:]
+	}
+	path := filepath.Join(filepath.Dir(s.Settings.File), name)
+	good, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // a fault that returns is logged again
+		edit := func() {
+			if name == "gossip.keys" { // it is read only with the config file
+				fixture.WriteFile(t, s.Settings.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
+			}
+		}
+		if err := spoil(path); err != nil {
+			t.Fatal(err)
+		}
+		edit()
+		if first, second := wake(), wake(); strings.Count(first, "reload failed") != 1 || second != "" {
+			t.Fatalf("the first wake-up logged %q, and the second %q", first, second)
+		}
+		before := strings.Count(log.String(), "reload failed")
+		_, _ = s.reload.now("SIGHUP", false)
+		if strings.Count(log.String(), "reload failed") == before {
+			t.Error("SIGHUP did not log the fault")
+		}
+		os.Remove(path)
+		fixture.WriteFile(t, path, string(good))
+		edit()
+		if first, second := wake(), wake(); !strings.Contains(first, ": reloaded") || second != "" {
+			t.Fatalf("after the repair, the first wake-up logged %q, and the second %q", first, second)
 		}
 	}
 }
