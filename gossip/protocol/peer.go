@@ -98,6 +98,8 @@ func (p *peer) queueAll(now time.Time) {
 	p.large = queue{}
 	p.scanSince, p.scanCursor = now, 0
 	p.serving = serving{since: now, advancedAt: now}
+	underWay := p.owed() // the sync waits for these items too
+	p.serving.scanned, p.serving.total = underWay, underWay
 	p.droppedSince = time.Time{}
 }
 

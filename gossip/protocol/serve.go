@@ -7,7 +7,7 @@ const countPerTick = 16 // batches of items that are counted in one tick
 // serving is the state of the latest scan of all items for a peer.
 type serving struct {
 	since   time.Time // the time with which its items are queued
-	scanned int       // items queued so far
+	scanned int       // items queued so far, including those that were under way when it began
 	isDone  bool      // the peer has acknowledged all of them
 
 	delivered  int       // the most items that were acknowledged so far
