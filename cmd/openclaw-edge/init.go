@@ -36,7 +36,7 @@ func (*initCmd) Help() string {
     DIR/monitoring/  /etc/prometheus, with the alerts and the dashboard
 
 Later runs remember the nodes and flags, and keep all secrets and edits. They validate an edited config, secret or list, copy it to the other
-nodes' directories, and update the alert rules.`
+nodes' directories, and update the alert rules. Of a node's own flags, only --metrics-port applies.`
 }
 
 func (*initCmd) Examples() string {
@@ -49,12 +49,9 @@ openclaw-edge init production sa=edge-4.example
 openclaw-edge init production --renew`
 }
 
-// initRejects reports whether a flag of the node, which every command inherits, has no meaning for init. Ignoring one, such as --redis, would yield
-// another cluster than was asked for.
-func initRejects(flag *cli.Value) bool { return flag.Name != "metrics-port" && flag.Name != "help" }
-
 func (c *initCmd) run(program *cli.Command, args []string) error {
 	settings := setup.Settings{Cluster: c.Cluster, NoTLS: c.NoTLS, KVAccount: c.KVAccount, KVNamespace: c.KVNamespace, RedisURL: c.RedisURL}
+	// Every command inherits the node's flags. Ignoring one, such as --redis, would yield another cluster than was asked for.
 	for _, flag := range program.Flags {
 		switch given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg+"=", "--"+flag.Name+"=") }); {
 		case !given:
@@ -62,7 +59,7 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 			settings.MetricsPort = program.Struct.(*flags).MetricsPort
 		case flag.Name == "redis":
 			return fmt.Errorf("--%s does not apply to init; to save snapshots to Redis, pass --redis-url", flag.Name)
-		case initRejects(flag):
+		default:
 			return fmt.Errorf("--%s does not apply to init; edit the generated files instead", flag.Name)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/cmd/cli"
@@ -164,8 +163,8 @@ func start(args []string) int {
 	case errors.Is(err, cli.ErrHelp):
 		if command == program {
 			command = overview()
-		} else if _, isInit := command.Struct.(*initCmd); isInit {
-			program.Flags = slices.DeleteFunc(program.Flags, initRejects)
+		} else if _, isInit := command.Struct.(*initCmd); isInit { // it rejects most inherited flags, so list its own first
+			program.Flags, command.Flags = command.Flags, program.Flags
 		}
 		command.PrintHelp(os.Stdout)
 		return 0
