@@ -190,7 +190,8 @@ components:
             Identifies the error to programs. Only older nodes omit it.
             These codes guarantee that the request changed nothing: not_applied; loading (the node is loading its data); no_route (the endpoint does
             not exist); unknown_name (of a parameter, key or amount); reservation_expired (too long ago to tell whether it was settled).
-            The code other adds nothing to the status, so after a 500 or 503 a write may have been applied. Treat unknown codes like other.
+            The code other adds nothing to the status: a 4xx error has consumed nothing, but after a 500 or 503 a write may have been applied.
+            A later version may give such an error a more specific code. Treat unknown codes like other.
         reason: {$ref: "#/components/schemas/Reason"}
         state: {$ref: "#/components/schemas/State"}
         strict_unavailable: {type: string, description: "From /readyz: why the node denies all requests to strict limits."}

@@ -103,4 +103,11 @@ def test_invalid_options(dead_node, options, wrong):
 
 
 def test_errors_can_cross_processes():
-    assert pickle.loads(pickle.dumps(RequestError(404, "unknown limit"))).status == 404
+    error = pickle.loads(pickle.dumps(RequestError(404, "unknown limit", "other")))
+    assert (error.status, error.code) == (404, "other")
+
+
+def test_a_rejection_has_the_code_of_the_node(node, options):
+    with Client(node, **options) as client, pytest.raises(RequestError) as rejected:
+        client.take("many", {"usr": "ann"})
+    assert rejected.value.code == "unknown_name"

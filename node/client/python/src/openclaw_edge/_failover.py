@@ -207,7 +207,8 @@ class Response:
         return 400 <= self.status < 500 and not self.detail and "allowed" not in self.body
 
     def error(self) -> RequestError:
-        return RequestError(self.status, self.detail or "the request was rejected; check that the URL is that of a node's HTTP API")
+        detail = self.detail or "the request was rejected; check that the URL is that of a node's HTTP API"
+        return RequestError(self.status, detail, self.code)
 
 
 @dataclass(frozen=True)

@@ -89,12 +89,16 @@ class Error(Exception):
 
 
 class RequestError(Error):
-    """The request is invalid, for example because of a wrong token or an unknown limit. Nothing was counted."""
+    """The request is invalid, for example because of a wrong token or an unknown limit. Nothing was counted.
 
-    def __init__(self, status: int, detail: str) -> None:
+    code identifies the error, whatever the wording of detail. It may be empty if the error is not from a current node.
+    """
+
+    def __init__(self, status: int, detail: str, code: str = "") -> None:
         super().__init__(status, detail)
         self.status = status
         self.detail = detail
+        self.code = code
 
     def __str__(self) -> str:
         return f"{self.status}: {self.detail}"
