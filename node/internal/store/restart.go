@@ -156,6 +156,7 @@ func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
 // FinishStart next. Begin reports whether so few buckets are set aside that FinishStart is quick.
 func (s *Store) Begin() (quick bool) {
 	s.previousRun(s.active.Load())
+	s.reach.caughtUpAt.Store(s.cfg.Refill.Local.Load())
 	s.caughtUp.Store(true)
 	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
 }

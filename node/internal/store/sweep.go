@@ -17,6 +17,7 @@ const SweepEvery = 200 * time.Millisecond
 
 // reach records when this node has reached all members. Times are readings of refill.Clock.Local.
 type reach struct {
+	caughtUpAt    atomic.Int64 // when Begin was called
 	allSince      atomic.Int64 // since when all members are reachable; 0 while starting, or while one is not
 	apartSince    atomic.Int64 // since when a member is unreachable; 0 while starting, or while all are reachable
 	partitionedAt atomic.Int64 // the last moment of a partition; 0: there was none
@@ -111,7 +112,7 @@ func (w *sweep) awaitsPeers(b row, l *Limit) bool {
 func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 	if b.Used() > l.Capacity && l.Window == crdt.NoWindow && !isLocks(l) {
 		b.Advance(&l.Definition, r)
-		if b.Forgive(w.maxUsedNow(l)) {
+		if b.Forgive(w.maxUsedNow(l)) || b.Used() > l.Capacity && w.checksDebts() {
 			b.touch(dirtyBucket)
 		}
 	}
@@ -133,6 +134,17 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 func (s *Store) cameToRest(untouched crdt.Instant) bool {
 	since := untouched - crdt.Instant(s.cfg.Quiet)
 	return since >= 0 && since <= crdt.Instant((Shards+1)*SweepEvery)
+}
+
+// checkDebtsFor is for how long after it has caught up a node checks its debts. That covers several sweeps, because peers may get its limits late.
+const checkDebtsFor = int64(time.Minute)
+
+// checksDebts reports whether token buckets that are in debt are sent to peers. A starting node accepts buckets from peers with older limits. If its own
+// have a lower capacity, those peers then forgive the excess, but do not send the result. They do reply to a copy that lacks it; see Store.echo.
+//
+// The peers cannot send all that they adapt instead: a node that has yet to apply the edit would adapt such a bucket again, and forgive its debt too.
+func (s *Store) checksDebts() bool {
+	return s.cfg.Refill.Local.Load()-s.reach.caughtUpAt.Load() <= checkDebtsFor
 }
 
 // forgiveFor is for how long after a partition the debts that it has caused are forgiven.

@@ -377,3 +377,38 @@ func TestAnEditToShadowModeCancelsDebts(t *testing.T) {
 		e.wantLeft("ann", 4)
 	})
 }
+
+// The first node of a rolling restart syncs before its peers have its edit, so it gets their buckets as they were under the higher capacity.
+func TestARestartWithALowerCapacityForgivesTheUsageOfTheDowntime(t *testing.T) {
+	const high, low = "capacity: 1000, refill_rate: 2/m", "capacity: 200, refill_rate: 2/m" // at 1/d, the cap on debts would hide the fault
+	const highPlan, lowPlan = ";plans: {pro: {a: 2000}}", ";plans: {pro: {a: 500}}"
+	for name, c := range map[string]struct{ first, interim, last string }{
+		"ordinary":            {high + highPlan, "", low + lowPlan},
+		"strict":              {high + ", strict: true" + highPlan, "", low + ", strict: true" + lowPlan},
+		"after a missed edit": {low + lowPlan, high + highPlan, low + lowPlan},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Story(t, 3, limitA(c.first), func(_ *memnet.Network, nodes []*harness.Operator) {
+				peer := nodes[1]
+				nodes[0].Stop()
+				time.Sleep(5 * time.Second)
+				if c.interim != "" {
+					peer.Reload(2, limitA(c.interim))
+					time.Sleep(time.Second)
+				}
+				peer.OK(`PUT /-/plans/org=bob {"plan":"pro"}`)
+				peer.OK("POST /v1/take/a/ann?cost=1000", "POST /v1/take/a/bob?cost=2000", "POST /v1/take/a/cy?cost=30", "POST /v1/charge/a/dan?cost=1020")
+				time.Sleep(time.Second)
+				nodes[0].Config = fixture.WithFile(t, nodes[0].Config, harness.AccountsFile(3, limitA(c.last)))
+				nodes[0].Config.CompatibilityLevel = 2 // it keeps its file from its peers until it has synced
+				nodes[0].Start()
+				time.Sleep(30 * time.Second)                                                           // two sweeps, and one token of refill
+				for key, want := range map[string]float64{"ann": 1, "bob": 1, "cy": 171, "dan": -19} { // dan had this debt before the edit
+					for _, n := range nodes {
+						n.ExpectLevel(n.Config.Node, "a", key, want, 0.5)
+					}
+				}
+			})
+		})
+	}
+}
