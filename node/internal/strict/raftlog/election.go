@@ -114,8 +114,11 @@ func (s *session) announce() {
 }
 
 // hearAnnouncement records that the sender has no leader. If the sender is this replica's leader, it has resigned, so this replica forgets
-// it without waiting for the lease to end.
+// it without waiting for the lease to end. A voter ignores PreVote while it has a leader, so its first announcement ends the pause between rounds.
 func (s *session) hearAnnouncement(m message) {
+	if s.role == raft.StatePreCandidate && !s.isLeaderless(m.from) {
+		s.election.wait = min(s.election.wait, 0)
+	}
 	s.election.leaderless[m.from.ID] = candidate{node: m.from.Node, term: m.term, index: m.index, ready: m.kind == kindCandidate, heard: s.ticks}
 	if m.from.ID == s.leader {
 		_ = s.node.ForgetLeader() // it cannot fail

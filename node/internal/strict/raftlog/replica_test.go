@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -141,6 +142,34 @@ func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
 			time.Sleep(test.within)
 			if s := last.replica.Status(); !s.Leading || s.Term != term+1 {
 				c.t.Errorf("%s: after term %d, the voter with the longest log has the status %+v", name, term, s)
+			}
+		})
+	}
+}
+
+func TestCandidateAsksAgainWhenAVoterLosesItsLeader(t *testing.T) {
+	for range 10 { // the pause between two rounds of PreVote is random
+		simulate(t, func(c *cluster) {
+			leader, followers := c.found("a", "b", "c")
+			early, late := followers[0], followers[1]
+			began := time.Now()
+			var announced time.Time
+			// The leader receives nothing. One follower hears that it resigns; the other hears only its heartbeats, and those for longer.
+			set(c, &c.drop, func(from, to string, m message) bool {
+				if from == late.name && (m.kind == kindLeaderless || m.kind == kindCandidate) {
+					announced = cmp.Or(announced, time.Now())
+				}
+				switch {
+				case from != leader.name:
+					return to == leader.name
+				case to == early.name:
+					return m.kind == kindRaft
+				}
+				return time.Since(began) > 7*tickEvery
+			})
+			c.await("a new leader", func() bool { return early.replica.Status().Leading || late.replica.Status().Leading })
+			if waited := time.Since(read(c, &announced)); waited > tickEvery {
+				t.Errorf("the election ended %v after the second voter had lost its leader", waited)
 			}
 		})
 	}
