@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/replica"
@@ -113,7 +114,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
 	if err := n.inspectBackup(batches, &done); err != nil {
-		return api.Restored{}, api.Refuse("%v; nothing was changed", err).WithCode(api.CodeNotApplied)
+		return api.Restored{}, errcode.With(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 	}
 	if err := account.AwaitStart(ctx, n.accounts); err != nil { // the usage added to a bucket depends on its current state, which must be loaded first
 		return api.Restored{}, err

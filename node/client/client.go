@@ -40,6 +40,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/middleware"
 )
@@ -493,5 +494,5 @@ func refusal(resp *http.Response, body []byte) error {
 		return nil
 	}
 	sent := api.Refusal{Status: status, Detail: p.Detail, Reason: p.Reason, Code: p.Code}
-	return &CallError{Status: status, Detail: p.Detail, Reason: sent.Denial(), Code: sent.InferCode()}
+	return &CallError{Status: status, Detail: p.Detail, Reason: sent.Denial(), Code: errcode.Infer(&sent)}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
@@ -65,7 +66,7 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 			return &api.Refusal{Status: http.StatusInsufficientStorage, Code: api.CodeNotApplied, Detail: err.Error() + "; nothing was changed"}
 		}
 		if err != nil {
-			return api.Refuse("%v; nothing was changed", err).WithCode(api.CodeNotApplied)
+			return errcode.With(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
 const confirmParam = "confirm"
@@ -23,7 +24,7 @@ func (s *API) confirmable(next handler) handler {
 			if r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, "/-/plans/") { // this route has always ignored unknown parameters
 				return next(w, r, rest)
 			}
-			return 0, api.Refuse(`confirm must be given once, with the value "majority"; nothing was changed`).WithCode(api.CodeNotApplied)
+			return 0, errcode.With(api.CodeNotApplied, api.Refuse(`confirm must be given once, with the value "majority"; nothing was changed`))
 		}
 		fields := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(f string) bool { return strings.HasPrefix(f, confirmParam+"=") })
 		r = r.Clone(account.WithConfirm(r.Context()))

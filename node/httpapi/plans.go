@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -140,7 +141,7 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	p, err := readParams(w, r)
 	if err == nil && len(p) > 0 {
-		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name)).WithCode(api.CodeNotApplied)
+		err = errcode.With(api.CodeNotApplied, api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name)))
 	}
 	return err
 }

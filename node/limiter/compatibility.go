@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
@@ -27,6 +28,6 @@ func (n internals) CheckNoAllowance(l *Limit, key string) error {
 	default:
 		return nil
 	}
-	return api.Refuse("%s is a lifetime quota with an allowance %s, so every reset would give this top-up away again; nothing was changed; "+
-		"top up a separate quota with a capacity of 0, and link the two with then", l.Name, where).WithCode(api.CodeNotApplied)
+	return errcode.With(api.CodeNotApplied, api.Refuse("%s is a lifetime quota with an allowance %s, so every reset would give this top-up away again; "+
+		"nothing was changed; top up a separate quota with a capacity of 0, and link the two with then", l.Name, where))
 }

@@ -101,7 +101,7 @@ func hasNode(ctx context.Context, base string) bool {
 	if json.Unmarshal(body, &said) == nil && said.Code != "" {
 		return said.Code == api.CodeNoRoute
 	}
-	return strings.Contains(string(body), "nothing is at this path") // an older node
+	return strings.Contains(string(body), noRouteWords)
 }
 
 // readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.

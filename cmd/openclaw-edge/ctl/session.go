@@ -21,6 +21,9 @@ import (
 // maxAnswer is the maximum number of bytes that are read from a response. A hundred members, limits or keys take only a few kilobytes.
 const maxAnswer = 64 << 20
 
+// noRouteWords stand for api.CodeNoRoute in the errors of nodes that are too old to send a code.
+const noRouteWords = "nothing is at this path"
+
 // session holds the state of one run of the program, which talks to one node.
 type session struct {
 	ctx  context.Context // canceled by Ctrl-C
@@ -265,6 +268,9 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	if err := json.Unmarshal(body, &said); err != nil || said.Detail == "" {
 		return 0, nil, fmt.Errorf("%s returned %s without an error message; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
-	code := (&api.Refusal{Status: resp.StatusCode, Detail: said.Detail, Code: said.Code}).InferCode()
+	code := said.Code
+	if code == "" && resp.StatusCode == http.StatusNotFound && strings.HasPrefix(said.Detail, noRouteWords) {
+		code = api.CodeNoRoute
+	}
 	return 0, nil, &problem{resp.StatusCode, body, said.Detail, code, s.advice(resp.StatusCode, code, r.method, r.path)}
 }

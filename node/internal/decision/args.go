@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -69,8 +70,8 @@ func (args Args) only(kind string, names []string, show func(string) string) err
 				known = append(known, IdempotencyArg)
 			}
 			accepted := cmp.Or(strings.Join(names, ", "), "none")
-			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")).
-				WithCode(api.CodeUnknownName)
+			return errcode.With(api.CodeUnknownName,
+				api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")))
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -63,7 +64,7 @@ func invalid(err error) error {
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
-			return api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name).WithCode(api.CodeUnknownName)
+			return errcode.With(api.CodeUnknownName, api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name))
 		}
 	}
 	if req.HasSize && !req.Clamp && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {

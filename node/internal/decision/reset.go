@@ -6,6 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
@@ -130,11 +131,11 @@ func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) err
 	case a.Limit.Window == crdt.NoWindow:
 		return nil
 	case level.Rejects(compat.PrepaidReset) && isPrepaid(b) && !s.isRepeatedReset(req, a):
-		return api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
-			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name).WithCode(api.CodeNotApplied)
+		return errcode.With(api.CodeNotApplied, api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
+			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name))
 	case level.Rejects(compat.ResetKeyInHeader) && req.HasHeaderKey && req.IdempotencyKey == "":
-		return api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
-			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name).WithCode(api.CodeNotApplied)
+		return errcode.With(api.CodeNotApplied, api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
+			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -202,7 +203,7 @@ func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 	case c.err != nil:
 		return endError, c.err
 	case m.Refusal != nil:
-		return endError, m.Refusal.WithCode(m.Refusal.InferCode())
+		return endError, errcode.With(errcode.Infer(m.Refusal), m.Refusal)
 	case m.Ending == endTimeout && c.cutFor != "":
 		s.deny(p, retryAfter)
 		return c.cutFor, nil

@@ -35,7 +35,7 @@ export class OutcomeUnknownError extends EdgeError {
 export const noDetail = "unexpected response";
 
 /**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
+ * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer.
  * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
  */
 export function codeOf(status, { code, detail }) {

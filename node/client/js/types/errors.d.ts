@@ -27,7 +27,7 @@ export declare class OutcomeUnknownError extends EdgeError {
 /** The detail of a response that has none, and so is not a node's. */
 export declare const noDetail = "unexpected response";
 /**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in node/api/code.go.
+ * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer.
  * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
  */
 export declare function codeOf(status: number, { code, detail }: {

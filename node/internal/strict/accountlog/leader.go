@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/strict"
 )
 
@@ -40,7 +41,7 @@ func (l *Log) execute(req *request) response {
 	case err == nil:
 		return response{outcome: committed, Committed: out}
 	case isRefusal:
-		return response{outcome: rejected, refusal: *refusal.WithCode(cmp.Or(refusal.Code, api.CodeOther))}
+		return response{outcome: rejected, refusal: *errcode.With(cmp.Or(refusal.Code, api.CodeOther), refusal)}
 	case errors.Is(err, account.ErrInDoubt):
 		return response{outcome: inDoubt}
 	}

@@ -171,7 +171,7 @@ class Response:
 
     @property
     def code(self) -> str:
-        """The code of an error. Older nodes send none, so it is derived from their words, as in node/api/code.go."""
+        """The code of an error. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer."""
         if "code" in self.body:
             return str(self.body["code"])
         if self.status == 404 and self.detail.startswith("nothing is at this path"):

@@ -1,4 +1,4 @@
-package api
+package errcode
 
 import (
 	"cmp"
@@ -11,23 +11,25 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 func TestWordsAreReadOnlyWithoutACode(t *testing.T) {
 	for _, c := range []struct {
-		sent Refusal
-		want Code
+		sent api.Refusal
+		want api.Code
 	}{
-		{Refusal{Status: 503, Detail: "no leader; nothing was changed"}, CodeNotApplied},
-		{Refusal{Status: 503, Detail: "this key has reached its maximum of 10 reservations"}, CodeNotApplied},
-		{Refusal{Status: 503, Detail: "this node is still loading its data; nothing was changed"}, CodeLoading},
-		{Refusal{Status: 404, Detail: "nothing is at this path"}, CodeNoRoute},
-		{Refusal{Status: 410, Detail: "this reservation expired at noon"}, CodeReservationExpired},
-		{Refusal{Status: 503, Detail: "the leader did not confirm this request"}, ""},
-		{Refusal{Status: 503, Detail: "nothing was changed", Code: CodeOther}, CodeOther},
-		{Refusal{Status: 503, Detail: "nothing was changed", Code: "from_a_later_version"}, "from_a_later_version"},
+		{api.Refusal{Status: 503, Detail: "no leader; nothing was changed"}, api.CodeNotApplied},
+		{api.Refusal{Status: 503, Detail: "this key has reached its maximum of 10 reservations"}, api.CodeNotApplied},
+		{api.Refusal{Status: 503, Detail: "this node is still loading its data; nothing was changed"}, api.CodeLoading},
+		{api.Refusal{Status: 404, Detail: "nothing is at this path"}, api.CodeNoRoute},
+		{api.Refusal{Status: 410, Detail: "this reservation expired at noon"}, api.CodeReservationExpired},
+		{api.Refusal{Status: 503, Detail: "the leader did not confirm this request"}, ""},
+		{api.Refusal{Status: 503, Detail: "nothing was changed", Code: api.CodeOther}, api.CodeOther},
+		{api.Refusal{Status: 503, Detail: "nothing was changed", Code: "from_a_later_version"}, "from_a_later_version"},
 	} {
-		if got := c.sent.InferCode(); got != c.want {
+		if got := Infer(&c.sent); got != c.want {
 			t.Errorf("%+v has the code %q, want %q", c.sent, got, c.want)
 		}
 	}
@@ -41,22 +43,22 @@ func TestWordsAndCodesAgree(t *testing.T) {
 		if !ok {
 			return true
 		}
-		if written.Code == CodeUnknownName { // released command lines look for the name, followed by a colon
+		if written.Code == api.CodeUnknownName { // released command lines look for the name, followed by a colon
 			if !strings.HasPrefix(written.Detail, "%.64s: ") {
 				t.Errorf("%s: the words do not begin with the name: %s", files.Position(n.Pos()), written.Detail)
 			}
 			return false
 		}
-		if written.Code != CodeOther {
+		if written.Code != api.CodeOther {
 			coded++
 		}
-		words := Refusal{Status: written.Status, Detail: written.Detail}
-		if implied := cmp.Or(words.InferCode(), CodeOther); implied != written.Code {
+		words := api.Refusal{Status: written.Status, Detail: written.Detail}
+		if implied := cmp.Or(Infer(&words), api.CodeOther); implied != written.Code {
 			t.Errorf("%s: the code is %q, but released clients take the words for %q: %s", files.Position(n.Pos()), written.Code, implied, written.Detail)
 		}
 		return false
 	}
-	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../../..", func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Name() == "client" {
 			return fs.SkipDir
 		}
@@ -74,24 +76,25 @@ func TestWordsAndCodesAgree(t *testing.T) {
 	}
 }
 
-// refusalIn returns the error that n creates, if n is an api.Refusal literal or a call of api.Refuse. The detail is the concatenation of its strings.
-func refusalIn(n ast.Node) (r Refusal, ok bool) {
+// refusalIn returns the error that n creates, if n is an api.Refusal literal or a call of api.Refuse or With. The detail is the
+// concatenation of its strings.
+func refusalIn(n ast.Node) (r api.Refusal, ok bool) {
 	switch n := n.(type) {
 	case *ast.CompositeLit:
 		ok = n.Type != nil && types.ExprString(n.Type) == "api.Refusal"
 	case *ast.CallExpr:
 		name := types.ExprString(n.Fun)
-		ok = name == "api.Refuse" || strings.HasPrefix(name, "api.Refuse(")
+		ok = name == "api.Refuse" || name == "errcode.With"
 	}
 	if !ok {
 		return r, false
 	}
 	statuses := map[string]int{"StatusNotFound": http.StatusNotFound, "StatusGone": http.StatusGone, "StatusServiceUnavailable": http.StatusServiceUnavailable}
-	codes := map[string]Code{
-		"CodeNotApplied": CodeNotApplied, "CodeLoading": CodeLoading, "CodeNoRoute": CodeNoRoute, "CodeUnknownName": CodeUnknownName,
-		"CodeReservationExpired": CodeReservationExpired,
+	codes := map[string]api.Code{
+		"CodeNotApplied": api.CodeNotApplied, "CodeLoading": api.CodeLoading, "CodeNoRoute": api.CodeNoRoute,
+		"CodeUnknownName": api.CodeUnknownName, "CodeReservationExpired": api.CodeReservationExpired,
 	}
-	r.Code = CodeOther
+	r.Code = api.CodeOther
 	for part := range ast.Preorder(n) {
 		switch part := part.(type) {
 		case *ast.Ident:
