@@ -130,22 +130,13 @@ func withFiring(known, firing []alert, now time.Duration) []alert {
 
 // groupWait returns the group_wait of the shipped route that has made a group.
 func groupWait(t *testing.T, g group) time.Duration {
-	type route struct {
-		Receiver string
-		By       []string `yaml:"group_by"`
-		Wait     string   `yaml:"group_wait"`
-		Routes   []route
-	}
-	var c struct{ Route route }
-	if err := yaml.Unmarshal([]byte(read(t, configFile)), &c); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range c.Route.Routes {
+	ours := readRouting(t, configFile).Route.Routes[0]
+	for _, r := range ours.Routes {
 		if r.Receiver == g.Receiver.Name && len(r.By) == 1+len(g.Labels) && r.Wait != "" {
 			return duration(t, r.Wait)
 		}
 	}
-	return duration(t, c.Route.Wait)
+	return duration(t, ours.Wait)
 }
 
 // notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two alerts.

@@ -137,17 +137,6 @@ func TestDocumentedPrometheusConfigIsValid(t *testing.T) {
 	run(t, fmt.Sprintf("SUCCESS: %d rule files found", len(glob(t, "rules/*.yml"))), promtool, "check", "config", file)
 }
 
-func TestDocumentedRouteOfTheWatchdogWorks(t *testing.T) {
-	amtool := tier.Tool(t, "amtool")
-	route := regexp.MustCompile(`# alertmanager.yml.*\n- (.*)`).FindStringSubmatch(read(t, monitoringPage))
-	if route == nil {
-		t.Fatalf("%s has no route", monitoringPage)
-	}
-	file := filepath.Join(t.TempDir(), "alertmanager.yml")
-	write(t, file, "{receivers: [{name: other}, {name: deadman}], route: {receiver: other, routes: ["+route[1]+"]}}")
-	run(t, "deadman", amtool, "config", "routes", "test", "--config.file="+file, "alertname=OpenClawWatchdog")
-}
-
 var window = regexp.MustCompile(`\[(\w+)\]`)
 
 // A promise is what an alert's windows and its for sum up to: it fires then at the latest, and

@@ -8,6 +8,9 @@
 #   failover=backup, node=N    failover-N   POST /-/failover on node N; the routes below also apply
 #   severity=critical          page         PagerDuty, Slack and email
 #   everything else            tell         Slack
+#
+# An existing Alertmanager needs only the first route, with the receivers, inhibit rules and templates.
+# See "Merge into an existing Alertmanager" in cmd/openclaw-edge/docs/operations/monitoring.md.
 global:
   resolve_timeout: 5m
   slack_api_url_file: /etc/alertmanager/secrets/slack_url
@@ -25,6 +28,15 @@ route:
   group_interval: 1m
   repeat_interval: 4h
   routes:
+  # All of our alerts, and no others. The settings are repeated so that this route inherits nothing
+  # from the root of another Alertmanager.
+  - matchers: [alertname =~ "OpenClaw.*"]
+    receiver: tell
+    group_by: [alertname, job, edge_cluster]
+    group_wait: 10s
+    group_interval: 1m
+    repeat_interval: 4h
+    routes: &openclaw
     - matchers: [alertname = OpenClawWatchdog]
       receiver: deadman
       group_wait: 0s
@@ -70,6 +82,9 @@ route:
 
     - matchers: [severity = critical]
       receiver: page
+
+  # Any other alert takes the same routes, so it pages if it is critical. Do not merge this one.
+  - routes: *openclaw
 
 # An alert for a cause inhibits the alerts for its symptoms, on the same node or in the same cluster. Do not
 # inhibit an alert that has the failover label: the node's backup buckets would not be enabled.

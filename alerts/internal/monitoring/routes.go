@@ -26,6 +26,7 @@ type receiver struct {
 
 // localRoutes rewrites the shipped Alertmanager configuration for the given nodes and the inbox. What these
 // types have no field for is dropped: the global addresses and secrets, email, and any other integration.
+// So is the route for other alerts than ours.
 func localRoutes(shipped []byte, c Config, inboxURL string) ([]byte, error) {
 	var file struct {
 		Templates    []string   `yaml:"templates"`
@@ -36,7 +37,13 @@ func localRoutes(shipped []byte, c Config, inboxURL string) ([]byte, error) {
 	if err := yaml.Unmarshal(shipped, &file); err != nil {
 		return nil, err
 	}
-	if err := routeFailover(file.Route, slices.Sorted(maps.Keys(c.Nodes))); err != nil {
+	routes, _ := file.Route["routes"].([]any)
+	if len(routes) == 0 {
+		return nil, errors.New("the root route has no children")
+	}
+	ours, _ := routes[0].(object)
+	file.Route["routes"] = []object{ours}
+	if err := routeFailover(ours, slices.Sorted(maps.Keys(c.Nodes))); err != nil {
 		return nil, err
 	}
 	file.Receivers = slices.DeleteFunc(file.Receivers, func(r receiver) bool { return strings.HasPrefix(r.Name, failoverPrefix) })
@@ -74,7 +81,7 @@ func (r receiver) redirected(inboxURL string) receiver {
 }
 
 // routeFailover replaces the failover routes of the example nodes with a copy of the first one for each node.
-func routeFailover(root object, nodes []string) error {
+func routeFailover(parent object, nodes []string) error {
 	exampleNode := func(route any) (name string, ok bool) {
 		fields, _ := route.(object)
 		to, _ := fields["receiver"].(string)
@@ -84,7 +91,7 @@ func routeFailover(root object, nodes []string) error {
 		_, ok := exampleNode(route)
 		return ok
 	}
-	routes, _ := root["routes"].([]any)
+	routes, _ := parent["routes"].([]any)
 	first := slices.IndexFunc(routes, isFailover)
 	if first < 0 {
 		return errors.New("no route leads to a failover receiver")
@@ -100,6 +107,6 @@ func routeFailover(root object, nodes []string) error {
 			return err
 		}
 	}
-	root["routes"] = slices.Insert(slices.DeleteFunc(routes, isFailover), first, copies...)
+	parent["routes"] = slices.Insert(slices.DeleteFunc(routes, isFailover), first, copies...)
 	return nil
 }

@@ -33,7 +33,9 @@ const alertmanagerHead = `# Requires Alertmanager 0.25 or later, and expects thi
 # For email and a dead man's switch, uncomment their settings below, and fill in your addresses.
 `
 
-// Parts of the shipped alertmanager.yml. It is edited as text, which keeps its comments.
+// Parts of the shipped alertmanager.yml. It is edited as text, which keeps its comments. The failover
+// routes must keep their text and indentation, because that is how init finds them in the file of
+// an earlier release.
 var (
 	shippedHead      = regexp.MustCompile(`(?s)\A.*?amtool check-config.*?\n`)
 	exampleRoutes    = regexp.MustCompile(`(    - matchers: \[failover = .*\n(?:      .*\n)+)+`)
