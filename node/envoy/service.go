@@ -13,6 +13,7 @@ import (
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -218,7 +219,10 @@ func (e *Service) execute(ctx context.Context, parts []part, takes []decision.Re
 		e.countUnlimited(parts)
 	}
 	if unconfirmed != nil && !denied {
-		return nil, status.Convert(statusOf(unconfirmed)).Err() // drop the code of the cause, because other descriptors may have counted
+		// Other descriptors may have counted, so the caller must not repeat the request. Envoy and
+		// gRPC clients do not retry once they have headers. JSON callers get no code of the cause.
+		_ = grpc.SendHeader(ctx, nil) // fails for JSON, which has no stream
+		return nil, status.Convert(statusOf(unconfirmed)).Err()
 	}
 	return e.answer(parts, &all), nil
 }
