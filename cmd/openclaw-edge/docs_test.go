@@ -254,7 +254,7 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
 	validate := schemaValidator(t)
 	const minimal = "limits: [{name: per-ip, key: ip, capacity: 100, refill_rate: 10}]\n"
-	others := regexp.MustCompile(`^# (prometheus\.yml|alertmanager\.yml.*|traefik-dynamic\.yaml|values[\w-]*\.yaml)\n`) // tested by alerts, deploy and testnet/chart
+	others := regexp.MustCompile(`^# (prometheus\.yml|envoy\.yaml.*|traefik-dynamic\.yaml|values[\w-]*\.yaml)\n`) // tested by alerts, deploy and testnet/chart
 	found := 0
 	for name, text := range documents(t) {
 		for _, text := range blocks(text, "yaml") {

@@ -105,7 +105,17 @@ static_resources:
                         grpc_service:
                           envoy_grpc: {cluster_name: openclaw_edge}
                           #token initial_metadata: [{key: authorization, value: "Bearer API_TOKEN"}]
-                          # Do not add a retry_policy: a repeated charge would count twice.
+                          # A node that is loading or stopping has counted nothing, so the call goes to another.
+                          # Do not also retry after a reset or a timeout: the charge could count twice.
+                          retry_policy:
+                            retry_on: unavailable,connect-failure,refused-stream
+                            num_retries: 2 # the nearest node can fail twice, because it has two priorities
+                            retry_back_off: {base_interval: 0.005s, max_interval: 10s} # Envoy also limits each attempt to max_interval
+                            retry_priority:
+                              name: envoy.retry_priorities.previous_priorities
+                              typed_config:
+                                "@type": type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig
+                                update_frequency: 1
                   # The default cost, for streams that the client abandons or that were requested without
                   # stream_options.include_usage. This filter follows ratelimit, so denied requests are free.
                   - name: envoy.filters.http.set_metadata
@@ -162,20 +172,28 @@ static_resources:
       health_checks:
         - timeout: 2s
           interval: 1s
-          no_traffic_interval: 1s # by default, an Envoy that starts before its node ignores it for 60 s
+          no_traffic_interval: 1s # by default, an Envoy that starts before its node avoids it for 60 s
           unhealthy_threshold: 1
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
-      common_lb_config:
-        healthy_panic_threshold: {value: 0} # by default, Envoy uses all nodes once most are not ready
+      circuit_breakers:
+        thresholds: [{max_retries: 1024}] # by default, only three calls can be retried at a time
       load_assignment:
         cluster_name: openclaw_edge
         endpoints:
           - lb_endpoints:
-              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8081}}}
+              - endpoint: {address: &nearest {socket_address: {address: 127.0.0.1, port_value: 8081}}}
           #failover - priority: 1
           #failover   lb_endpoints:
-          #failover     - endpoint: {address: {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+          #failover     - endpoint: {address: &second {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+          # If neither node is ready, ask them in the same order. Otherwise Envoy would pick one at
+          # random, although in a partition it may reach only the nearest.
+          #failover - priority: 2
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: *nearest, health_check_config: {disable_active_health_check: true}}
+          #failover - priority: 3
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: *second, health_check_config: {disable_active_health_check: true}}
       #tls transport_socket:
       #tls   name: envoy.transport_sockets.tls
       #tls   typed_config:

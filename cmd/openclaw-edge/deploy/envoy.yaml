@@ -57,14 +57,14 @@ static_resources:
                 # Behind a load balancer or CDN, set this to the number of addresses that they append to
                 # X-Forwarded-For. Clients must then have no other way to reach Envoy.
                 xff_num_trusted_hops: 0
-                # To let cross-origin pages read a 429, remove every "#cors" marker and set the origin.
+                # To let cross-origin pages read a 429, and the rate limit headers of every response,
+                # remove every "#cors" marker and set the origin.
                 #cors local_reply_config:
                 #cors   mappers:
                 #cors     - filter: {status_code_filter: {comparison: {op: EQ, value: {default_value: 429, runtime_key: openclaw.refused}}}}
                 #cors       headers_to_add:
                 #cors         - header: {key: access-control-allow-origin, value: "https://app.example"}
                 #cors         - header: {key: access-control-allow-credentials, value: "true"}
-                #cors         - header: {key: access-control-expose-headers, value: "ratelimit, ratelimit-policy, retry-after"}
                 route_config:
                   virtual_hosts:
                     - name: api
@@ -72,6 +72,9 @@ static_resources:
                       request_headers_to_add:
                         - header: {key: x-forwarded-host, value: "%REQ(:AUTHORITY)%"}
                           append_action: OVERWRITE_IF_EXISTS_OR_ADD
+                      # Envoy appends this to the API's own list, and also adds it to a 429.
+                      #cors response_headers_to_add:
+                      #cors   - header: {key: access-control-expose-headers, value: "ratelimit, ratelimit-policy, retry-after, x-ratelimit-reason"}
                       routes:
                         # CORS preflight requests are not counted.
                         - match:
@@ -121,6 +124,7 @@ static_resources:
                           # A node that is loading or stopping has counted nothing, so the call goes to another.
                           retry_policy:
                             retry_on: unavailable,connect-failure,refused-stream
+                            num_retries: 2 # the nearest node can fail twice, because it has two priorities
                             retry_back_off: {base_interval: 0.005s, max_interval: 10s} # Envoy also limits each attempt to max_interval
                             retry_priority:
                               name: envoy.retry_priorities.previous_priorities
@@ -153,26 +157,33 @@ static_resources:
             http2_protocol_options:
               connection_keepalive: {interval: 30s, timeout: 5s}
       # A node reports NOT_SERVING whenever /readyz fails: while restoring, leaving or without
-      # a majority.
+      # a majority. Envoy then prefers a ready node. If there is none, it still asks the others,
+      # because a node without a majority keeps limiting. So do not set healthy_panic_threshold to 0.
       health_checks:
         - timeout: 2s
           interval: 1s
-          no_traffic_interval: 1s # by default, an Envoy that starts before its node ignores it for 60 s
+          no_traffic_interval: 1s # by default, an Envoy that starts before its node avoids it for 60 s
           unhealthy_threshold: 1
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
       circuit_breakers:
         thresholds: [{max_retries: 1024}] # by default, only three calls can be retried at a time
-      common_lb_config:
-        healthy_panic_threshold: {value: 0} # by default, Envoy uses all nodes once most are not ready
       load_assignment:
         cluster_name: openclaw_edge
         endpoints:
           - lb_endpoints:
-              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8081}}}
+              - endpoint: {address: &nearest {socket_address: {address: 127.0.0.1, port_value: 8081}}}
           #failover - priority: 1
           #failover   lb_endpoints:
-          #failover     - endpoint: {address: {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+          #failover     - endpoint: {address: &second {socket_address: {address: 10.0.1.2, port_value: 8081}}}
+          # If neither node is ready, ask them in the same order. Otherwise Envoy would pick one at
+          # random, although in a partition it may reach only the nearest.
+          #failover - priority: 2
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: *nearest, health_check_config: {disable_active_health_check: true}}
+          #failover - priority: 3
+          #failover   lb_endpoints:
+          #failover     - endpoint: {address: *second, health_check_config: {disable_active_health_check: true}}
       #tls transport_socket:
       #tls   name: envoy.transport_sockets.tls
       #tls   typed_config:

@@ -192,22 +192,12 @@ func TestEnvoyAppliesTheDefaultCostIfBackgroundIsFalse(t *testing.T) {
 	}
 }
 
-// Until a cluster has had traffic, Envoy checks it at no_traffic_interval, by default 60 s. A node that failed its first check gets no traffic.
+// Until a cluster has had traffic, Envoy checks it at no_traffic_interval, by default 60 s. Meanwhile it avoids a node that failed its first check.
 func TestEnvoyUsesANodeSoonAfterItBecomesReady(t *testing.T) {
 	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
 		check := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1].HealthChecks[0]
 		if check.NoTrafficInterval == nil || check.NoTrafficInterval.AsDuration() > 5*time.Second {
 			t.Errorf("%s: no_traffic_interval is %v, want at most 5s", file, check.NoTrafficInterval)
-		}
-	}
-}
-
-func TestEnvoyNeverUsesNodesThatAreNotReady(t *testing.T) {
-	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
-		nodes := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1]
-		threshold := nodes.GetCommonLbConfig().GetHealthyPanicThreshold()
-		if len(nodes.HealthChecks) == 0 || threshold == nil || threshold.Value != 0 {
-			t.Errorf("%s: %d health checks, and the panic threshold %v", file, len(nodes.HealthChecks), threshold)
 		}
 	}
 }

@@ -25,6 +25,13 @@ func enable(text string, markers ...string) string {
 	return text
 }
 
+func connectionManager(t *testing.T, text string) *managerv3.HttpConnectionManager {
+	t.Helper()
+	manager := new(managerv3.HttpConnectionManager)
+	unpack(t, envoyConfig(t, text).StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig(), manager)
+	return manager
+}
+
 // rateLimitService validates the rate limit filter of a shipped file, and returns how it calls the nodes.
 func rateLimitService(t *testing.T, file string, markers ...string) *corev3.GrpcService {
 	t.Helper()
@@ -33,8 +40,7 @@ func rateLimitService(t *testing.T, file string, markers ...string) *corev3.Grpc
 	if file == "istio.yaml" {
 		istioPatch(t, text, 0, filter)
 	} else {
-		var manager managerv3.HttpConnectionManager
-		unpack(t, envoyConfig(t, text).StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig(), &manager)
+		manager := connectionManager(t, text)
 		i := slices.IndexFunc(manager.HttpFilters, func(f *managerv3.HttpFilter) bool { return f.Name == "envoy.filters.http.ratelimit" })
 		filter = manager.HttpFilters[i]
 	}
@@ -61,10 +67,7 @@ func TestEnvoySendsTheTokenIfEnabled(t *testing.T) {
 }
 
 func TestEnvoyRetriesOnlyWhatWasNotCounted(t *testing.T) {
-	if policy := rateLimitService(t, "envoy-ai.yaml", "#failover").RetryPolicy; policy != nil {
-		t.Errorf("envoy-ai.yaml repeats charges: %v", policy)
-	}
-	for _, file := range []string{"envoy.yaml", "istio.yaml"} {
+	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml", "istio.yaml"} {
 		policy := rateLimitService(t, file).RetryPolicy
 		if on := policy.GetRetryOn(); on != "unavailable,connect-failure,refused-stream" {
 			t.Fatalf("%s retries on %q", file, on)
@@ -81,9 +84,39 @@ func TestEnvoyRetriesOnlyWhatWasNotCounted(t *testing.T) {
 // When a node stops, every call needs its retry until the next health check.
 func TestEnvoyRetriesManyCallsAtOnce(t *testing.T) {
 	const maxRequests = 1024 // Envoy's default
-	limits := envoyConfig(t, deployed(t, "envoy.yaml")).StaticResources.Clusters[1].GetCircuitBreakers().GetThresholds()
-	if len(limits) != 1 || limits[0].GetMaxRetries().GetValue() < maxRequests {
-		t.Errorf("circuit breakers %v, want a retry for each of %d calls", limits, maxRequests)
+	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
+		limits := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1].GetCircuitBreakers().GetThresholds()
+		if len(limits) != 1 || limits[0].GetMaxRetries().GetValue() < maxRequests {
+			t.Errorf("%s: circuit breakers %v, want a retry for each of %d calls", file, limits, maxRequests)
+		}
+	}
+}
+
+// Envoy adds a virtual host's headers to every response, and then a mapper's to its own replies.
+// So the 429 must get only the other CORS headers from its mapper.
+func TestEnvoyExposesTheHeadersOfEveryResponseOnce(t *testing.T) {
+	names := func(headers []*corev3.HeaderValueOption) (all []string) {
+		for _, h := range headers {
+			all = append(all, h.Header.Key+" "+h.AppendAction.String())
+		}
+		return all
+	}
+	if plain := connectionManager(t, deployed(t, "envoy.yaml")); plain.GetRouteConfig().VirtualHosts[0].ResponseHeadersToAdd != nil {
+		t.Error("responses get headers without #cors")
+	}
+	manager := connectionManager(t, enable(deployed(t, "envoy.yaml"), "#cors"))
+	everywhere := manager.GetRouteConfig().VirtualHosts[0].ResponseHeadersToAdd
+	if got := names(everywhere); !slices.Equal(got, []string{"access-control-expose-headers APPEND_IF_EXISTS_OR_ADD"}) {
+		t.Fatalf("every response gets %q", got)
+	}
+	for _, name := range []string{"ratelimit", "ratelimit-policy", "retry-after", "x-ratelimit-reason"} {
+		if !slices.Contains(strings.Split(everywhere[0].Header.Value, ", "), name) {
+			t.Errorf("%s is not exposed", name)
+		}
+	}
+	want := []string{"access-control-allow-origin APPEND_IF_EXISTS_OR_ADD", "access-control-allow-credentials APPEND_IF_EXISTS_OR_ADD"}
+	if got := names(manager.LocalReplyConfig.Mappers[0].HeadersToAdd); !slices.Equal(got, want) {
+		t.Errorf("a 429 also gets %q", got)
 	}
 }
 
@@ -126,7 +159,7 @@ func TestEnvoyFailsOverToADistantNode(t *testing.T) {
 	const roundTrip = 300 * time.Millisecond
 	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
 		nodes := envoyConfig(t, enable(deployed(t, file), "#failover", "#tls")).StaticResources.Clusters[1]
-		if groups := nodes.LoadAssignment.Endpoints; len(groups) != 2 || groups[1].Priority != 1 {
+		if groups := nodes.LoadAssignment.Endpoints; len(groups) < 2 || groups[1].Priority != 1 {
 			t.Errorf("%s: endpoints %v", file, groups)
 		}
 		check := nodes.HealthChecks[0]

@@ -159,6 +159,32 @@ func TestEnvoyLimitsByAnOptionalHeader(t *testing.T) {
 	}
 }
 
+// The manual's route with a cost has the descriptors of any other route, and each takes that cost.
+func TestEnvoyGivesARouteACost(t *testing.T) {
+	page, err := os.ReadFile("../docs/integrations/envoy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## Give a route a cost")
+	const indent = "                        "
+	const lastRoute = indent + "- match: {prefix: /}\n"
+	recipe := strings.TrimRight(indent+strings.ReplaceAll(blocks(section, "yaml")[0], "\n", "\n"+indent), " ")
+	text := deployed(t, "envoy.yaml")
+	route := connectionManager(t, strings.Replace(text, lastRoute, recipe+lastRoute, 1)).GetRouteConfig().VirtualHosts[0].Routes[1]
+	var perRoute ratelimitv3.RateLimitPerRoute
+	unpack(t, route.TypedPerFilterConfig["envoy.filters.http.ratelimit"], &perRoute)
+	var got [][]config.EnvoyEntry
+	for _, limit := range perRoute.RateLimits {
+		got = append(got, shape(limit))
+		if limit.HitsAddend.GetNumber().GetValue() != 5 {
+			t.Errorf("%v costs %v, want the constant 5", shape(limit), limit.HitsAddend)
+		}
+	}
+	if want := envoyAsks(t, text); !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("the route sends %v, want %v", got, want)
+	}
+}
+
 // istioPatch parses the value of the i-th patch in the text of istio.yaml.
 func istioPatch(t *testing.T, text string, i int, into proto.Message) {
 	t.Helper()

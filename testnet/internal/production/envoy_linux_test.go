@@ -5,18 +5,16 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	servicev3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"github.com/goccy/go-yaml"
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -25,19 +23,40 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/openclaw/edge/testnet/internal/envoylb"
 	"github.com/openclaw/edge/testnet/internal/production"
+	"github.com/openclaw/edge/testnet/tier"
 )
 
-// envoyImitation is a gRPC client with the settings of envoy.yaml, because Envoy is not available to tests. It has the file's endpoints, TLS,
-// metadata, timeouts, health checks and retry. Unlike Envoy, it sends checks and calls on one connection, and also repeats a call that a
-// broken connection has ended.
+// No node passes Envoy's health check while its region is cut off, or for a moment in a rolling
+// restart without pauses. A node still decides each visit.
+func TestEnvoyAsksAnUnreadyNode(t *testing.T) {
+	tier.Full(t)
+	only := caller{name: "envoy", start: envoy, proof: "RateLimit"}
+	regionCutOff := fault{
+		name: "cut off with its node",
+		cause: func(c *production.Cluster) {
+			c.Cut(nearest, production.Nodes[1:]...)
+			c.Cut(only.name, production.Nodes[1:]...)
+		},
+		repair: (*production.Cluster).Heal,
+	}
+	w := connect(t, production.Options{RoundTrip: distance}, checkout(t), []caller{only})
+	w.play(regionCutOff, fault{name: "all restarted in turn", cause: restartAll(0)})
+}
+
+// envoyImitation is a gRPC client with the settings of envoy.yaml, because Envoy is not available
+// to tests. It has the file's TLS, metadata, timeouts and health checks, and package envoylb chooses
+// its nodes. Unlike Envoy, it sends checks and calls on one connection, and also repeats a call that
+// a broken connection has ended.
 type envoyImitation struct {
 	*site
-	filter, cluster gjson.Result
-	timeout         time.Duration
-	endpoints       []*endpoint // by priority
+	config    envoylb.Config
+	timeout   time.Duration
+	endpoints map[string]*endpoint // by address
 }
 
 type endpoint struct {
@@ -47,15 +66,14 @@ type endpoint struct {
 
 func envoy(s *site) {
 	s.configure("integrations/envoy.md", "192.0.2.1", s.Addr(production.Nodes[0]), "192.0.2.2", s.Addr(production.Nodes[1]))
-	text, err := yaml.YAMLToJSON([]byte(read(s.t, s.dir, "envoy-production.yaml")))
+	config, err := envoylb.Parse(read(s.t, s.dir, "envoy-production.yaml"))
 	must(s.t, err)
-	config := gjson.GetBytes(text, "static_resources")
-	e := &envoyImitation{site: s}
-	e.filter = config.Get(`listeners.0.filter_chains.0.filters.0.typed_config.http_filters.#(name=="envoy.filters.http.ratelimit").typed_config`)
-	e.cluster = config.Get(fmt.Sprintf("clusters.#(name==%q)", e.filter.Get("rate_limit_service.grpc_service.envoy_grpc.cluster_name").String()))
-	e.timeout = e.duration(e.filter.Get("timeout"))
-	for _, address := range e.cluster.Get("load_assignment.endpoints.#.lb_endpoints.0.endpoint.address.socket_address").Array() {
-		e.addEndpoint(net.JoinHostPort(address.Get("address").String(), address.Get("port_value").String()))
+	e := &envoyImitation{site: s, config: config, endpoints: map[string]*endpoint{}}
+	e.timeout = e.duration(config.Filter.Get("timeout"))
+	for _, p := range config.Endpoints {
+		if e.endpoints[p.Address] == nil {
+			e.addEndpoint(p.Address)
+		}
 	}
 	s.Serve(s.name, siteAddress, e)
 }
@@ -67,7 +85,7 @@ func (e *envoyImitation) duration(setting gjson.Result) time.Duration {
 }
 
 func (e *envoyImitation) credentials() credentials.TransportCredentials {
-	validation := e.cluster.Get("transport_socket.typed_config.common_tls_context.validation_context")
+	validation := e.config.Cluster.Get("transport_socket.typed_config.common_tls_context.validation_context")
 	if !validation.Exists() {
 		return insecure.NewCredentials()
 	}
@@ -83,13 +101,13 @@ func (e *envoyImitation) addEndpoint(address string) {
 		grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return e.Dial(ctx, e.name, "", to) }),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: soon, MaxDelay: soon, Multiplier: 1},
-			MinConnectTimeout: e.duration(e.cluster.Get("connect_timeout")),
+			MinConnectTimeout: e.duration(e.config.Cluster.Get("connect_timeout")),
 		}))
 	must(e.t, err)
 	p := &endpoint{ClientConn: conn}
-	e.endpoints = append(e.endpoints, p)
+	e.endpoints[address] = p
 
-	settings := e.cluster.Get("health_checks.0")
+	settings := e.config.Cluster.Get("health_checks.0")
 	interval := e.duration(settings.Get("interval"))
 	timeout := e.duration(settings.Get("timeout"))
 	failures := int64(0)
@@ -133,34 +151,40 @@ func (e *envoyImitation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Add(h.Key, h.Value)
 	}
 	switch {
-	case err != nil && e.filter.Get("failure_mode_deny").Bool():
+	case err != nil && e.config.Filter.Get("failure_mode_deny").Bool():
 		w.WriteHeader(http.StatusInternalServerError)
 	case verdict.GetOverallCode() == servicev3.RateLimitResponse_OVER_LIMIT:
 		w.WriteHeader(http.StatusTooManyRequests)
 	}
 }
 
-// ask calls the first healthy endpoint, and the next if the retry policy says so.
-func (e *envoyImitation) ask(ctx context.Context, visitor string) (*servicev3.RateLimitResponse, error) {
+func (e *envoyImitation) ask(ctx context.Context, visitor string) (verdict *servicev3.RateLimitResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	service := e.filter.Get("rate_limit_service.grpc_service")
+	service := e.config.Filter.Get("rate_limit_service.grpc_service")
 	for _, m := range service.Get("initial_metadata").Array() {
 		ctx = metadata.AppendToOutgoingContext(ctx, m.Get("key").String(), m.Get("value").String())
 	}
-	retries := slices.Contains(strings.Split(service.Get("retry_policy.retry_on").String(), ","), "unavailable")
 	request := &servicev3.RateLimitRequest{
-		Domain:      e.filter.Get("domain").String(),
+		Domain:      e.config.Filter.Get("domain").String(),
 		Descriptors: []*commonv3.RateLimitDescriptor{{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "remote_address", Value: visitor}}}},
 	}
-	for _, p := range e.endpoints {
-		if !p.healthy.Load() {
-			continue
-		}
-		verdict, err := servicev3.NewRateLimitServiceClient(p).ShouldRateLimit(ctx, request)
-		if !retries || status.Code(err) != codes.Unavailable {
-			return verdict, err
-		}
-	}
-	return nil, errors.New("no healthy upstream")
+	err = errors.New("no healthy upstream")
+	e.config.Call(envoylb.Nodes{
+		Passed: func(address string) bool { return e.endpoints[address].healthy.Load() },
+		Random: rand.IntN,
+		Attempt: func(address string) envoylb.Outcome {
+			var header metadata.MD // stays empty if the status is in the headers
+			var node peer.Peer
+			verdict, err = servicev3.NewRateLimitServiceClient(e.endpoints[address]).ShouldRateLimit(ctx, request, grpc.Header(&header), grpc.Peer(&node))
+			switch {
+			case status.Code(err) != codes.Unavailable || len(header) > 0:
+				return envoylb.Final
+			case node.Addr == nil:
+				return envoylb.ConnectFailure
+			}
+			return envoylb.Declined
+		},
+	})
+	return verdict, err
 }
