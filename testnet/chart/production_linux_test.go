@@ -75,15 +75,7 @@ func TestKubernetesFailsNoCallInUpgradesAndScaling(t *testing.T) {
 	r.chart = chart
 	r.upgrade("image=" + newImage)
 	r.settle(3, 3)
-	for _, c := range r.customers {
-		// A node of 57bd7ac closes its connections as it stops, so each of the three can leave one call without a response.
-		for i, err := range c.newFailures() {
-			t.Log(err)
-			if i >= 3 || !errors.Is(err, errNoResponse) {
-				t.Error("that call was not in flight to an old node")
-			}
-		}
-	}
+	r.noCallFailed("an upgrade")
 
 	pods := r.pods(3)
 	r.sh("kubectl rollout restart statefulset openclaw-edge; kubectl rollout status statefulset openclaw-edge --timeout 5m")

@@ -1,4 +1,4 @@
-// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024, d343fc4, 5391c9f, db8ef44, 3b61665, 5c23f0f and 57bd7ac.
+// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024, d343fc4, 5391c9f, db8ef44, 3b61665, 5c23f0f, 57bd7ac and 5f0db28.
 // Programs written against any of them keep working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released

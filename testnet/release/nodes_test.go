@@ -16,19 +16,20 @@ import (
 
 // The released commits.
 const (
-	firstRelease   = "667cf90"
-	secondRelease  = "c8671d2"
-	thirdRelease   = "4ab249f"
-	fourthRelease  = "58d0024"
-	fifthRelease   = "d343fc4"
-	sixthRelease   = "5391c9f"
-	seventhRelease = "db8ef44"
-	eighthRelease  = "3b61665"
-	ninthRelease   = "5c23f0f"
-	tenthRelease   = "57bd7ac"
+	firstRelease    = "667cf90"
+	secondRelease   = "c8671d2"
+	thirdRelease    = "4ab249f"
+	fourthRelease   = "58d0024"
+	fifthRelease    = "d343fc4"
+	sixthRelease    = "5391c9f"
+	seventhRelease  = "db8ef44"
+	eighthRelease   = "3b61665"
+	ninthRelease    = "5c23f0f"
+	tenthRelease    = "57bd7ac"
+	eleventhRelease = "5f0db28"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease} // oldest first
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 

@@ -1,10 +1,16 @@
 package release_test
 
 import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -49,4 +55,74 @@ func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 			t.Errorf("%s lacks %q", want.file, want.text)
 		}
 	}
+}
+
+// init records the step that each rotation has reached, so it must continue from the record of a release. That record has digests of private keys,
+// which do not belong in testdata, so the release's own program writes the directory.
+func TestInitFinishesTheRotationsOfARelease(t *testing.T) {
+	before, today := released.Binary(t, eleventhRelease), process.Binary(t)
+	t.Parallel()
+	dir := t.TempDir()
+	read := func(name string) string { return readFile(t, filepath.Join(dir, name)) }
+	write := func(name, text string) { writeFile(t, filepath.Join(dir, name), text) }
+	const (
+		keyFile  = "edge-1.example/gossip.key"
+		envFile  = "edge-1.example/environment"
+		ruleFile = "monitoring/rules/buckets.yml"
+		newKey   = process.GossipKey + "\n"
+		newToken = "the-new-api-token-of-the-fixture"
+	)
+	apiToken := regexp.MustCompile(`(?m)^OPENCLAW_API_TOKEN=.*`)
+
+	run(t, dir, before, "init", ".", "eu=edge-1.example", "us=edge-2.example", "ap=edge-3.example", "--cluster", "fixture", "--cert-name", "limits.example")
+	oldKey, oldCA := read(keyFile), read("ca.pem")
+	write(keyFile, oldKey+newKey)
+	write(envFile, apiToken.ReplaceAllString(read(envFile), "$0,"+newToken))
+	write(ruleFile, "# Edited.\n"+read(ruleFile))
+	run(t, dir, before, "init", ".", "--new-ca")
+
+	write(keyFile, newKey)
+	if out, err := exec.CommandContext(t.Context(), today, "init", dir).CombinedOutput(); err == nil || !strings.Contains(string(out), "gossip.key") {
+		t.Errorf("init does not refuse a skipped step: %v\n%s", err, out)
+	}
+	write(keyFile, newKey+oldKey)
+	write(envFile, apiToken.ReplaceAllString(read(envFile), "OPENCLAW_API_TOKEN="+newToken))
+	run(t, dir, today, "init", ".", "--renew")
+	write(keyFile, newKey)
+	run(t, dir, today, "init", ".", "--retire-ca")
+	run(t, dir, today, "init", ".", "sa=edge-4.example")
+
+	for _, host := range []string{"edge-1.example", "edge-2.example", "edge-3.example", "edge-4.example"} {
+		if read(host+"/gossip.key") != newKey {
+			t.Errorf("%s does not have only the new gossip key", host)
+		}
+		if apiToken.FindString(read(host+"/environment")) != "OPENCLAW_API_TOKEN="+newToken {
+			t.Errorf("%s does not have only the new token", host)
+		}
+		if strings.Contains(read(host+"/ca.pem"), oldCA) {
+			t.Errorf("%s still trusts the old CA", host)
+		}
+		if err := verifyCertificate(read(host+"/edge.pem"), read(host+"/ca.pem"), "limits.example"); err != nil {
+			t.Errorf("%s: %v", host, err)
+		}
+	}
+	if !strings.HasPrefix(read(ruleFile), "# Edited.") {
+		t.Errorf("%s has lost its edit", ruleFile)
+	}
+}
+
+// verifyCertificate checks that a certificate is valid for a name, and signed by a CA. Both are in PEM.
+func verifyCertificate(certificate, ca, name string) error {
+	block, _ := pem.Decode([]byte(certificate))
+	if block == nil {
+		return errors.New("no certificate")
+	}
+	parsed, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(ca))
+	_, err = parsed.Verify(x509.VerifyOptions{Roots: roots, DNSName: name})
+	return err
 }

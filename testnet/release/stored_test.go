@@ -108,6 +108,8 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	}
 	checks[tenthRelease+"/trio-minority"] = checkRestartInAMinority
 	checks[tenthRelease+"/solo-incomplete"] = checkIncompleteSnapshots
+	checks[eleventhRelease+"/solo-provisional"] = checkProvisionalLockouts
+	checks[eleventhRelease+"/trio-unmet"] = checkUnmetVoter
 	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
 	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
 	checks[thirdRelease+"/votes file"] = checkVotesFile

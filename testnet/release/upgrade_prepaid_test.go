@@ -30,6 +30,7 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	t.Run(eighthRelease, func(t *testing.T) { upgradePrepaidBalances(t, eighthRelease, true) })
 	t.Run(ninthRelease, func(t *testing.T) { upgradePrepaidBalances(t, ninthRelease, true) })
 	t.Run(tenthRelease, func(t *testing.T) { upgradePrepaidBalances(t, tenthRelease, true) })
+	t.Run(eleventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, eleventhRelease, true) })
 }
 
 func upgradePrepaidBalances(t *testing.T, release string, strict bool) {

@@ -116,7 +116,7 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 func TestReleasesShareTheRaftLog(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	for _, release := range []string{sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease} {
+	for _, release := range []string{sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease} {
 		t.Run(release, func(t *testing.T) { shareRaftLog(t, release) })
 	}
 }

@@ -243,7 +243,8 @@ func TestAClientThatIsCutOffWithItsNodeDecidesAsReleased(t *testing.T) {
 
 func TestClientsFailOverBetweenReleasedNodes(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"5c23f0f", released.Last} { // nodes of 5c23f0f lack the headers for readiness
+	// Nodes of 5c23f0f lack the headers for readiness, and those of 57bd7ac the codes of errors.
+	for _, release := range []string{"5c23f0f", "57bd7ac", released.Last} {
 		t.Run(release, func(t *testing.T) { failOverBetweenNodesOf(t, release) })
 	}
 }
