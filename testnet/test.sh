@@ -110,6 +110,24 @@ test_chart() {
 test_caddy() {
 	run_module cmd/caddy
 	bash testnet/lint.sh caddy || fail caddy-lint
+	step current_proxies
+}
+
+# The tests of the shipped proxy files find their programs on the PATH, so they run again with current versions at its front.
+# Below the full tier, that is only Caddy. Traefik has no older version here.
+test_current_proxies() {
+	local current=$log/current deploy=./cmd/openclaw-edge/deploy others='traefik|worker|litellm' skip tests
+	mkdir "$current"
+	go build -C cmd/caddy -ldflags=-w -o "$current/caddy" || fail current-caddy
+	if [[ $OPENCLAW_TIER == full ]]; then
+		ln -s "$tool_cache/nginx/sbin/nginx" "$tool_cache/haproxy/haproxy" "$current" # a broken link is passed over
+		skip="/^($others)"
+	else
+		skip="Nginx|HAProxy|TheGuides|/^(nginx|haproxy|$others)"
+	fi
+	tests=$(any_of $(sed -n 's/^func \(Test[A-Za-z0-9]*\).*/\1/p' $deploy/proxy*_test.go $deploy/unready_test.go))
+	PATH=$current:$PATH run current-proxies -run "$tests" -skip "$skip" $deploy
+	PATH=$current:$PATH run current-production -run '^TestProxiesCountEachVisitOnce$' ./testnet/internal/production
 }
 
 test_lint() {

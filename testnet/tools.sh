@@ -44,6 +44,10 @@ install_tools() {
 		echo 'not installed: Kubernetes; its tests will be skipped' >&2
 	[[ $(uname) != Linux || ${OPENCLAW_TIER-} != full || -d $tool_cache/containerd ]] || unpack_apt containerd containerd containernetworking-plugins ||
 		echo 'not installed: containerd; the tests on Kubernetes will use a stand-in for the kubelet' >&2
+	[[ ${OPENCLAW_TIER-} != full || -x $tool_cache/nginx/sbin/nginx ]] || install_conda nginx nginx=1.31 ||
+		echo 'not installed: a current nginx; only the system one will be tested' >&2
+	[[ ${OPENCLAW_TIER-} != full || -x $tool_cache/haproxy/haproxy ]] || unpack_newer_haproxy ||
+		echo 'not installed: a newer HAProxy; only the system one will be tested' >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/openai/bin/python ]] || install_conda openai openai=2 aiohttp fastapi-core flask gunicorn uvicorn ||
 		echo "not installed: Python's openai; its tests will be skipped" >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/litellm/bin/litellm ]] || install_conda litellm python=3.12 litellm=1.82.6 apscheduler backoff boto3 \
@@ -109,6 +113,26 @@ unpack_apt() (
 	cd "$work" && apt-get download -qq -o APT::Sandbox::User=root "${@:2}" || exit
 	for package in *.deb; do dpkg-deb -x "$package" root || exit; done
 	mv root "$tool_cache/$1"
+)
+
+# unpack_newer_haproxy unpacks Debian 13's HAProxy and its libraries into the tool cache, because conda-forge has none.
+# It uses its own package lists, so the system stays as it is.
+unpack_newer_haproxy() (
+	sources=/etc/apt/sources.list.d/debian.sources
+	grep -qs bookworm $sources && mkdir -p "$tool_cache" && work=$(mktemp -d "$tool_cache/haproxy.XXXXXX") || exit
+	trap 'rm -rf "$work"' EXIT
+	cd "$work" && mkdir -p lists/partial archives/partial && touch status && sed s/bookworm/trixie/g $sources >new.sources || exit
+	apt=(apt-get -qq -o "Dir::Etc::SourceList=$work/new.sources" -o Dir::Etc::SourceParts=- -o "Dir::Cache=$work"
+		-o "Dir::State::Lists=$work/lists" -o "Dir::State::Status=$work/status" -o APT::Sandbox::User=root)
+	"${apt[@]}" update && "${apt[@]}" install --download-only --no-install-recommends haproxy || exit
+	for package in archives/*.deb; do dpkg-deb -x "$package" root || exit; done
+	cat >root/haproxy <<-END
+		#!/bin/sh
+		for lib in "$tool_cache"/haproxy/usr/lib/*-linux-gnu; do
+			exec "\$lib"/ld-linux*.so.? --library-path "\$lib" "$tool_cache/haproxy/usr/sbin/haproxy" "\$@"
+		done
+	END
+	chmod +x root/haproxy && mv root "$tool_cache/haproxy"
 )
 
 has_javascript_tools() { [[ -d node/client/js/node_modules/oxlint ]]; }

@@ -340,6 +340,7 @@ func TestMetricsInTheDocumentsExist(t *testing.T) {
 	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`)                                          // $openclaw_… is a variable of nginx
 	known := map[string]bool{"openclaw_exporter": true, "openclaw_edge": true, "openclaw_allow": true, "openclaw_deny": true} // a program, and names in proxy configs
 	known["openclaw_limit"], known["openclaw_user_limit"] = true, true                                                        // directives of the Caddy module
+	known["openclaw_cost"] = true
 	for _, m := range metric.FindAllStringSubmatch(all[manual+"reference/metrics.md"], -1) {
 		known[m[1]] = true
 	}

@@ -1,5 +1,6 @@
 -- Defines the HAProxy action "http-request lua.openclaw URL", which checks the request
 -- against an OpenClaw Edge node. Requires the HTTP client of HAProxy 2.5 or later.
+-- The variable txn.openclaw_cost is the cost of the request, unless the URL has a query.
 -- The action stores the response status in txn.openclaw_status and the response headers in
 -- the variables listed below. If no node responds, it sets none. haproxy.cfg acts on them.
 
@@ -50,6 +51,11 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 	if token then
 		headers["x-client-authorization"] = headers["authorization"]
 		headers["authorization"] = { "Bearer " .. token }
+	end
+
+	local cost = txn:get_var("txn.openclaw_cost")
+	if cost and not url:find("?", 1, true) then
+		url = url .. "?cost=" .. cost
 	end
 
 	local answer = core.httpclient():get { url = url, headers = headers, timeout = wait }

@@ -19,7 +19,8 @@ location /prefix/ { set $openclaw_limit per-ip; proxy_pass http://api/v2/; }
 location ~ ^/capture/(.*) { set $openclaw_limit per-ip; proxy_pass http://api/v3/$1; }
 location /other { set $openclaw_limit per-ip; proxy_pass http://OTHER; }
 location /public { set $openclaw_limit per-ip; auth_basic off; proxy_pass http://api; }
-location /unlimited { auth_request off; proxy_pass http://api; }
+location /unchecked { auth_request off; proxy_pass http://api; }
+location /unlimited { auth_request off; set $openclaw_limit ""; proxy_pass http://api; }
 location /health { auth_request off; auth_basic off; proxy_pass http://api; }
 location /closed { set $openclaw_limit per-ip; deny all; proxy_pass http://api; }
 location /page { set $openclaw_limit per-ip; error_page 401 /public; proxy_pass http://api; }
@@ -62,6 +63,8 @@ func TestNginxLocationsKeepTheirSettings(t *testing.T) {
 			{"/other", alice, 200, "per-user", "", ""},
 			{"/public", nil, 200, "per-ip", "", "/public"},
 			{"/public", guess, 200, "per-ip", "", "/public"},
+			{"/unchecked", alice, 200, "", "alice", "/unchecked"},
+			{"/unchecked", guess, 401, "per-ip", "", ""},
 			{"/unlimited", alice, 200, "", "alice", "/unlimited"},
 			{"/unlimited", guess, 401, "", "", ""},
 			{"/health", guess, 200, "", "", "/health"},
@@ -112,8 +115,8 @@ func TestNginxBasicFile(t *testing.T) {
 	basic := proxied[0]
 	basic.file = "nginx-basic.conf"
 	w, c := newProxied(t, &basic, binary), from("127.0.0.2")
-	if lines := strings.Count(w.shipped, "\n"); lines > 47 {
-		t.Errorf("%d lines, want at most 47", lines)
+	if lines := strings.Count(w.shipped, "\n"); lines > 53 {
+		t.Errorf("%d lines, want at most 53", lines)
 	}
 	with := func(changes ...string) { w.with(append(changes, longTimeouts...)...) }
 

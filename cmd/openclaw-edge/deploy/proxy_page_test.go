@@ -4,30 +4,21 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
 
 const slowDown = "Please slow down"
 
-func (w *proxiedAPI) manualBlocks(language string) []string {
-	manual, err := os.ReadFile("../docs/integrations/proxies/" + w.program + ".md")
-	if err != nil {
-		w.Fatal(err)
-	}
-	return blocks(string(manual), language)
-}
-
 // pageRecipes returns the manual's recipes for HTML and for JSON, each as the edit that installs it.
 func (w *proxiedAPI) pageRecipes() (edits [][]string) {
-	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[w.program]
 	line := map[string]string{"nginx": "    auth_request /openclaw_check;", "caddy": "\trespond 429", "haproxy": "    default_backend api"}[w.program]
-	for _, recipe := range w.manualBlocks(language) {
+	for _, recipe := range w.recipes("429 page") {
 		if w.program != "caddy" { // Caddy's recipe replaces the line
 			recipe += line
 		}
@@ -85,26 +76,24 @@ func TestProxiesShowTheSitesOwn429Page(t *testing.T) {
 func TestCaddyKeepsDenialsFromTheSitesErrorHandlers(t *testing.T) {
 	w := newProxied(t, &proxied[2], tier.Tool(t, "caddy"))
 	standby := "reverse_proxy " + w.api.Listener.Addr().String()
-	const block = "\thandle_errors {\n"
-	failClosed, _, _ := strings.Cut(w.shipped, block)
-	for i, variant := range []string{w.shipped, strictVariant(w.shipped), failClosed + block + "}\n}\n"} {
-		w.shipped = variant
-		// Caddy sorts directives, so these run before and after those of the file.
+	for i, variant := range []string{w.shipped, strictVariant(w.shipped)} {
 		for j, handler := range []string{"redir * /sorry", "handle {\n" + standby + "\n}", `respond "Back soon" 503`, standby} {
-			w.with(append([]string{block, block + handler + "\n"}, longTimeouts...)...)
+			w.shipped = strings.TrimSuffix(variant, "}\n") + "handle_errors {\n" + handler + "\n}\n}\n"
+			w.with(longTimeouts...)
 			for k := range 4 {
 				w.stands(w.call(from(fmt.Sprintf("127.5.%d.%d", i, j+1)), "GET", "/", ""), "per-ip", k)
 			}
 		}
 	}
 
-	// With the manual's matcher, the standby replaces an API that is down, but not a check that failed.
-	w.with(append([]string{standby, "reverse_proxy " + w.inner, block, block + "@allowed vars openclaw allowed\nhandle @allowed {\n" + standby + "\n}\n"}, longTimeouts...)...)
+	// The standby replaces an API that is down, but serves no request whose check failed.
+	w.with(append([]string{standby + " {", "reverse_proxy " + process.FreeAddr(t) + " {"}, longTimeouts...)...)
 	w.expect(200, "per-ip", "127.0.0.2", "GET /")
+	w.with(append([]string{"per-ip", "misspelt"}, longTimeouts...)...)
+	w.expect(500, "", "127.0.0.2", "GET /")
+	w.with(longTimeouts...)
 	w.stopNode()
-	if r := w.call(from("127.0.0.2"), "GET", "/", ""); r.status != 502 {
-		t.Errorf("failing closed: %+v, want 502", r)
-	}
+	w.expect(503, "", "127.0.0.2", "GET /")
 }
 
 func TestNginxDoesNotRepeatAnErrorPageThatFails(t *testing.T) {
@@ -169,8 +158,7 @@ func (w *proxiedAPI) showsPageWithTheBasicFile() {
 
 // Traefik keeps only the status and the CORS headers of a denial.
 func (w *proxiedAPI) showsPageInTraefik() {
-	recipes := w.manualBlocks("yaml")
-	recipe := recipes[slices.IndexFunc(recipes, func(block string) bool { return strings.Contains(block, "slow-down:") })]
+	recipe := w.recipes("429 page")[0]
 	w.with("#cors ", "", "\n    openclaw-prepare:\n", "\n"+recipe+"    openclaw-prepare:\n", "\n          - openclaw-check\n", "\n          - slow-down\n          - openclaw-check\n")
 	for range 3 {
 		w.expect(200, "per-ip", "127.0.4.1", "GET /")

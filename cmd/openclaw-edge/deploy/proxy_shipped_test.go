@@ -234,8 +234,9 @@ func (w *proxiedAPI) saysWhatIsMissing() {
 func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 	w.Helper()
 	if w.program == "nginx" {
-		w.with("    location / {", "location /help { proxy_pass http://api; }\nlocation /free { auth_request off; proxy_pass http://api; }\nlocation / {")
-		for path, want := range map[string]reply{"/help": {status: 500, body: "names no rate limit"}, "/free": {status: 200}, "/": {status: 200}} {
+		w.with("    location / {", "location /help { proxy_pass http://api; }\nlocation /empty { set $openclaw_limit ''; proxy_pass http://api; }\n"+
+			"location /free { auth_request off; proxy_pass http://api; }\nlocation / {")
+		for path, want := range map[string]reply{"/help": {status: 200}, "/empty": {status: 500, body: "names no rate limit"}, "/free": {status: 200}, "/": {status: 200}} {
 			if r := w.call(from("127.0.0.13"), "GET", path, ""); r.status != want.status || !strings.Contains(r.body, want.body) {
 				w.Errorf("%s: %+v, want %+v", path, r, want)
 			}
@@ -253,7 +254,7 @@ func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 
 // withCost returns the edits, as pairs of old and new text, that make each shipped configuration send this cost with its checks.
 func withCost(cost string) []string {
-	return []string{"?cost=1", "?cost=" + cost, "/v1/check/per-ip\n", "/v1/check/per-ip?cost=" + cost + "\n",
+	return []string{"openclaw_cost 1", "openclaw_cost " + cost, "/v1/check/per-ip\n", "/v1/check/per-ip?cost=" + cost + "\n",
 		"/v1/check/per-ip ", "/v1/check/per-ip?cost=" + cost + " ", "/v1/check/$openclaw_limit", "/v1/check/$openclaw_limit?cost=" + cost}
 }
 
@@ -314,7 +315,7 @@ func (w *proxiedAPI) limitsByUser() {
 		}
 	}
 	w.stands(w.call(from("127.0.0.9"), "GET", "/", "", "Authorization", login("alice", "secret")), "per-user", 0)
-	w.turnsAwayWhoIsNotLoggedIn(401)
+	w.turnsAwayWhoIsNotLoggedIn()
 }
 
 // limitsByGroup checks that a group can be used in place of a limit. Clients see the policies of all its limits, and the state of the tightest.
@@ -335,14 +336,12 @@ func (w *proxiedAPI) limitsByGroup() {
 	}
 }
 
-// turnsAwayWhoIsNotLoggedIn checks that requests without valid credentials are rejected. The parameter guessed is the expected status for a wrong
-// password.
-func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
+// turnsAwayWhoIsNotLoggedIn checks that requests without valid credentials are rejected.
+func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn() {
 	w.Helper()
-	for i, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {
-		want := []int{401, guessed}[i]
-		if r := w.call(from("127.0.0.9"), "GET", "/", "", headers...); r.status != want || r.header.Get("WWW-Authenticate") == "" {
-			w.Errorf("with %q: %+v, want %d", headers, r, want)
+	for _, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {
+		if r := w.call(from("127.0.0.9"), "GET", "/", "", headers...); r.status != 401 || r.header.Get("WWW-Authenticate") == "" {
+			w.Errorf("with %q: %+v, want 401", headers, r)
 		}
 	}
 }
@@ -367,11 +366,7 @@ func (w *proxiedAPI) failsOpen() {
 			w.Errorf("without a node: %+v", r)
 		}
 	}
-	if w.program == "caddy" { // Caddy keeps the first status if its error handler fails too
-		w.turnsAwayWhoIsNotLoggedIn(502)
-	} else {
-		w.turnsAwayWhoIsNotLoggedIn(401)
-	}
+	w.turnsAwayWhoIsNotLoggedIn()
 }
 
 // The proxy guide assumes a node without a config. It must also work with the packaged config, so each limit must find its key in a request.

@@ -2,7 +2,7 @@
 # node and the API, and the limit name. Then load this file as dynamic configuration:
 #   traefik --entrypoints.web.address=:8000 --providers.file.filename=traefik-dynamic.yaml
 # Do not name it traefik.yaml: Traefik would read it as static configuration and fail to
-# start. Tested with Traefik 3.7.
+# start.
 # Documentation: cmd/openclaw-edge/docs/integrations/proxies/traefik.md
 #
 # Behind a load balancer or CDN, list its networks in this flag and in the node's trusted_proxies:
@@ -38,23 +38,28 @@
 #   --accesslog.fields.headers.names.Sec-Fetch-Site=keep --accesslog.fields.headers.names.Authorization=redact
 #   --entrypoints.web.observability.accesslogs=false
 #
-# CORS preflight requests are neither authenticated nor counted. To let cross-origin
-# pages read a 429 response, remove every "#cors" marker and set the allowed origin.
+# CORS preflight requests are neither authenticated nor counted. To let cross-origin pages
+# read a 429 and the rate limit headers, remove every "#cors" marker and set the allowed origin.
 
 http:
+  # WARNING: these routers yield to all others, so that they take no requests from your sites.
+  # To limit a router of your own, make openclaw its first middleware.
   routers:
     api:
       rule: PathPrefix(`/`)
+      priority: 1
       middlewares: [openclaw]
       service: api
       #log observability: {accessLogs: true}
-    #anon anonymous: # keep this rule longer than that of api, so that it has priority
+    #anon anonymous:
     #anon   rule: PathPrefix(`/`) && !HeaderRegexp(`Authorization`, `.`)
+    #anon   priority: 2
     #anon   middlewares: [openclaw-anonymous]
     #anon   service: api
     #anon   #log observability: {accessLogs: true}
-    preflight: # the longest rule, so it has the highest priority
+    preflight:
       rule: Method(`OPTIONS`) && HeaderRegexp(`Access-Control-Request-Method`, `.`)
+      priority: 3
       middlewares: [openclaw-clean]
       service: api
       #log observability: {accessLogs: true}
@@ -104,11 +109,13 @@ http:
     #token   headers:
     #token     customRequestHeaders:
     #token       X-RateLimit-Authorization: ""
+    # WARNING: Traefik cannot append to a header, and sets these on allowed responses too.
+    # So list all of your API's origins, and the headers that it exposes.
     #cors openclaw-cors:
     #cors   headers:
     #cors     accessControlAllowOriginList: [https://app.example]
     #cors     accessControlAllowCredentials: true
-    #cors     accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason]
+    #cors     accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset]
     #user openclaw-login:
     #user   basicAuth:
     #user     usersFile: accounts       # NAME:HASH lines from `htpasswd -nB NAME`

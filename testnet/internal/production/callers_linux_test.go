@@ -15,6 +15,7 @@ type caller struct {
 	name     string
 	start    func(*site)
 	failover bool   // it can list several nodes
+	options  bool   // a proxy has all the optional lines of its file
 	proof    string // a response header that only a decision causes; without one, the nodes' counts and the blocked customer remain
 }
 
@@ -53,13 +54,31 @@ func TestEveryCallerWorksWithTheClusterOfInit(t *testing.T) {
 	connect(t, production.Options{RoundTrip: distance}, checkout(t), table).checkDecisions()
 }
 
+// With all optional lines, each proxy checks two limits. The test runs on both versions of each; see testnet/test.sh.
+func TestProxiesCountEachVisitOnce(t *testing.T) {
+	callers := slices.Clone(proxies)
+	for i := range callers {
+		callers[i].options = true
+	}
+	w := connect(t, production.Options{RoundTrip: distance}, checkout(t), callers)
+	v := w.newVisits()
+	for range 10 {
+		for _, s := range v.sites {
+			v.visit(s)
+		}
+	}
+	v.judge("", 100)
+	v.judgeExactly("per-ip", v.sites)
+	v.judgeExactly("per-user", slices.DeleteFunc(v.sites, func(s *site) bool { return s.name == "nginx-basic" }))
+}
+
 // From 5 s after the nearest node is killed or cut off, nodes decide 99% of requests, and no blocked one passes. During restarts, they decide all of
-// them. Envoy needs the pause that its page asks for.
+// them.
 func TestCallersSurviveFaults(t *testing.T) {
 	tier.Full(t)
 	several := slices.DeleteFunc(slices.Clone(table), func(c caller) bool { return !c.failover })
 	w := connect(t, production.Options{RoundTrip: distance}, checkout(t), several)
-	w.play(killed, partitioned, unreachable, restarted, allRestarted, allRestartedSlowly)
+	w.play(killed, partitioned, unreachable, restarted, allRestarted)
 }
 
 // The bounds of TestCallersSurviveFaults hold for the clients and LiteLLM with round trips of 300 ms, while the nearest node is dead or unreachable.
@@ -94,11 +113,12 @@ func TestReleasedCallersWorkWithTheCluster(t *testing.T) {
 
 // checkDecisions sends each site one visitor who is within the limit, and one who is blocked.
 func (w *world) checkDecisions() {
-	v := w.newVisits("")
+	v := w.newVisits()
 	for _, s := range v.sites {
 		v.visit(s)
 	}
 	v.judge("", 100)
+	v.judgeExactly("per-ip", v.sites)
 }
 
 // A fault happens to the cluster while all sites have visitors.
@@ -106,7 +126,6 @@ type fault struct {
 	name   string
 	cause  func(*production.Cluster)
 	repair func(*production.Cluster) // nil for a planned restart, which must cost no request at all
-	except string                    // a caller whose page says that it does not get over this
 }
 
 var (
@@ -131,31 +150,26 @@ var (
 		name:  "restarted",
 		cause: func(c *production.Cluster) { c.Restart(nearest) },
 	}
-	allRestarted = fault{name: "all restarted in turn", cause: restartAll(0), except: "envoy"}
-	// Envoy uses no node until its health check has passed, so its page asks for this pause.
-	allRestartedSlowly = fault{name: "all restarted with pauses", cause: restartAll(3 * time.Second)}
+	allRestarted = fault{name: "all restarted in turn", cause: restartAll}
 )
 
-func restartAll(pause time.Duration) func(*production.Cluster) {
-	return func(c *production.Cluster) {
-		for _, host := range production.Nodes {
-			c.Restart(host)
-			time.Sleep(pause)
-		}
+func restartAll(c *production.Cluster) {
+	for _, host := range production.Nodes {
+		c.Restart(host)
 	}
 }
 
 // play causes one fault after another. The visits that it judges include those during the repair, and the callers' return to the nearest node.
 func (w *world) play(faults ...fault) {
 	for _, f := range faults {
-		v := w.newVisits(f.except)
+		v := w.newVisits()
 		percent := 100
 		if f.repair == nil {
 			v.start()
 			time.Sleep(time.Second)
 			f.cause(w.Cluster)
 		} else {
-			unjudged := w.newVisits(f.except)
+			unjudged := w.newVisits()
 			unjudged.start()
 			time.Sleep(time.Second)
 			f.cause(w.Cluster)

@@ -45,7 +45,7 @@ func TestEnvoyAsksAnUnreadyNode(t *testing.T) {
 		repair: (*production.Cluster).Heal,
 	}
 	w := connect(t, production.Options{RoundTrip: distance}, checkout(t), []caller{only})
-	w.play(regionCutOff, fault{name: "all restarted in turn", cause: restartAll(0)})
+	w.play(regionCutOff, allRestarted)
 }
 
 // envoyImitation is a gRPC client with the settings of envoy.yaml, because Envoy is not available

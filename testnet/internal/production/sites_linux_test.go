@@ -42,6 +42,7 @@ type site struct {
 // limits is the edit of init's config. The limit per-ip hardly refills, so a bucket counts the decisions for its key. The group is for LiteLLM.
 const limits = `s/capacity: 100 /capacity: 10000 /; s|refill_rate: 10 |refill_rate: 1/d |
 /^limits:/i groups: {chat: [per-ip, tokens, money]}
+/^limits:/a\  - {name: per-user, key: ip, capacity: 10000, refill_rate: 1/d}
 /^limits:/a\  - {name: tokens, key: ip, capacity: 1000000, refill_rate: 1000, counts: tokens}
 /^limits:/a\  - {name: money, key: ip, capacity: 1000000, refill_rate: 1000, counts: usd_micros}
 `
@@ -134,6 +135,14 @@ func (s *site) configure(page string, oldnew ...string) {
 // configureProxy makes a file of the same name from a shipped one, and starts the API behind the proxy.
 func (s *site) configureProxy(file string) {
 	s.configure("integrations/proxies.md", "nginx.conf > openclaw.conf", file+" > "+file)
+	if s.options {
+		account := "alice:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n"
+		if s.name == "caddy" {
+			account = strings.Replace(account, ":", " ", 1)
+		}
+		write(s.t, s.dir+"/accounts", account)
+		s.Run(fmt.Sprintf(`cd %q; sed -i -E '/#default$/d; s/#(user|peruser|anon|cors|log|balancer|strict) //g; s|/var/log/[a-z]+/||' %s`, s.dir, file))
+	}
 	s.Serve(s.name, "127.0.0.1:3000", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.name == "traefik" { // it sends the header to the API instead of the visitor
 			w.Header().Set("RateLimit", r.Header.Get("RateLimit"))

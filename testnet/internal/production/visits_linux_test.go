@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -40,15 +41,12 @@ type tally struct {
 	problems []string // every other response
 }
 
-// newVisits prepares visits to all sites, except that of the caller with this name.
-func (w *world) newVisits(except string) *visits {
+// newVisits prepares visits to all sites.
+func (w *world) newVisits() *visits {
 	w.rounds++
-	v := &visits{world: w, round: w.rounds, stopped: make(chan struct{}), tallies: map[*site]*tally{}}
+	v := &visits{world: w, sites: slices.Clone(w.all), round: w.rounds, stopped: make(chan struct{}), tallies: map[*site]*tally{}}
 	for _, s := range w.all {
-		if s.name != except {
-			v.sites = append(v.sites, s)
-			v.tallies[s] = new(tally)
-		}
+		v.tallies[s] = new(tally)
 	}
 	return v
 }
@@ -122,20 +120,29 @@ func (v *visits) judge(prefix string, percent int) {
 	}
 }
 
+// judgeExactly checks that a limit has counted each lawful visit once, as it must while no node fails.
+func (v *visits) judgeExactly(limit string, sites []*site) {
+	for _, s := range sites {
+		if used, sent := v.used(s, limit), v.tallies[s].sent; used != sent {
+			v.t.Errorf("%s: %s has counted %d of %d visits", s.name, limit, used, sent)
+		}
+	}
+}
+
 // counted returns how many tokens each site's lawful visitor has used. It gives gossip time to bring the counts of the other nodes.
 func (v *visits) counted() map[*site]int {
 	counted := map[*site]int{}
 	end := time.Now().Add(10 * time.Second)
 	for _, s := range v.sites {
-		for counted[s] = v.used(s); counted[s] < v.tallies[s].decided && time.Now().Before(end); counted[s] = v.used(s) {
+		for counted[s] = v.used(s, "per-ip"); counted[s] < v.tallies[s].decided && time.Now().Before(end); counted[s] = v.used(s, "per-ip") {
 			time.Sleep(200 * time.Millisecond)
 		}
 	}
 	return counted
 }
 
-func (v *visits) used(s *site) int {
-	request, err := http.NewRequest(http.MethodGet, v.laptop.urls[0]+"/v1/buckets/per-ip/"+v.lawfulVisitor(s), nil)
+func (v *visits) used(s *site, limit string) int {
+	request, err := http.NewRequest(http.MethodGet, v.laptop.urls[0]+"/v1/buckets/"+limit+"/"+v.lawfulVisitor(s), nil)
 	must(v.t, err)
 	request.Header.Set("Authorization", "Bearer "+v.laptop.token)
 	r, err := v.laptop.transport.RoundTrip(request)
