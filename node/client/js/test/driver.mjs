@@ -19,10 +19,23 @@ async function read() {
   return done ? undefined : JSON.parse(value);
 }
 
+/** Starts run number i at i/perSecond seconds, and waits for all of them. */
+async function paced(count, perSecond, run) {
+  const start = performance.now();
+  const runs = [];
+  for (let i = 0; i < count; i++) {
+    const early = start + (1000 * i) / perSecond - performance.now();
+    if (early > 0) await sleep(early);
+    runs.push(run());
+  }
+  await Promise.all(runs);
+}
+
 const operations = {
+  // The client cannot be given a ca. Whoever starts the driver sets NODE_EXTRA_CA_CERTS instead.
   new({ nodes, timeout_ms: timeout, on_failure: onFailure, token }) {
     client?.close();
-    client = new Client({ nodes, timeout: timeout ?? undefined, onFailure, token });
+    client = new Client({ nodes, timeout: timeout || undefined, onFailure, token });
   },
   take: async (call) => decision(await client.take(...target(call), cost(call))),
   charge: async (call) => void (await client.charge(...target(call), cost(call))),
@@ -44,9 +57,19 @@ const operations = {
   async load(call) {
     const counts = { allowed: 0, denied: 0, degraded: 0, errors: 0 };
     const outcome = ({ allowed, degraded }) => (degraded ? "degraded" : allowed ? "allowed" : "denied");
+    let slowest = 0;
+    async function run() {
+      const start = performance.now();
+      counts[await operations[call.queue ? "wait" : "take"](call).then(outcome, () => "errors")]++;
+      slowest = Math.max(slowest, performance.now() - start);
+    }
+    if (call.per_second) {
+      await paced(call.count, call.per_second, run);
+      return { ...counts, slowest_ms: Math.ceil(slowest) };
+    }
     let left = call.count;
     await Promise.all(Array.from({ length: call.concurrency }, async () => {
-      while (left-- > 0) counts[await operations[call.queue ? "wait" : "take"](call).then(outcome, () => "errors")]++;
+      while (left-- > 0) await run();
     }));
     return counts;
   },
