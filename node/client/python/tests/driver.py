@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import json
 import logging
+import ssl
 import sys
 import threading
 import time
@@ -16,6 +17,8 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
 
 import openclaw_edge as edge
 from openclaw_edge._scheduler import Job, Scheduler
+
+MAX_THREADS = 1000
 
 ERRORS = {
     edge.RequestError: "invalid",
@@ -82,6 +85,8 @@ class Driver:
 
     async def new(self, line):
         options = {"timeout": line["timeout_ms"] / 1000} if line.get("timeout_ms") else {}
+        if line.get("ca"):
+            options["tls"] = ssl.create_default_context(cafile=line["ca"])
         kind = edge.Client if self.blocking else edge.AsyncClient
         self.client = kind(line["nodes"], on_failure=line["on_failure"], token=line.get("token") or None, **options)
 
@@ -162,17 +167,33 @@ class Driver:
     async def load(self, line):
         counts = dict.fromkeys(("allowed", "denied", "degraded", "errors"), 0)
         calls = iter(range(line["count"]))
+        slowest = 0
+
+        async def call():
+            nonlocal slowest
+            began = time.monotonic()
+            try:
+                result = await self.call("wait" if "queue" in line else "take", line)
+                counts["degraded" if result.degraded else "allowed" if result else "denied"] += 1
+            except edge.Error:
+                counts["errors"] += 1
+            slowest = max(slowest, time.monotonic() - began)
 
         async def work():
             for _ in calls:
-                try:
-                    result = await self.call("wait" if "queue" in line else "take", line)
-                    counts["degraded" if result.degraded else "allowed" if result else "denied"] += 1
-                except edge.Error:
-                    counts["errors"] += 1
+                await call()
 
-        await asyncio.gather(*(work() for _ in range(line["concurrency"])))
-        return counts
+        if not line.get("per_second"):
+            await asyncio.gather(*(work() for _ in range(line["concurrency"])))
+            return counts
+
+        start, tasks = time.monotonic(), []
+        for i in calls:
+            if (early := start + i / line["per_second"] - time.monotonic()) > 0:
+                await asyncio.sleep(early)
+            tasks.append(asyncio.create_task(call()))
+        await asyncio.gather(*tasks)
+        return counts | {"slowest_ms": round(slowest * 1000)}
 
     async def reserve(self, line):
         scope = await self.call("reserve", line, ttl=line["ttl_ms"] / 1000)
@@ -204,8 +225,8 @@ class Driver:
 
 
 async def main():
-    logging.disable()
-    asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(64))
+    logging.basicConfig(stream=sys.stderr)
+    asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(MAX_THREADS))
     driver = Driver(blocking={"sync": True, "async": False}[sys.argv[1]])
     while line := await read():
         try:
