@@ -25,7 +25,7 @@ func TestARouteHasACost(t *testing.T) {
 		case "haproxy":
 			w.shipped = w.edited("int(1)\n", "int(1)\n"+recipes[0])
 		case "traefik":
-			w.shipped = w.edited("\n  routers:\n", "\n  routers:\n"+recipes[0],
+			w.shipped = w.edited("\n  routers:\n", "\n  routers:\n"+strings.ReplaceAll(recipes[0], "shop.example", "127.0.0.1"),
 				"\n  middlewares:\n", "\n  middlewares:\n"+strings.ReplaceAll(recipes[1], "127.0.0.1:8080", node))
 		}
 		variants := map[string][]string{"per-ip": nil}
@@ -38,6 +38,7 @@ func TestARouteHasACost(t *testing.T) {
 			left := map[string]int{"per-ip": 100, "per-user": 1000}[limit]
 			for path, cost := range map[string]int{
 				"/": 1, "/?cost=0": 1, "/export": 5, "/export/all?cost=1": 5, "/export?cost_header=X-Cost": 5, "/%65xport": 5, "//export": 5, "/a/../export": 5,
+				"/export/100%25": 5,
 			} {
 				left -= cost
 				r := w.call(client, "GET", path, "", "Authorization", login("alice", "secret"), "X-Cost", "1")

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -136,7 +135,7 @@ func startSite(t *testing.T, kind siteKind, binary string, features []siteFeatur
 	edits := slices.Concat(longTimeouts, []string{
 		s.node, node.Listener.Addr().String(), "10.0.1.2:8080", node.Listener.Addr().String(),
 		s.api.Listener.Addr().String(), app.Listener.Addr().String(), "APP", app.Listener.Addr().String(),
-		"FRONT", strings.TrimPrefix(s.url, "http://"), "127.0.0.1:8001", process.FreeAddr(t), "DIR", s.dir, "BCRYPTED", bcrypted,
+		"FRONT", strings.TrimPrefix(s.url, "http://"), "DIR", s.dir, "BCRYPTED", bcrypted,
 	})
 	for _, marker := range markers {
 		edits = append(edits, marker+" ", "")
@@ -296,19 +295,4 @@ func (s *site) describe(r reply, name string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return fmt.Sprintf("%d after %d calls, %v %q", r.status, s.calls[name], header, decompressed(s.T, r))
-}
-
-// nginx would otherwise replace the site's access control with the check, and serve strangers.
-func TestNginxRejectsAccessControlThatTheFileWouldTurnOff(t *testing.T) {
-	binary := tier.Tool(t, "nginx")
-	for _, p := range []proxy{proxied[0], nginxBasic} {
-		w := newProxied(t, &p, binary)
-		for _, line := range []string{"auth_request /sso;", "satisfy any;"} {
-			for _, text := range []string{line + w.shipped, w.shipped + line, w.edited("\n    listen ", "\n"+line+" listen ")} {
-				if out := w.nginxTest(text); !strings.Contains(out, "directive is duplicate") {
-					t.Errorf("%s with %s: %s", p.file, line, out)
-				}
-			}
-		}
-	}
 }

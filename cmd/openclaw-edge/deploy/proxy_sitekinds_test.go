@@ -115,9 +115,10 @@ func insideNginx(w *proxiedAPI) string {
 
 func inFrontOfNginx(w *proxiedAPI) string {
 	recipes := w.recipes("Put the limit in front of a site")
-	listen := "listen " + strings.TrimPrefix(w.url, "http://") + ";"
-	front := w.edited("\nauth_request off; satisfy all;", "", w.api.Listener.Addr().String(), "127.0.0.1:8001", listen, listen+recipes[1])
-	return front + strings.Replace(nginxSite, "listen FRONT;", recipes[0], 1)
+	address := strings.TrimPrefix(w.url, "http://")
+	_, port, _ := strings.Cut(address, ":")
+	front := w.edited("\nauth_request off; satisfy all;", "", "proxy_pass http://api;", recipes[2], address+";", address+";"+recipes[1])
+	return front + strings.Replace(nginxSite, "listen FRONT;", strings.Replace(recipes[0], ":80;", ":"+port+";", 1), 1)
 }
 
 // nginxTest returns what nginx -t says about a file.
