@@ -25,7 +25,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -102,9 +101,10 @@ type Config struct {
 	// A longer timeout tolerates slow responses, but delays requests for longer when a node hangs.
 	Timeout time.Duration
 
-	// MaxConns is the maximum number of connections to each node. The default is 128.
-	// If all are in use, a call waits for one, and that wait counts toward Timeout. Queued requests are exempt.
-	// Settlements, renewals, pauses and reports use at most half of them, and at most 48. Their Timeout starts when it is their turn.
+	// MaxConns is the maximum number of calls in flight, and of connections to each node. The default
+	// is 128, and grows to 704 with the node's distance. Further calls wait for their turn, and their
+	// Timeout starts then. Queued requests are exempt. Settlements, renewals, pauses and reports use
+	// at most three eighths of the connections.
 	MaxConns int
 
 	// TLS configures connections to https nodes. By default, the client trusts the system's certificate authorities and presents no certificate.
@@ -133,11 +133,9 @@ type Config struct {
 type Client struct {
 	cfg     Config
 	nodes   []*node
-	http    *http.Client
-	queues  *http.Client // for waits
-	long    *http.Client // for calls with a long description
+	conns   *connections
 	jobs    *scheduler
-	gate    gate
+	window  window
 	breaker *gobreaker.CircuitBreaker[struct{}]
 	guard   *guard             // of Middleware
 	proxies forwarded.Detector // for all middleware
@@ -149,6 +147,7 @@ type Client struct {
 	keys    atomic.Int32 // keysHonored or keysIgnored
 
 	observer observer
+	outages  throttle
 	adaptive bool // Config.Timeout is not set
 }
 
@@ -177,7 +176,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, errors.New("client: MaxWaits must be positive, or 0 for the default")
 	}
 	adaptive := cfg.Timeout == 0
-	cfg.Cost, cfg.Timeout, cfg.MaxConns = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout), cmp.Or(cfg.MaxConns, 128)
+	cfg.Cost, cfg.Timeout = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout)
+	cfg.MaxWaits = cmp.Or(cfg.MaxWaits, defaultMaxWaits)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Token == "" { // the node's variable may hold the next one, too
 		cfg.Token, _, _ = strings.Cut(os.Getenv("OPENCLAW_API_TOKEN"), ",")
@@ -190,25 +190,17 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Key != nil && cfg.Keys != nil {
 		return nil, errors.New("client: Key and Keys are mutually exclusive")
 	}
-	gated := maxGated
-	if cfg.Transport == nil {
-		gated = min(gated, max(1, cfg.MaxConns/2))
-		// net/http continues to connect after a call has given up, and that counts towards MaxConns.
-		connecting := max(cfg.Timeout, connectWithin)
-		cfg.Transport = &http.Transport{ // no proxy of the environment: it is for the world, not for a neighbour
-			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
-			DialContext: (&net.Dialer{Timeout: connecting}).DialContext, TLSHandshakeTimeout: connecting,
-			ForceAttemptHTTP2: cfg.TLS == nil, // as without DialContext
-		}
-	}
 	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
-	c.jobs = newScheduler(cmp.Or(cfg.MaxWaits, defaultMaxWaits))
-	c.gate.slots = make(chan struct{}, gated)
-	c.observer.slots = make(chan struct{}, max(1, gated/3))
+	c.conns = newConnections(cfg)
+	c.jobs = newScheduler(cfg.MaxWaits)
+	c.window = window{patience: max(queueFor, cfg.Timeout), roundTrip: c.roundTrip}
+	observers := maxObservers
+	if cfg.Transport == nil {
+		c.window.least, c.window.most = cmp.Or(cfg.MaxConns, minWindow), cmp.Or(cfg.MaxConns, maxWindow)
+		observers = min(observers, max(1, c.window.least/6))
+	}
+	c.observer.slots = make(chan struct{}, observers)
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
-	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	c.queues = &http.Client{Transport: queueTransport(cfg), CheckRedirect: c.http.CheckRedirect}
-	c.long = &http.Client{Transport: http1Transport(cfg.Transport), CheckRedirect: c.http.CheckRedirect}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		Timeout:      openFor,
 		ReadyToTrip:  func(n gobreaker.Counts) bool { return n.ConsecutiveFailures >= failuresToOpen },
@@ -228,9 +220,7 @@ func (c *Client) Close() {
 	for _, n := range c.nodes {
 		n.stopMonitoring()
 	}
-	c.http.CloseIdleConnections()
-	c.queues.CloseIdleConnections()
-	c.long.CloseIdleConnections()
+	c.conns.closeIdle()
 }
 
 // Result is a node's decision.
@@ -386,13 +376,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 	if call.failover {
 		try = c.tryNodes
 	}
-	send := func() error { return try(ctx, call, attempt) }
-	var err error
-	if call.namesReservation() {
-		err = c.gate.pass(ctx, send)
-	} else {
-		err = send()
-	}
+	err := c.window.pass(ctx, call.subject(), call.namesReservation(), func() error { return try(ctx, call, attempt) })
 	// An unconfirmed response stands if no better one follows: undecided must not fail open.
 	if err != nil && (out == nil || errors.Is(err, errAbandoned) || isRejection(err)) {
 		return nil, err
@@ -442,16 +426,11 @@ func (c *Client) send(ctx context.Context, n *node, call call, timeout, announce
 		req.Header.Set(api.HeaderRequest, call.description)
 		req.Header.Set(api.HeaderAmounts, "optional")
 	}
-	pool := c.http
-	if call.isLong() {
-		pool = c.long
-	}
 	if call.queue != nil {
 		call.setQueueHeaders(req.Header)
 	}
-	if call.queue != nil && call.takes() {
-		pool = c.queues
-	}
+	pool := c.conns.acquire(call)
+	defer c.conns.release(pool)
 	resp, err := pool.Do(req)
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {

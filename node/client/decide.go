@@ -100,6 +100,9 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 	var refused *CallError
 	switch {
 	case errors.Is(err, ErrUnavailable):
+		if c.outages.allow() {
+			c.cfg.Logger.Error("no rate limiter node has decided a request", "limit", r.Limit, "fail_open", c.cfg.OnFailure != FailClosed, "err", err)
+		}
 		d.Degraded = true
 		d.Outage = err
 		d.Allowed = c.cfg.OnFailure != FailClosed

@@ -28,14 +28,27 @@ func (c *Client) timeoutFor(n *node, call call, timeout time.Duration) time.Dura
 	return max(timeout, min(3*n.roundTrip, farTimeout))
 }
 
-// noteResponse records the time from sending a call to its response. Only a check raises the round trip, because a call may have been held.
+// noteResponse records the time from sending a call to its response. Only a check and the first response raise
+// the round trip, because a call may have been held.
 func (n *node) noteResponse(call call, elapsed time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.respondedAt = time.Now()
-	if call.check || elapsed < n.roundTrip {
+	isFirst := !n.measured && call.queue == nil
+	if call.check || isFirst || elapsed < n.roundTrip {
 		n.roundTrip = elapsed
+		n.measured = true
 	}
+}
+
+// measuredRoundTrip returns 0 until the node has responded.
+func (n *node) measuredRoundTrip() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.measured {
+		return 0
+	}
+	return n.roundTrip
 }
 
 // noteConnect records a TCP handshake. net/http completes it even if its call has timed out, so the next call allows for the distance.

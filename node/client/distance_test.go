@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"crypto/tls"
 	"io"
 	"log/slog"
@@ -75,6 +76,8 @@ func TestTheTimeoutFollowsTheDistanceOfTheFirstNode(t *testing.T) {
 			decided         bool
 		}{
 			{200 * time.Millisecond, 600 * time.Millisecond, true},
+			{300 * time.Millisecond, 900 * time.Millisecond, true}, // the first response has measured it
+			{time.Millisecond, 3 * time.Millisecond, true},
 			{300 * time.Millisecond, 250 * time.Millisecond, false},
 			{300 * time.Millisecond, 900 * time.Millisecond, true}, // a check has measured it
 			{time.Millisecond, 3 * time.Millisecond, true},
@@ -104,7 +107,7 @@ func TestASlowHandshakeDoesNotFailANodeThatResponds(t *testing.T) {
 	})
 }
 
-func TestAfterAnIdleTimeAHungNodeIsTheLastResort(t *testing.T) {
+func TestAfterAnIdleTimeAHungNodeIsLeftToTheCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Value
 		hung.Store("a")
@@ -119,8 +122,34 @@ func TestAfterAnIdleTimeAHungNodeIsTheLastResort(t *testing.T) {
 		wantDecision(t, c, true, 3*time.Millisecond)
 		time.Sleep(time.Minute)
 		hung.Store("b")
-		wantDecision(t, c, true, 253*time.Millisecond)
+		wantDecision(t, c, false, 250*time.Millisecond)
+		time.Sleep(time.Minute)
+		wantDecision(t, c, true, 3*time.Millisecond)
 	})
+}
+
+func TestAnOutageCostsAQuietProcessOneWait(t *testing.T) {
+	for _, timeout := range []time.Duration{0, time.Second, 4 * time.Second, 20 * time.Second} {
+		for _, pause := range []time.Duration{time.Second, 3 * time.Second, 6 * time.Second, time.Minute, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				var roundTrip atomic.Int64
+				roundTrip.Store(int64(never))
+				c := overDistance(t, timeout, func(*http.Request) time.Duration { return time.Duration(roundTrip.Load()) }, "https://a", "https://b", "https://c")
+				wantDecision(t, c, false, cmp.Or(3*timeout, 1450*time.Millisecond))
+				for range 10 {
+					time.Sleep(pause)
+					wantDecision(t, c, false, 0)
+				}
+				roundTrip.Store(int64(time.Millisecond))
+				time.Sleep(pause)
+				_, _ = c.Decide(t.Context(), alice) // restarts the checks
+				time.Sleep(timeout + 2*time.Second)
+				_, _ = c.Decide(t.Context(), alice) // one of them may have begun before the repair
+				time.Sleep(2 * time.Second)
+				wantDecision(t, c, true, 3*time.Millisecond)
+			})
+		}
+	}
 }
 
 // Take uses the circuit breaker, which starts no check until it opens.
@@ -161,5 +190,37 @@ func TestADroppedClientStopsChecking(t *testing.T) {
 		if n := requests.Load(); n > 0 {
 			t.Errorf("%d further checks", n)
 		}
+	})
+}
+
+// The node is nearby, but it waits for distant ones before it allows a take of a strict limit.
+func TestTheWindowGrowsForASlowStrictLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int32
+		transport := fakeNode(func(r *http.Request) (*http.Response, error) {
+			if r.Header.Get("X-RateLimit-Timeout") != "3000" {
+				needsLonger := answer(http.StatusPreconditionRequired, "")
+				needsLonger.Header = http.Header{"X-Ratelimit-Timeout": {"3000"}}
+				return needsLonger, nil
+			}
+			requests.Add(1)
+			time.Sleep(300 * time.Millisecond)
+			return answer(200, yes), nil
+		})
+		c, err := client.New(client.Config{Nodes: []string{"http://a"}, OnFailure: client.FailOpen, Transport: transport})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client.UseDefaultWindow(c)
+		wantDecision(t, c, true, 300*time.Millisecond)
+		requests.Store(0)
+		for range 1000 {
+			go c.Decide(t.Context(), alice)
+		}
+		synctest.Wait()
+		if n := requests.Load(); n != 704 {
+			t.Errorf("%d takes are in flight, want 704", n)
+		}
+		time.Sleep(time.Second)
 	})
 }

@@ -15,3 +15,6 @@ func UseRealDefaultTimeout(t *testing.T) {
 	defaultTimeout = realDefaultTimeout
 	t.Cleanup(func() { defaultTimeout = usual })
 }
+
+// UseDefaultWindow bounds the calls of a client that has a Transport, as if it had none.
+func UseDefaultWindow(c *Client) { c.window.least, c.window.most = minWindow, maxWindow }

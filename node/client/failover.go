@@ -40,15 +40,14 @@ type node struct {
 	probing bool          // a call is testing whether the node has recovered
 	trialAt time.Time     // when the next call may do that
 	skip    time.Duration // between such calls
-
-	failedAt   time.Time
-	failedFast bool // the latest failure was not a timeout
-	doubted    bool // that failure may be outdated, so the node is a call's last resort
+	retryAt time.Time     // from when it is a call's last resort; zero if it has timed out
 
 	roundTrip   time.Duration // the shortest since the latest check
+	measured    bool          // roundTrip is not an assumption
 	respondedAt time.Time
 
 	hungUntil    time.Time // until this time, such a call would only wait
+	foundHung    bool      // by the latest check; see resume
 	unreadyUntil time.Time
 	monitorUntil time.Time
 	monitored    bool // a check of readiness is scheduled or running

@@ -64,9 +64,6 @@ func (n *node) latestFailure() error {
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.doubted {
-		return nil
-	}
 	if errors.Is(n.failure, errUnhealthy) && time.Now().Before(n.trialAt) || errors.Is(n.failure, gobreaker.ErrOpenState) && time.Now().Before(n.hungUntil) {
 		return n.failure
 	}

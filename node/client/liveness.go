@@ -94,7 +94,7 @@ func (c *Client) responds(ctx context.Context, n *node) bool {
 	if err != nil {
 		return false
 	}
-	resp, err := c.queues.Do(req)
+	resp, err := c.conns.queues.Do(req)
 	if err != nil {
 		return false
 	}

@@ -248,6 +248,11 @@ func (g *guard) describe(r *http.Request, needs []string) string {
 	if client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader); client.IsValid() {
 		description += "&" + api.AttrClient + "=" + client.String()
 	}
+	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys {
+		if address := forwarded.ClientOrPeer(r, g.TrustedProxies, g.ClientAddressHeader); address.Is6() {
+			description += "&" + forwarded.AttrKeyAddress + "=" + address.String()
+		}
+	}
 	if forwarded.Replaced(r).IsValid() {
 		description += "&" + forwarded.AttrReplaced + "=1"
 	}

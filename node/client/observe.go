@@ -12,6 +12,7 @@ import (
 )
 
 const (
+	maxObservers    = 16              // that are being sent
 	maxObservations = 1024            // that wait or are being sent; further ones are dropped
 	observeWithin   = 5 * time.Second // including the wait for a slot
 )
@@ -21,9 +22,9 @@ var errTooManyObservations = errors.New("client: too many responses are waiting 
 // observer sends the statuses of responses to /v1/observe in the background. Each gets one attempt, because a second could count twice. It never
 // changes the health of a node or the breaker, so a flood of 404s cannot turn the limits off.
 type observer struct {
-	slots    chan struct{} // one for each call in progress
-	pending  atomic.Int32
-	loggedAt atomic.Int64 // in Unix nanoseconds
+	slots   chan struct{} // one for each call in progress
+	pending atomic.Int32
+	logged  throttle
 }
 
 // hasStatus is like crdt.CountWhen.HasStatus, for api.Take.Observe.
@@ -63,9 +64,7 @@ func (g *guard) observe(observation call) {
 
 // logUnobserved logs at most every ten seconds.
 func (g *guard) logUnobserved(err error) {
-	loggedAt := &g.client.observer.loggedAt
-	now, last := time.Now().UnixNano(), loggedAt.Load()
-	if now-last >= int64(10*time.Second) && loggedAt.CompareAndSwap(last, now) {
+	if g.client.observer.logged.allow() {
 		g.Logger.Error("could not count a response by its status", "limit", g.Limit, "err", err)
 	}
 }

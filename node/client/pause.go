@@ -59,14 +59,14 @@ func (c *Client) control(ctx context.Context, call call, out any, valid func() b
 		call.requireReady = requireReady
 		resp, err := c.sendQueued(ctx, n, call, out)
 		if resp == nil && ctx.Err() == nil {
-			c.avoid(n) // Try this node last from now on. Otherwise every report to a frozen node would occupy one of the maxGated slots for its whole timeout.
+			c.avoid(n) // Try this node last from now on. Otherwise every report to a frozen node would occupy a part of the window for its whole timeout.
 		}
 		if err == nil && (resp.StatusCode != http.StatusOK || !valid()) {
 			return unexpected(n.base, resp)
 		}
 		return err
 	}
-	err := c.gate.pass(ctx, func() error { return c.tryQueues(ctx, c.nodes, attempt) })
+	err := c.window.pass(ctx, "", true, func() error { return c.tryQueues(ctx, c.nodes, attempt) })
 	if errors.Is(err, errNoQueues) {
 		return nil
 	}

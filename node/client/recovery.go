@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sony/gobreaker/v2"
+
 	"github.com/openclaw/edge/node/api"
 )
 
@@ -15,6 +17,7 @@ import (
 const (
 	skipFor      = 2 * time.Second // how long a failure or a decline is believed without further evidence
 	longestSkip  = 30 * time.Second
+	retryAfter   = 5 * time.Second // longer than skipFor, so that a busy client makes only trials
 	monitorEvery = time.Second
 	monitorFor   = 5 * time.Second // after the latest call or failure, so that a client that was dropped falls silent
 )
@@ -25,9 +28,11 @@ func (c *Client) fail(n *node, err error, began time.Time) {
 		n.skip = skipFor
 	}
 	n.failure = err
-	n.failedAt = time.Now()
-	n.failedFast = !errors.As(err, new(timeoutError))
-	n.doubted = false
+	n.retryAt = time.Time{}
+	if !errors.As(err, new(timeoutError)) && !errors.Is(err, gobreaker.ErrOpenState) {
+		n.retryAt = time.Now().Add(retryAfter)
+	}
+	n.foundHung = false
 	n.trialAt = time.Now().Add(n.skip)
 	n.hungUntil = time.Time{}
 	if c.wasSlow(began) {
@@ -70,7 +75,7 @@ func (c *Client) keepMonitoring() {
 	for _, n := range c.nodes {
 		n.mu.Lock()
 		now := time.Now()
-		if n.monitored || n.failure != nil || n.hungUntil.After(n.monitorUntil) {
+		if n.monitored || n.failure != nil || n.foundHung {
 			if now.After(n.monitorUntil) {
 				c.resume(n, now)
 			}
@@ -80,15 +85,17 @@ func (c *Client) keepMonitoring() {
 	}
 }
 
-// resume prepares for the first call since checks have ended. The node may be back, but if it hung until then, the next check finds that out, so
-// that no call waits for it needlessly. Caller holds n.mu.
+// resume prepares for the first call since checks have ended. If the node hung until then, the next
+// check finds out whether it is back, and no call waits for it. The evidence serves only once, in
+// case checks no longer run. Caller holds n.mu.
 func (c *Client) resume(n *node, now time.Time) {
-	n.doubted = true
-	if n.hungUntil.After(n.monitorUntil) {
-		n.hungUntil = now.Add(c.cfg.Timeout + skipFor)
-		if n.avoidUntil.After(n.monitorUntil) {
-			n.avoidUntil = now.Add(avoidFor)
-		}
+	if !n.foundHung {
+		return
+	}
+	n.foundHung = false
+	n.hungUntil = now.Add(c.cfg.Timeout + skipFor)
+	if n.avoidUntil.After(n.monitorUntil) {
+		n.avoidUntil = now.Add(avoidFor)
 	}
 }
 
@@ -96,8 +103,8 @@ func (c *Client) resume(n *node, now time.Time) {
 func (c *Client) doubtEarlierFailures(before time.Time) {
 	for _, n := range c.nodes {
 		n.mu.Lock()
-		if n.failedFast && n.failedAt.Before(before) {
-			n.doubted = true
+		if !n.retryAt.IsZero() && n.retryAt.Before(before.Add(retryAfter)) {
+			n.retryAt = before
 		}
 		n.mu.Unlock()
 	}
@@ -107,7 +114,8 @@ func (c *Client) doubtEarlierFailures(before time.Time) {
 func (n *node) mayBeUp() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.failure == nil || n.doubted
+	isWorthRetrying := !n.retryAt.IsZero() && !time.Now().Before(n.retryAt)
+	return n.failure == nil || isWorthRetrying
 }
 
 func (n *node) stopMonitoring() {
@@ -153,6 +161,7 @@ func (c *Client) checkReadiness(n *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hungUntil = time.Time{}
+	n.foundHung = false
 	switch {
 	case got.Status == "ready":
 		n.failure = nil
@@ -161,6 +170,7 @@ func (c *Client) checkReadiness(n *node) {
 		n.failure = nil
 		n.unreadyUntil = time.Now().Add(skipFor)
 	case (err != nil || resp.StatusCode >= http.StatusInternalServerError) && c.wasSlow(began):
+		n.foundHung = true
 		n.hungUntil = began.Add(2*c.cfg.Timeout + skipFor) // beyond the end of the next check
 		if began.Before(n.avoidUntil) {
 			n.avoidUntil = time.Now().Add(avoidFor)

@@ -219,7 +219,7 @@ func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 		err = l.settle(ctx)
 	}()
 	cause := ErrUnavailable
-	if l.client.gate.await(done, exitWithin) {
+	if l.client.window.await(done, exitWithin) {
 		cause = err
 		if err == nil {
 			return nil

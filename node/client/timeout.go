@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -29,6 +30,22 @@ type slowCalls struct {
 type slowCall struct {
 	timeout time.Duration
 	until   time.Time
+	fastest time.Duration // of the calls that were allowed, or 0
+}
+
+func (s *slowCalls) get(subject string) slowCall {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.calls[subject]
+}
+
+// noteAllowed records how long a call has taken. A denial may not have waited for other nodes.
+func (s *slowCalls) noteAllowed(subject string, elapsed time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := s.calls[subject]
+	known.fastest = min(cmp.Or(known.fastest, elapsed), elapsed)
+	s.calls[subject] = known
 }
 
 // subject returns the key of a call in slowCalls.
@@ -61,11 +78,8 @@ func (c *Client) sendInTime(ctx context.Context, n *node, call call) (*http.Resp
 		return c.send(ctx, n, call, c.cfg.Timeout, 0)
 	}
 	subject := call.subject()
-	c.slow.mu.RLock()
-	known, ok := c.slow.calls[subject]
-	c.slow.mu.RUnlock()
 	var timeout time.Duration
-	if ok && time.Now().Before(known.until) {
+	if known := c.slow.get(subject); time.Now().Before(known.until) {
 		timeout = known.timeout
 	}
 	resp, body, err := c.sendAsAsked(ctx, n, call, timeout)
@@ -77,7 +91,7 @@ func (c *Client) sendInTime(ctx context.Context, n *node, call call) (*http.Resp
 		return resp, body, nil
 	}
 	c.slow.mu.Lock()
-	c.slow.calls[subject] = slowCall{timeout, time.Now().Add(slowFor)}
+	c.slow.calls[subject] = slowCall{timeout: timeout, until: time.Now().Add(slowFor)}
 	c.slow.mu.Unlock()
 	return c.sendAsAsked(ctx, n, call, timeout)
 }
@@ -95,10 +109,16 @@ func (c *Client) sendAsAsked(ctx context.Context, n *node, call call, asked time
 			call.key = generateKey()
 		}
 	}
+	timeout, announced := asked, asked
 	if !c.adaptive {
-		return c.send(ctx, n, call, c.cfg.Timeout, 0)
+		timeout, announced = c.cfg.Timeout, 0
 	}
-	return c.send(ctx, n, call, asked, asked)
+	began := time.Now()
+	resp, body, err := c.send(ctx, n, call, timeout, announced)
+	if err == nil && resp.StatusCode == http.StatusOK {
+		c.slow.noteAllowed(call.subject(), time.Since(began))
+	}
+	return resp, body, err
 }
 
 // timeoutError says that a node has not responded within this time.

@@ -21,7 +21,7 @@ package clients
 // It handles the next line only after the reply. The driver exits at the end of its input. "op" selects the call:
 //
 //	op       other fields                                  reply
-//	new      nodes, timeout_ms, on_failure, token          {}
+//	new      nodes, timeout_ms, on_failure, token, ca      {}
 //	take     REQUEST                                       DECISION
 //	wait     REQUEST, deadline_ms, cancel_ms, queue        DECISION
 //	pause    limit, key or keys, pause_ms                  {"paused_for_ms": 900}
@@ -30,7 +30,7 @@ package clients
 //	refund   REQUEST                                       {}
 //	reset    limit, key or keys                            {}
 //	usage    limit, key or keys                            {"used": {"LIMIT": 3}}, for each limit of GET /v1/buckets
-//	load     REQUEST, count, concurrency                   {"allowed": 9, "denied": 1, "degraded": 0, "errors": 0}
+//	load     REQUEST, count, concurrency or per_second     {"allowed": 9, "denied": 1, "degraded": 0, "errors": 0}
 //	reserve  REQUEST, ttl_ms, deadline_ms, queue           DECISION
 //	report   cost or amounts                               {}
 //	exit     how                                           {}
@@ -47,13 +47,16 @@ package clients
 //
 // A reply may have more fields. A field that is missing or null equals false, 0 and "".
 //
-// new replaces the client. nodes is a list of URLs, and on_failure is "open" or "closed". Without token, the client uses its default.
+// new replaces the client. nodes is a list of URLs, and on_failure is "open" or "closed". Without token, or with a
+// timeout_ms of 0, the client uses its default. ca is the file of the only certificate authority to trust. The client logs to stderr.
 //
 // wait gives up after deadline_ms. If cancel_ms is given, the driver cancels the wait after that time. A driver whose client
 // cannot cancel replies {"error": "canceled"} without making the call.
 //
 // load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
 // With queue (an object with limit, tenant and priority) and deadline_ms, it makes waits instead.
+// With per_second, it starts take i at i/per_second seconds, however many are in progress; a blocking client uses up to 1,000 threads.
+// The reply then also has slowest_ms, the duration of the slowest take.
 //
 // start begins count reservation scopes in the background, each of which works for work_ms. They are in the client's queue before the next
 // line is handled. progress lists the labels of those that were allowed so far, in order, and counts the others and those that have ended.

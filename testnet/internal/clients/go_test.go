@@ -3,6 +3,8 @@ package clients
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"log"
@@ -39,6 +41,8 @@ type goLine struct {
 	Remaining             int64
 	Work                  milliseconds `json:"work_ms"`
 	Op, How, Token, Label string
+	CA                    string
+	PerSecond             int `json:"per_second"`
 	Nodes                 []string
 	Count, Concurrency    int
 	OwnKey                string       `json:"idempotency_key"`
@@ -95,7 +99,7 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 	switch l.Op {
 	case "new":
 		onFailure := map[string]client.Fallback{"open": client.FailOpenOnOutage, "closed": client.FailClosed}[l.OnFailure]
-		d.client, err = client.New(client.Config{Nodes: l.Nodes, Token: l.Token, Timeout: l.Timeout.duration(), OnFailure: onFailure})
+		d.client, err = client.New(client.Config{Nodes: l.Nodes, Token: l.Token, Timeout: l.Timeout.duration(), OnFailure: onFailure, TLS: trusting(l.CA)})
 	case "take":
 		return d.client.Decide(ctx, l.Request)
 	case "wait":
@@ -201,25 +205,51 @@ func (d *goDriver) load(ctx context.Context, l goLine) object {
 	if l.Queue != nil {
 		decide = d.client.Wait
 	}
+	var mu sync.Mutex // guards slowest
+	var slowest time.Duration
+	take := func() {
+		began := time.Now()
+		switch v, err := decide(ctx, l.Request); {
+		case err != nil:
+			failed.Add(1)
+		case v.Degraded:
+			degraded.Add(1)
+		case v.Allowed:
+			allowed.Add(1)
+		default:
+			denied.Add(1)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		slowest = max(slowest, time.Since(began))
+	}
 	var wg sync.WaitGroup
 	for range l.Concurrency {
 		wg.Go(func() {
 			for started.Add(1) <= int64(l.Count) {
-				switch v, err := decide(ctx, l.Request); {
-				case err != nil:
-					failed.Add(1)
-				case v.Degraded:
-					degraded.Add(1)
-				case v.Allowed:
-					allowed.Add(1)
-				default:
-					denied.Add(1)
-				}
+				take()
 			}
 		})
 	}
+	for i, began := 0, time.Now(); l.PerSecond > 0 && i < l.Count; i++ {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(l.PerSecond))))
+		wg.Go(take)
+	}
 	wg.Wait()
-	return object{"allowed": allowed.Load(), "denied": denied.Load(), "degraded": degraded.Load(), "errors": failed.Load()}
+	return object{"allowed": allowed.Load(), "denied": denied.Load(), "degraded": degraded.Load(), "errors": failed.Load(), "slowest_ms": slowest.Milliseconds()}
+}
+
+func trusting(file string) *tls.Config {
+	if file == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		log.Panic(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	return &tls.Config{RootCAs: roots}
 }
 
 func (d *goDriver) reserve(ctx context.Context, cancel func(), l goLine) (result any, err error) {

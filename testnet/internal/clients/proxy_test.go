@@ -60,7 +60,8 @@ const (
 // proxy stands between one client and one node.
 type proxy struct {
 	addr, node string
-	rewords    bool // see reword
+	rewords    bool          // see reword
+	distance   time.Duration // its round trip
 
 	mu     sync.Mutex // guards the rest
 	server *http.Server
@@ -98,7 +99,7 @@ func (p *proxy) inject(t *testing.T, f fault) {
 				return context.WithValue(ctx, reused{}, new(atomic.Bool))
 			},
 		}
-		go p.server.Serve(l)
+		go p.server.Serve(distantListener{l, p.distance})
 		<-serving
 	}
 }

@@ -1,0 +1,122 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// spareSockets are for checks and observations, and for connections that are being closed.
+const spareSockets = 64
+
+const idleFor = time.Minute // then a connection is closed
+
+// connections are the pools of a client. With Config.Transport, they are that transport or its clones.
+type connections struct {
+	// net/http dials for each request that finds no idle connection, even if one is free a moment
+	// later. So only the size of a pool keeps a burst to a nearby node from opening hundreds.
+	// The calls that exceed it, which the window admits for a distant node, use overflow.
+	calls, overflow *http.Client
+	inCalls         atomic.Int32 // the requests that use calls
+
+	queues *http.Client // for waits
+	long   *http.Client // for calls with a long description, if Config.Transport may use HTTP/2
+
+	sockets atomic.Int64 // that are open or connecting
+	adding  sync.Mutex   // so that no socket is opened while room is being made for another
+}
+
+// newConnections expects the defaults in cfg, except that of MaxConns.
+func newConnections(cfg Config) *connections {
+	c := new(connections)
+	if cfg.Transport != nil {
+		c.long = httpClient(http1Transport(cfg.Transport))
+	} else {
+		budget := cmp.Or(cfg.MaxConns*len(cfg.Nodes), cfg.MaxConns, maxWindow) + cfg.MaxWaits + spareSockets
+		if cfg.MaxConns == 0 {
+			c.overflow = httpClient(c.newPool(cfg, maxWindow-minWindow, budget))
+		}
+		cfg.Transport = c.newPool(cfg, cmp.Or(cfg.MaxConns, minWindow), budget)
+	}
+	c.calls = httpClient(cfg.Transport)
+	c.queues = httpClient(queueTransport(cfg))
+	return c
+}
+
+func httpClient(transport http.RoundTripper) *http.Client {
+	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+}
+
+// newPool returns a pool with size connections for each node. Once the client has budget sockets,
+// it closes the idle ones, which are then those to a node that is no longer in use.
+//
+// It uses HTTP/1.1, which gives up a connection with the call that timed out. HTTP/2 would stay on
+// a dead one. It ignores the environment's proxy, which is for other hosts than the nodes.
+func (c *connections) newPool(cfg Config, size, budget int) *http.Transport {
+	connecting := max(cfg.Timeout, connectWithin) // net/http continues to connect after a call has given up
+	dialer := &net.Dialer{Timeout: connecting}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		c.addSocket(budget)
+		conn, err := dialer.DialContext(ctx, network, address)
+		if err != nil {
+			c.sockets.Add(-1)
+			return nil, err
+		}
+		return &countedConn{conn, sync.OnceFunc(func() { c.sockets.Add(-1) })}, nil
+	}
+	return &http.Transport{
+		MaxConnsPerHost: size, MaxIdleConnsPerHost: size, IdleConnTimeout: idleFor,
+		DialContext: dial, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: connecting,
+	}
+}
+
+func (c *connections) addSocket(budget int) {
+	c.adding.Lock()
+	defer c.adding.Unlock()
+	if c.sockets.Add(1) > int64(budget) {
+		c.closeIdle()
+	}
+}
+
+type countedConn struct {
+	net.Conn
+	uncount func()
+}
+
+func (c *countedConn) Close() error {
+	c.uncount()
+	return c.Conn.Close()
+}
+
+// acquire returns the pool for a call. Pass it to release once the response has been read.
+func (c *connections) acquire(call call) *http.Client {
+	switch {
+	case call.queue != nil && call.takes():
+		return c.queues
+	case call.isLong() && c.long != nil:
+		return c.long
+	case c.inCalls.Add(1) > minWindow && c.overflow != nil:
+		c.inCalls.Add(-1)
+		return c.overflow
+	}
+	return c.calls
+}
+
+func (c *connections) release(pool *http.Client) {
+	if pool == c.calls {
+		c.inCalls.Add(-1)
+	}
+}
+
+// closeIdle also cancels the attempts to connect that no call waits for.
+func (c *connections) closeIdle() {
+	for _, pool := range []*http.Client{c.calls, c.overflow, c.queues, c.long} {
+		if pool != nil {
+			pool.CloseIdleConnections()
+		}
+	}
+}
