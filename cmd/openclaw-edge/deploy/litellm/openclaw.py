@@ -46,6 +46,7 @@ MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id
 PAUSE = 2.0  # seconds between probes of a failed node, and for which an unready node is asked last
 FARTHEST = 0.3  # the round trip that is assumed of all nodes but the first, until they respond
 FAR_TIMEOUT = 2 * FARTHEST  # for each of connecting, the TLS handshake and the response
+LOG_INTERVAL = 10.0  # seconds between two errors about an outage
 MAX_IDLE = 20.0  # seconds for which a connection is reused; nodes and most proxies keep it for longer
 REMEMBERED = 300.0  # seconds for which the nodes keep the record of a request, so that it can be repeated
 MAX_RETRYING = 10_000  # requests that wait for a node in an outage
@@ -168,6 +169,8 @@ class Cluster:
         self._unready: dict[str, float] = {}  # unready nodes, and until when each is asked last
         self._refused: set[str] = set()  # failed nodes that did not time out
         self._doubted: set[str] = set()  # those that may be back, and are a request's last resort
+        self._causes: dict[str, str] = {}  # why each node last failed to serve a request
+        self._quiet_until = -math.inf  # when an outage is logged again
         self._responded: dict[str, float] = {}  # when each node last did
         self._round_trips = dict.fromkeys(settings.nodes[1:], FARTHEST)  # the shortest since the latest probe
         self._idle: dict[str, deque[tuple[http.client.HTTPConnection, float]]] = defaultdict(deque)  # and since when; one a thread at most
@@ -231,6 +234,15 @@ class Cluster:
             self._retrying -= 1
         return answer
 
+    def log_outage(self) -> None:
+        """Logs why no node has decided a request, at a bounded rate."""
+        now = time.monotonic()
+        if now >= self._quiet_until:
+            self._quiet_until = now + LOG_INTERVAL
+            effect = "allowed without a limit" if self._settings.on_failure == "open" else "rejected"
+            causes = "; ".join(f"{node}: {cause}" for node, cause in self._causes.items())
+            log.error("requests are %s: no rate limiter node is available: %s", effect, causes)
+
     def _timeout(self, node: str, share: float) -> float:
         """Returns the seconds for each step of a request. See "Distant nodes" in node/client/DESIGN.md."""
         if not self._settings.adaptive:
@@ -280,9 +292,11 @@ class Cluster:
             if probe := self._probes.pop(node, None):
                 probe.cancel()
             self._responded[node] = time.monotonic()
+            self._causes.pop(node, None)
             known = answer.declined or (answer.status < 500 and not answer.unconfirmed)
         except (OSError, http.client.HTTPException, ValueError) as reason:
             known = isinstance(reason, NotSent)
+            self._causes[node] = str(reason)
             if not (known and self._responded.get(node, -math.inf) > began):  # otherwise only this connection was slow
                 self._fail(node, reason)
         if known and not was_silent:
@@ -291,6 +305,7 @@ class Cluster:
             self._honors_keys = "again" in answer.body
         if answer and answer.status == 503 and not answer.not_ready:  # it may concern only this key, so the node is not skipped
             log.warning("%s could not serve a request: %s", node, answer.detail)
+            self._causes[node] = answer.detail
             return None
         return answer
 
@@ -721,6 +736,8 @@ class Limiter(CustomLogger):
         await asyncio.gather(*(self._finish(other, REPORT_WAIT) for other in answered))  # they may still hold slots
         try:
             answer = await call.reservation.reserve(estimate)
+            if answer is None:
+                self._cluster.log_outage()
             if answer is None and self.on_failure == "closed":
                 raise HTTPException(503, "the rate limiter is unavailable; try again", {"retry-after": "1"})
             if answer is not None and answer.status != 200:

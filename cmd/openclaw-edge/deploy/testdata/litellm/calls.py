@@ -374,6 +374,17 @@ class Calls(unittest.IsolatedAsyncioTestCase):
             await Proxy("closed", nodes=nobody).begin()
         self.assertEqual(refused.exception.status_code, 503)
 
+    async def test_calls_that_pass_without_a_node_log_the_cause_at_a_bounded_rate(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as closed:
+            nobody = [f"http://127.0.0.1:{closed.getsockname()[1]}"]
+        proxy = Proxy("logged", nodes=nobody, on_failure="open")
+        with mock.patch.object(edge, "LOG_INTERVAL", 3600), self.assertLogs("openclaw", "ERROR") as logs:
+            await proxy.begin()
+            await proxy.begin()
+            proxy.limiter._cluster._quiet_until = 0
+            await proxy.begin()  # the node is skipped
+        self.assertEqual(["refused" in line for line in logs.output if "allowed without a limit" in line], [True, True])
+
     async def test_a_mistake_in_the_settings_lets_nobody_pass(self) -> None:
         for settings in ({"limit": "chat2"}, {"keys": {"org": ["team_id"]}}, {"amounts": ["tokens"]}):
             with self.assertRaises(HTTPException):
