@@ -1,6 +1,7 @@
 """The blocking client's timeout covers name resolution and the whole response."""
 
 import itertools
+import select
 import socket
 import threading
 import time
@@ -105,6 +106,21 @@ def test_response_that_arrived_during_a_stall_is_read(port, monkeypatch):
 
     monkeypatch.setattr(socket.SocketIO, "readinto", stalled)
     assert isinstance(get("127.0.0.1", port, 1), Response)
+
+
+def test_response_that_arrived_before_a_timeout_was_noticed_is_read(port, monkeypatch):
+    read, stalls = socket.SocketIO.readinto, [True]
+
+    def stalled(raw, buffer):
+        """Does what ssl does if its thread is held up between finding no data and waiting for some."""
+        if threading.current_thread() is threading.main_thread() and stalls and stalls.pop():
+            select.select([raw], [], [], PATIENCE)
+            raw._timeout_occurred = True
+            raise TimeoutError("The read operation timed out")
+        return read(raw, buffer)
+
+    monkeypatch.setattr(socket.SocketIO, "readinto", stalled)
+    assert isinstance(get("127.0.0.1", port, PATIENCE), Response)
 
 
 def test_timeout_covers_name_resolution(port, names):

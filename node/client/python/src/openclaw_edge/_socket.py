@@ -89,7 +89,14 @@ class _DeadlineReader(io.RawIOBase):
         if self._late_reads > _MAX_LATE_READS:
             raise TimeoutError("timed out")
         self._sock.settimeout(max(1e-6, left))
-        return self._raw.readinto(buffer)
+        try:
+            return self._raw.readinto(buffer)
+        except TimeoutError:
+            # If other threads hold this one up past the deadline, ssl gives up without looking for data again.
+            with self._raw:  # it refuses to read after a timeout
+                self._raw = self._sock.makefile("rb", buffering=0)
+            self._sock.settimeout(1e-6)
+            return self._raw.readinto(buffer)
 
     def close(self) -> None:
         self._raw.close()
