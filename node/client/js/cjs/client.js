@@ -9,6 +9,7 @@ const errors_js_1 = require("./errors.js");
 const fallback_js_1 = require("./fallback.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
+const log_js_1 = require("./log.js");
 const observe_js_1 = require("./observe.js");
 const options_js_1 = require("./options.js");
 const queue_js_1 = require("./queue.js");
@@ -32,7 +33,7 @@ class Client {
     #onError;
     #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
     constructor(config) {
-        const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning(), maxWaits = 96 } = config;
+        const { nodes, onFailure, token = defaultToken(), timeout = 250, onError, maxWaits = 96 } = config;
         if (!Array.isArray(nodes) || nodes.length === 0)
             throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
         if (onFailure !== "open" && onFailure !== "closed")
@@ -50,8 +51,9 @@ class Client {
         this.#open = onFailure === "open";
         if (this.#open)
             Reflect.set(this, symbols_js_1.fallbackBuckets, new fallback_js_1.Buckets());
-        this.#onError = (error) => {
-            new Promise((resolve) => resolve(onError((error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
+        const report = onError === undefined ? (0, log_js_1.throttledLog)() : (error) => onError(error);
+        this.#onError = (error, kind = "background") => {
+            new Promise((resolve) => resolve(report((error), kind))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
         };
         this.#observer = new observe_js_1.Observer({ cluster: this.#cluster, backlog: this.#backlog, onError: this.#onError });
     }
@@ -271,7 +273,8 @@ class Client {
     #degrade(limit, error, open) {
         if (!(error instanceof errors_js_1.UnavailableError))
             throw error;
-        this.#onError(error);
+        const cause = Object(error.cause).displaced ? "ceiling" : "outage";
+        this.#onError(error, `${cause}, ${open ? "allowed" : "denied"}`);
         return (0, result_js_1.degradedResult)(limit, open);
     }
     async #fetch(call) {
@@ -292,13 +295,4 @@ function nodeURL(node) {
         throw new TypeError("openclaw-edge: each node must be a URL such as http://10.0.0.1:8080, without credentials or a query");
     }
     return url;
-}
-function throttledWarning() {
-    let next = 0;
-    return (error) => {
-        if (Date.now() < next)
-            return;
-        next = Date.now() + 10_000;
-        console.warn(error.message);
-    };
 }

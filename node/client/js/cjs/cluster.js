@@ -8,6 +8,7 @@ const idempotency_js_1 = require("./idempotency.js");
 const liveness_js_1 = require("./liveness.js");
 const nodes_js_1 = require("./nodes.js");
 const protocol_js_1 = require("./protocol.js");
+const window_js_1 = require("./window.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
 const maxTakeRecord = 1024;
@@ -15,14 +16,14 @@ const probeTimeout = 250;
 class Cluster {
     honorsKeys;
     #adaptive;
-    #gate = new gate_js_1.Gate();
+    #gate = new gate_js_1.Gate(() => (0, window_js_1.gatedPart)(this.#inUse().transport.window));
     #homes = new nodes_js_1.Homes();
     #takes = new nodes_js_1.Homes();
     #liveness;
     #nodes;
     #slow = new Map();
     constructor(urls, options, connectTo = _transport_1.connect) {
-        this.#nodes = urls.map((url, i) => new nodes_js_1.Node(url.href, connectTo(url, { ...options, nearest: i === 0 }), options.timeout));
+        this.#nodes = urls.map((url, i) => new nodes_js_1.Node(url.href, connectTo(url, { ...options, nearest: i === 0, owner: this }), options.timeout));
         this.#liveness = this.#nodes.map(({ transport }) => new liveness_js_1.Liveness(transport));
         this.#adaptive = options.adaptive;
     }
@@ -33,6 +34,7 @@ class Cluster {
         if (!timeout || timeout < 0)
             return reply;
         this.#slow.set(subjectOf(call), { timeout, until: Date.now() + slowFor });
+        call.repeated = true;
         return this.#sendAsAsked(transport, call, timeout);
     }
     #sendAsAsked(transport, call, asked) {
@@ -53,6 +55,8 @@ class Cluster {
         let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
         if (call.only?.length)
             nodes = nodes.filter(({ name }) => call.only?.includes(name));
+        for (const node of nodes)
+            node.keepMonitoring();
         const trial = (0, nodes_js_1.trialNode)(nodes);
         const skipped = [];
         for (const [node, requireReady] of (0, nodes_js_1.inOrder)(nodes, (node) => (node === home ? nodes_js_1.ranks.home : node.rank))) {
@@ -68,10 +72,10 @@ class Cluster {
         for (const node of skipped) {
             if (call.once && call.inDoubt && !mayRetry())
                 return;
-            if (!node.failed || node.doubted)
+            if (!node.failed || Date.now() >= node.retryAt)
                 yield node;
             else
-                failures.push(`${node.name} failed recently`);
+                failures.push(`${node.name} failed recently: ${node.cause}`);
         }
         if (reached.length === 1 && mayRetry())
             yield reached[0];
@@ -90,6 +94,7 @@ class Cluster {
         const reached = [];
         const started = Date.now();
         let unconfirmed;
+        let displaced;
         let misdirected;
         for (const node of this.#candidates(call, { reached, failures })) {
             const { name, transport } = node;
@@ -111,8 +116,13 @@ class Cluster {
             }
             catch (cause) {
                 const error = (cause);
+                if (error.displaced) {
+                    displaced = error;
+                    fail(error.message, true);
+                    break;
+                }
                 if (end(false, error))
-                    this.#doubtFailuresBefore(started);
+                    this.#retryFailuresBefore(started);
                 fail(error.message, error.unsent);
                 continue;
             }
@@ -124,8 +134,9 @@ class Cluster {
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (0, errors_js_1.isDeclined)(code);
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-            if (end(served || rejected || explained))
-                this.#doubtFailuresBefore(started);
+            const responded = served || rejected || explained;
+            if (end(responded, responded ? undefined : new Error(`${status}: ${detail}`)))
+                this.#retryFailuresBefore(started);
             node.noteReadiness(reply);
             if (served && status === 200) {
                 call.granter = this.#nodes.indexOf(node);
@@ -160,22 +171,29 @@ class Cluster {
             return unconfirmed;
         if (call.once && call.inDoubt)
             throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
+        if (displaced)
+            throw new errors_js_1.UnavailableError(`openclaw-edge: ${failures.join("; ")}`, { cause: displaced });
         throw misdirected ?? new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
     async tell(call) {
-        const up = this.#nodes.filter((node) => !node.failed);
-        const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
-        const { status, headers, text } = await transport.send(call);
+        const { status, headers, text } = await this.#inUse().transport.send(call);
         if (status === 200)
             return;
         const body = (0, nodes_js_1.parseObject)(text);
         throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, errors_js_1.codeOf)(status, body));
     }
+    #inUse() {
+        const nodes = this.#nodes;
+        return nodes.find((node) => !node.failed && !node.unready) ?? nodes.find((node) => !node.failed) ?? nodes[0];
+    }
     get positions() {
         return [...this.#nodes.keys()];
     }
     *preferredFirst(positions = this.positions) {
-        for (const [node, requireReady] of (0, nodes_js_1.inOrder)(positions.map((at) => this.#nodes[at]), (node) => node.queueRank)) {
+        const nodes = positions.map((at) => this.#nodes[at]);
+        for (const node of nodes)
+            node.keepMonitoring();
+        for (const [node, requireReady] of (0, nodes_js_1.inOrder)(nodes, (node) => node.queueRank)) {
             yield { node: this.#nodes.indexOf(node), requireReady };
         }
     }
@@ -212,9 +230,9 @@ class Cluster {
             return this.#homes.get(call.key);
         return takeRecords(call, /^\/v1\/refund\//).map((record) => this.#takes.get(record)).find(Boolean);
     }
-    #doubtFailuresBefore(time) {
+    #retryFailuresBefore(time) {
         for (const node of this.#nodes)
-            node.doubtFailureBefore(time);
+            node.retryIfFailedBefore(time);
     }
     #hasLastResort(node) {
         return !node.unready && this.#nodes.some((other) => other.unready);

@@ -1,21 +1,20 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Distance = void 0;
-const farthest = 300;
+exports.Distance = exports.farthest = void 0;
+exports.farthest = 300;
 class Distance {
-    #roundTrip;
+    roundTrip;
+    measured = false;
     constructor(nearest) {
-        this.#roundTrip = nearest ? 0 : farthest;
-    }
-    perStep(isCheck) {
-        return isCheck ? 2 * farthest : Math.min(Math.ceil(3 * this.#roundTrip), 2 * farthest);
+        this.roundTrip = nearest ? 0 : exports.farthest;
     }
     inTotal(isCheck) {
-        return 4 * (isCheck ? farthest : Math.min(Math.ceil(this.#roundTrip), farthest));
+        return 4 * (isCheck ? exports.farthest : Math.min(Math.ceil(this.roundTrip), exports.farthest));
     }
     note(elapsed, isCheck) {
-        if (isCheck || elapsed < this.#roundTrip)
-            this.#roundTrip = elapsed;
+        if (isCheck || !this.measured || elapsed < this.roundTrip)
+            this.roundTrip = elapsed;
+        this.measured = true;
     }
 }
 exports.Distance = Distance;

@@ -1,49 +1,41 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Gate = void 0;
-const maxGated = 48;
+const fifo_js_1 = require("./fifo.js");
 class Gate {
     #running = 0;
-    #first;
-    #last;
+    #waiting = new fifo_js_1.Fifo();
     #busyAt = -Infinity;
     #slots;
-    constructor(slots = maxGated) {
+    constructor(slots) {
         this.#slots = slots;
     }
     get draining() {
         return performance.now() - this.#busyAt < 1_000;
     }
     async pass(send) {
-        if (this.#running < this.#slots)
+        if (!this.#waiting.first && this.#running < this.#slots())
             this.#running++;
         else
-            await new Promise((resolve) => this.#enqueue({ start: () => resolve(undefined) }));
+            await new Promise((resolve) => this.#waiting.push(resolve));
         try {
             const result = await send();
-            if (this.#first)
+            if (this.#waiting.first)
                 this.#busyAt = performance.now();
             return result;
         }
         finally {
-            this.#handOver();
+            this.#running--;
+            this.#admit();
         }
     }
-    #enqueue(waiting) {
-        if (this.#last)
-            this.#last.next = waiting;
-        else
-            this.#first = waiting;
-        this.#last = waiting;
-    }
-    #handOver() {
-        const waiting = this.#first;
-        if (!waiting)
-            return void this.#running--;
-        this.#first = waiting.next;
-        if (!this.#first)
-            this.#last = undefined;
-        waiting.start();
+    #admit() {
+        if (!this.#waiting.first)
+            return;
+        for (const start of this.#waiting.take(this.#slots() - this.#running)) {
+            this.#running++;
+            start();
+        }
     }
 }
 exports.Gate = Gate;

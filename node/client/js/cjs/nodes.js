@@ -6,6 +6,7 @@ exports.trialNode = trialNode;
 exports.parseObject = parseObject;
 const skipFor = 2_000;
 const longestSkip = 30_000;
+const retryAfter = 5_000;
 const avoidFor = 30_000;
 const monitorEvery = 1_000;
 const monitorFor = 5_000;
@@ -14,13 +15,13 @@ const maxHomes = 10_000;
 exports.ranks = { home: 0, ready: 1, unready: 2, avoided: 3 };
 class Node {
     failed = false;
-    doubted = false;
-    #failedAt = 0;
-    #failedFast = false;
+    cause = "";
+    retryAt = 0;
     #responses = 0;
     #skip = skipFor;
     #trialAt = 0;
     #hungUntil = 0;
+    #foundHanging = false;
     #unreadyUntil = 0;
     #avoidUntil = 0;
     #monitorUntil = 0;
@@ -58,12 +59,14 @@ class Node {
             this.failed = !responded;
             if (responded) {
                 this.#responses++;
+                this.#foundHanging = false;
                 return false;
             }
-            this.doubted = false;
-            this.#failedAt = Date.now();
-            this.#failedFast = !isTimeout(error);
+            this.cause = error?.message ?? "";
+            this.retryAt = isTimeout(error) ? Infinity : Date.now() + retryAfter;
             const slow = this.#wasSlow(began);
+            if (!slow)
+                this.#foundHanging = false;
             if (trial && slow)
                 this.#skip = Math.min(2 * this.#skip, longestSkip);
             this.#trialAt = Date.now() + this.#skip;
@@ -72,9 +75,9 @@ class Node {
             return wasUp;
         };
     }
-    doubtFailureBefore(time) {
-        if (this.#failedFast && this.#failedAt < time)
-            this.doubted = true;
+    retryIfFailedBefore(time) {
+        if (this.retryAt < time + retryAfter)
+            this.retryAt = Math.min(this.retryAt, Date.now());
     }
     noteReadiness({ status, headers }) {
         if (status !== 503 || !headers["x-ratelimit-not-ready"])
@@ -88,17 +91,15 @@ class Node {
             this.#monitor();
     }
     keepMonitoring() {
-        if (!this.#monitored && !this.failed && this.#hungUntil <= this.#monitorUntil)
+        if (!this.#monitored && !this.failed && !this.#foundHanging)
             return;
-        if (Date.now() > this.#monitorUntil)
+        if (this.#foundHanging && Date.now() > this.#monitorUntil)
             this.#resume();
         this.#monitor();
     }
     #resume() {
-        this.doubted = true;
-        if (this.#hungUntil <= this.#monitorUntil)
-            return;
-        this.#hungUntil = Date.now() + this.#timeout + skipFor;
+        this.#foundHanging = false;
+        this.#hungUntil = Math.max(this.#hungUntil, Date.now() + this.#timeout + skipFor);
         if (this.#avoidUntil > this.#monitorUntil)
             this.#avoidUntil = Date.now() + avoidFor;
     }
@@ -128,11 +129,13 @@ class Node {
         const reply = await this.transport.send({ method: "GET", path: "/readyz", background: true }).catch(() => undefined);
         const { status, state } = parseObject(reply?.text ?? "");
         this.#hungUntil = 0;
+        this.#foundHanging = false;
         if (status === "ready" || (state && reply?.status === 503)) {
             this.failed = false;
             this.#unreadyUntil = status === "ready" ? 0 : Date.now() + skipFor;
         }
         else if ((!reply || reply.status >= 500) && this.#wasSlow(began)) {
+            this.#foundHanging = true;
             this.#hungUntil = began + 2 * this.#timeout + skipFor;
             if (began < this.#avoidUntil)
                 this.#avoidUntil = Date.now() + avoidFor;
@@ -143,8 +146,6 @@ exports.Node = Node;
 const isTimeout = (error) => (error?.cause ?? error)?.name === "TimeoutError";
 function* inOrder(nodes, rank) {
     const declined = [];
-    for (const node of nodes)
-        node.keepMonitoring();
     for (let left = nodes; left.length > 0;) {
         const node = left.reduce((best, other) => (rank(other) < rank(best) ? other : best));
         const requireReady = nodes.length > 1 && rank(node) !== exports.ranks.home && !node.unready && !declined.includes(node);

@@ -8,7 +8,7 @@ const within = 5_000;
 const tooMany = "too many responses are waiting to be sent to a node";
 const hasStatus = (statuses, status) => statuses.includes(`${status}`) || (status !== 429 && status !== 499 && statuses.includes(`${Math.floor(status / 100)}xx`));
 class Observer {
-    #gate = new gate_js_1.Gate(maxSending);
+    #gate = new gate_js_1.Gate(() => maxSending);
     #pending = 0;
     #cluster;
     #backlog;

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.connect = connect;
 const distance_js_1 = require("./distance.js");
+const log_js_1 = require("./log.js");
 const protocol_js_1 = require("./protocol.js");
 function connect(url, { token, timeout: usual, adaptive, nearest }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
@@ -38,9 +39,10 @@ function connect(url, { token, timeout: usual, adaptive, nearest }) {
             const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: either }).catch((error) => {
                 if (expiry.aborted)
                     measure();
-                throw error;
+                throw new Error((0, log_js_1.reasonOf)(error).replaceAll(path, ""), { cause: error });
             });
-            distance?.note(Date.now() - began);
+            if (!waiting)
+                distance?.note(Date.now() - began);
             const fields = [...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name));
             return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
         },

@@ -12,7 +12,9 @@ function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
     if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
         throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
     }
-    const cluster = new Cluster(nodes, token, timeout);
+    const log = throttledLog();
+    const newCluster = () => new Cluster(nodes, { token, timeout }, log);
+    const cluster = newCluster();
     const refused = new Map();
     const homes = new WeakMap();
     async function decide(call, key, { amounts, more = "", ctx }) {
@@ -30,7 +32,7 @@ function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
         }
         const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, { ctx });
         if (!answer) {
-            const backup = await fallback?.limit({ key }).catch(() => undefined);
+            const backup = await fallback?.limit({ key }).catch((reason) => log("the fallback", reason));
             if (backup)
                 return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" });
             return new Decision("failure", onFailure === "open", onFailure === "open" ? {} : { "retry-after": "1" });
@@ -68,7 +70,7 @@ function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
                 if (await attempt())
                     return;
                 const warn = (reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
-                const retry = () => attempt(new Cluster(nodes, token, timeout));
+                const retry = () => attempt(newCluster());
                 ctx?.waitUntil(retrySettlement(retry).catch(warn));
             }
             function meter(response, count) {
@@ -100,7 +102,8 @@ class Cluster {
     #nextTurn = 0;
     #usedAt = 0;
     #distances = new Map();
-    constructor(nodes, token, timeout) {
+    constructor(nodes, { token, timeout }, log) {
+        this.log = log;
         this.nodes = nodes;
         this.token = token;
         this.timeout = timeout ?? defaultTimeout;
@@ -181,7 +184,8 @@ class Cluster {
         const outage = this.nodes.every((other) => this.#failed.has(other));
         if (outage && probed?.hung)
             this.#checkOthers(node, signal);
-        const answer = await post(new URL(path, node), headers, signal);
+        const url = new URL(path, node);
+        const answer = await post(url, headers, signal).catch((reason) => this.log(`request to ${url.origin}`, reason));
         if (probed && signal.aborted) {
             const ceiling = outage ? Math.max(protocol_js_1.pause, 3 * this.timeout) : 4 * Math.max(protocol_js_1.pause, this.timeout);
             this.#interval = Math.min(2 * this.#interval, ceiling);
@@ -282,26 +286,30 @@ async function nameOf({ key = "", keys, hash }) {
     return `/${hash || (0, protocol_js_1.needsHash)(key) ? await (0, protocol_js_1.digest)(key) : (0, protocol_js_1.encode)(key)}?`;
 }
 async function post(url, headers, signal) {
-    try {
-        const response = await fetch(url, {
-            method: "POST",
-            headers,
-            redirect: "manual",
-            signal,
-        });
-        const { status } = response;
-        const body = await response.json().catch(() => ({}));
-        if ([413, 414, 431].includes(status))
-            body.detail ??= `${status}`;
-        if (status === 503 && hasCode(body, "loading", "loading its data"))
-            throw new Error(body.detail);
-        if (status === 500 || !(body.detail || "allowed" in body || "id" in body))
-            throw new Error(`unexpected response with status ${status}`);
-        return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name))) };
-    }
-    catch (reason) {
-        console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
-    }
+    const response = await fetch(url, {
+        method: "POST",
+        headers,
+        redirect: "manual",
+        signal,
+    });
+    const { status } = response;
+    const body = await response.json().catch(() => ({}));
+    if ([413, 414, 431].includes(status))
+        body.detail ??= `${status}`;
+    if (status === 503 && hasCode(body, "loading", "loading its data"))
+        throw new Error(body.detail);
+    if (status === 500 || !(body.detail || "allowed" in body || "id" in body))
+        throw new Error(`unexpected response with status ${status}`);
+    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name))) };
+}
+function throttledLog() {
+    const next = new Map();
+    return (subject, reason) => {
+        if (Date.now() < next.get(subject))
+            return;
+        next.set(subject, Date.now() + 10_000);
+        console.warn(`openclaw-edge: ${subject} failed: ${reason?.cause ?? reason}`);
+    };
 }
 function hasCode(body, code, words) {
     return body?.code ? body.code === code : `${body?.detail}`.includes(words);

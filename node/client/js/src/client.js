@@ -6,6 +6,7 @@ import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js
 import { Buckets } from "./fallback.js";
 import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
+import { throttledLog } from "./log.js";
 import { Observer } from "./observe.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
 import { pauseQueue, reportToQueue, Waiter } from "./queue.js";
@@ -30,7 +31,7 @@ import { claimOf, deadlineOf, repeat, repeatInLine } from "./waiting.js";
  * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
  * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a distant node or a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
- *   settlements. Default: console.warn, at most every 10 seconds
+ *   settlements. Default: console.warn, at most every 10 seconds for each kind
  * @property {number} [maxWaits]  The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96
  *
  * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
@@ -56,7 +57,7 @@ export class Client {
 
   /** @param {Config} config */
   constructor(config) {
-    const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning(), maxWaits = 96 } = config;
+    const { nodes, onFailure, token = defaultToken(), timeout = 250, onError, maxWaits = 96 } = config;
     if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
     if (onFailure !== "open" && onFailure !== "closed") throw new TypeError('openclaw-edge: onFailure must be "open" or "closed"');
     if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1)) throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
@@ -68,8 +69,10 @@ export class Client {
     this.#scheduler = new Scheduler(maxWaits);
     this.#open = onFailure === "open";
     if (this.#open) Reflect.set(this, fallbackBuckets, new Buckets());
-    this.#onError = (/** @type {unknown} */ error) => { // a failure must not prevent a decision or a settlement
-      new Promise((resolve) => resolve(onError(/** @type {Error} */ (error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
+    const report = onError === undefined ? throttledLog() : (/** @type {Error} */ error) => onError(error);
+    // A failure must not prevent a decision or a settlement.
+    this.#onError = (/** @type {unknown} */ error, kind = "background") => {
+      new Promise((resolve) => resolve(report(/** @type {Error} */ (error), kind))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
     };
     this.#observer = new Observer({ cluster: this.#cluster, backlog: this.#backlog, onError: this.#onError });
   }
@@ -378,7 +381,8 @@ export class Client {
   /** @param {string} limit @param {unknown} error @param {boolean} open */
   #degrade(limit, error, open) {
     if (!(error instanceof UnavailableError)) throw error;
-    this.#onError(error);
+    const cause = Object(error.cause).displaced ? "ceiling" : "outage";
+    this.#onError(error, `${cause}, ${open ? "allowed" : "denied"}`);
     return degradedResult(limit, open);
   }
 
@@ -404,13 +408,4 @@ function nodeURL(node) {
     throw new TypeError("openclaw-edge: each node must be a URL such as http://10.0.0.1:8080, without credentials or a query");
   }
   return url;
-}
-
-function throttledWarning() {
-  let next = 0;
-  return (/** @type {Error} */ error) => {
-    if (Date.now() < next) return;
-    next = Date.now() + 10_000;
-    console.warn(error.message);
-  };
 }

@@ -5,6 +5,7 @@ import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { Homes, Node, inOrder, parseObject, ranks, trialNode } from "./nodes.js";
 import { denialOf } from "./protocol.js";
+import { gatedPart } from "./window.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 /** @typedef {{node: number, requireReady: boolean}} Target  `node` is a position. */
@@ -19,7 +20,7 @@ export class Cluster {
   /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
   honorsKeys;
   #adaptive;
-  #gate = new Gate();
+  #gate = new Gate(() => gatedPart(this.#inUse().transport.window));
   #homes = new Homes();
   #takes = new Homes(); // by takeRecords; separate, so that takes evict no idempotency key
   #liveness;
@@ -30,10 +31,10 @@ export class Cluster {
   /**
    * @param {URL[]} urls
    * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, distant nodes and strict limits get longer.
-   * @param {(url: URL, options: {token?: string, timeout: number, nearest?: boolean}) => import("./transport.js").Transport} [connectTo]
+   * @param {(url: URL, options: import("./transport.js").Options) => import("./transport.js").Transport} [connectTo]
    */
   constructor(urls, options, connectTo = connect) {
-    this.#nodes = urls.map((url, i) => new Node(url.href, connectTo(url, { ...options, nearest: i === 0 }), options.timeout));
+    this.#nodes = urls.map((url, i) => new Node(url.href, connectTo(url, { ...options, nearest: i === 0, owner: this }), options.timeout));
     this.#liveness = this.#nodes.map(({ transport }) => new Liveness(transport));
     this.#adaptive = options.adaptive;
   }
@@ -49,6 +50,7 @@ export class Cluster {
     const timeout = reply.status === 428 && Math.min(Number(reply.headers["x-ratelimit-timeout"]), maxTimeout);
     if (!timeout || timeout < 0) return reply;
     this.#slow.set(subjectOf(call), { timeout, until: Date.now() + slowFor });
+    call.repeated = true;
     return this.#sendAsAsked(transport, call, timeout);
   }
 
@@ -74,6 +76,7 @@ export class Cluster {
     const home = call.first === undefined ? this.#homeOf(call) : this.#nodes[call.first];
     let nodes = home ? [home, ...this.#nodes.filter((node) => node !== home)] : this.#nodes;
     if (call.only?.length) nodes = nodes.filter(({ name }) => call.only?.includes(name));
+    for (const node of nodes) node.keepMonitoring();
     const trial = trialNode(nodes);
     const skipped = [];
     for (const [node, requireReady] of inOrder(nodes, (node) => (node === home ? ranks.home : node.rank))) {
@@ -85,8 +88,8 @@ export class Cluster {
     call.requireReady = false;
     for (const node of skipped) {
       if (call.once && call.inDoubt && !mayRetry()) return;
-      if (!node.failed || node.doubted) yield node;
-      else failures.push(`${node.name} failed recently`);
+      if (!node.failed || Date.now() >= node.retryAt) yield node;
+      else failures.push(`${node.name} failed recently: ${node.cause}`);
     }
     if (reached.length === 1 && mayRetry()) yield reached[0];
   }
@@ -119,6 +122,7 @@ export class Cluster {
     const reached = [];
     const started = Date.now();
     let unconfirmed;
+    let displaced;
     let misdirected; // stands unless another node serves the call
     for (const node of this.#candidates(call, { reached, failures })) {
       const { name, transport } = node;
@@ -136,8 +140,13 @@ export class Cluster {
       try {
         reply = await this.#send(transport, call);
       } catch (cause) {
-        const error = /** @type {Error & {unsent?: boolean}} */ (cause);
-        if (end(false, error)) this.#doubtFailuresBefore(started);
+        const error = /** @type {Error & {unsent?: boolean, displaced?: boolean}} */ (cause);
+        if (error.displaced) { // the node is healthy, and the others would only get the overload
+          displaced = error;
+          fail(error.message, true);
+          break;
+        }
+        if (end(false, error)) this.#retryFailuresBefore(started);
         fail(error.message, error.unsent);
         continue;
       }
@@ -151,7 +160,8 @@ export class Cluster {
       const declined = status === 503 && isDeclined(code);
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
-      if (end(served || rejected || explained)) this.#doubtFailuresBefore(started);
+      const responded = served || rejected || explained;
+      if (end(responded, responded ? undefined : new Error(`${status}: ${detail}`))) this.#retryFailuresBefore(started);
       node.noteReadiness(reply);
       if (served && status === 200) {
         call.granter = this.#nodes.indexOf(node);
@@ -179,6 +189,7 @@ export class Cluster {
     }
     if (unconfirmed) return unconfirmed; // undecided must not fail open
     if (call.once && call.inDoubt) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
+    if (displaced) throw new UnavailableError(`openclaw-edge: ${failures.join("; ")}`, { cause: displaced });
     throw misdirected ?? new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
   }
 
@@ -188,12 +199,16 @@ export class Cluster {
    * @param {import("./transport.js").Call} call
    */
   async tell(call) {
-    const up = this.#nodes.filter((node) => !node.failed);
-    const { transport } = up.find((node) => !node.unready) ?? up[0] ?? this.#nodes[0];
-    const { status, headers, text } = await transport.send(call);
+    const { status, headers, text } = await this.#inUse().transport.send(call);
     if (status === 200) return;
     const body = parseObject(text);
     throw new RequestError(status, body.detail ?? noDetail, headers, codeOf(status, body));
+  }
+
+  /** Returns the node that gets most calls. @returns {Node} */
+  #inUse() {
+    const nodes = this.#nodes;
+    return nodes.find((node) => !node.failed && !node.unready) ?? nodes.find((node) => !node.failed) ?? nodes[0];
   }
 
   /** The positions of all nodes. */
@@ -203,7 +218,9 @@ export class Cluster {
 
   /** Yields the nodes for a call to a queue. @param {number[]} positions @returns {Generator<Target>} */
   *preferredFirst(positions = this.positions) {
-    for (const [node, requireReady] of inOrder(positions.map((at) => this.#nodes[at]), (node) => node.queueRank)) {
+    const nodes = positions.map((at) => this.#nodes[at]);
+    for (const node of nodes) node.keepMonitoring();
+    for (const [node, requireReady] of inOrder(nodes, (node) => node.queueRank)) {
       yield { node: this.#nodes.indexOf(node), requireReady };
     }
   }
@@ -243,8 +260,8 @@ export class Cluster {
   }
 
   /** @param {number} time */
-  #doubtFailuresBefore(time) {
-    for (const node of this.#nodes) node.doubtFailureBefore(time);
+  #retryFailuresBefore(time) {
+    for (const node of this.#nodes) node.retryIfFailedBefore(time);
   }
 
   /** Reports whether an unready node could still serve a call after this one. @param {Node} node */

@@ -1,18 +1,15 @@
-const maxGated = 48; // calls in progress
+import { Fifo } from "./fifo.js";
 
-/** @typedef {{start: () => void, next?: Waiting}} Waiting */
-
-/** Bounds the calls that a batch makes in bursts: settlements, renewals, pauses and reports. A call's timeout starts after the gate. */
+/** Bounds the calls of one kind that are in progress. A call's timeout starts after the gate. */
 export class Gate {
   #running = 0;
-  /** @type {Waiting | undefined} A linked list, because shifting a long array takes linear time. */
-  #first;
-  /** @type {Waiting | undefined} */
-  #last;
+  /** @type {Fifo<(value: void) => void>} */
+  #waiting = new Fifo();
   #busyAt = -Infinity; // when a call last succeeded while others were waiting
   #slots;
 
-  constructor(slots = maxGated) {
+  /** @param {() => number} slots  Returns the current bound, which is at least 1. */
+  constructor(slots) {
     this.#slots = slots;
   }
 
@@ -23,29 +20,23 @@ export class Gate {
 
   /** Runs `send` when a slot is free. @template T @param {() => Promise<T>} send @returns {Promise<T>} */
   async pass(send) {
-    if (this.#running < this.#slots) this.#running++;
-    else await new Promise((resolve) => this.#enqueue({ start: () => resolve(undefined) }));
+    if (!this.#waiting.first && this.#running < this.#slots()) this.#running++;
+    else await new Promise((resolve) => this.#waiting.push(resolve));
     try {
       const result = await send();
-      if (this.#first) this.#busyAt = performance.now();
+      if (this.#waiting.first) this.#busyAt = performance.now();
       return result;
     } finally {
-      this.#handOver();
+      this.#running--;
+      this.#admit();
     }
   }
 
-  /** @param {Waiting} waiting */
-  #enqueue(waiting) {
-    if (this.#last) this.#last.next = waiting;
-    else this.#first = waiting;
-    this.#last = waiting;
-  }
-
-  #handOver() {
-    const waiting = this.#first;
-    if (!waiting) return void this.#running--;
-    this.#first = waiting.next;
-    if (!this.#first) this.#last = undefined;
-    waiting.start();
+  #admit() {
+    if (!this.#waiting.first) return;
+    for (const start of this.#waiting.take(this.#slots() - this.#running)) {
+      this.#running++;
+      start();
+    }
   }
 }

@@ -2,6 +2,7 @@
 
 const skipFor = 2_000; // ms for which a failure or a decline is believed without further evidence
 const longestSkip = 30_000; // ms
+const retryAfter = 5_000; // ms after a failure without a timeout, from which the node is a last resort
 const avoidFor = 30_000; // ms for which a node that cannot serve waits is asked last
 const monitorEvery = 1_000; // ms
 const monitorFor = 5_000; // ms after the latest call or failure, so that checks do not keep the process alive
@@ -14,14 +15,15 @@ export const ranks = { home: 0, ready: 1, unready: 2, avoided: 3 };
 /** It holds no promises, so the requests of a Worker can share it. */
 export class Node {
   failed = false;
-  /** The failure may be outdated, so the node is a call's last resort. */
-  doubted = false;
-  #failedAt = 0;
-  #failedFast = false; // the latest failure was not a timeout
+  /** Why it has failed. */
+  cause = "";
+  /** From when calls try the failed node as their last resort. After a timeout, they never do. */
+  retryAt = 0;
   #responses = 0;
   #skip = skipFor;
   #trialAt = 0;
   #hungUntil = 0;
+  #foundHanging = false; // by the latest check, and no call after an idle time has relied on that yet
   #unreadyUntil = 0;
   #avoidUntil = 0;
   #monitorUntil = 0;
@@ -68,12 +70,13 @@ export class Node {
       this.failed = !responded;
       if (responded) {
         this.#responses++;
+        this.#foundHanging = false;
         return false;
       }
-      this.doubted = false;
-      this.#failedAt = Date.now();
-      this.#failedFast = !isTimeout(error);
+      this.cause = error?.message ?? "";
+      this.retryAt = isTimeout(error) ? Infinity : Date.now() + retryAfter;
       const slow = this.#wasSlow(began);
+      if (!slow) this.#foundHanging = false;
       if (trial && slow) this.#skip = Math.min(2 * this.#skip, longestSkip);
       this.#trialAt = Date.now() + this.#skip;
       this.#hungUntil = slow && this.transport.background ? Date.now() + this.#timeout + skipFor : 0;
@@ -83,8 +86,8 @@ export class Node {
   }
 
   /** Notes that a further node has failed. In a rolling restart, those that failed before are back by then. @param {number} time */
-  doubtFailureBefore(time) {
-    if (this.#failedFast && this.#failedAt < time) this.doubted = true;
+  retryIfFailedBefore(time) {
+    if (this.retryAt < time + retryAfter) this.retryAt = Math.min(this.retryAt, Date.now());
   }
 
   /** @param {import("./transport.js").Reply} reply */
@@ -102,16 +105,18 @@ export class Node {
 
   /** Notes that the client is in use. */
   keepMonitoring() {
-    if (!this.#monitored && !this.failed && this.#hungUntil <= this.#monitorUntil) return;
-    if (Date.now() > this.#monitorUntil) this.#resume();
+    if (!this.#monitored && !this.failed && !this.#foundHanging) return;
+    if (this.#foundHanging && Date.now() > this.#monitorUntil) this.#resume();
     this.#monitor();
   }
 
-  /** Checks have ended, so the node may be back. If it hung until then, the next check finds that out, and no call waits for it needlessly. */
+  /**
+   * Checks have ended while the node hung, so calls skip it until the next one has ended. The evidence serves once, because that check may
+   * never run, as in a frozen function.
+   */
   #resume() {
-    this.doubted = true;
-    if (this.#hungUntil <= this.#monitorUntil) return;
-    this.#hungUntil = Date.now() + this.#timeout + skipFor;
+    this.#foundHanging = false;
+    this.#hungUntil = Math.max(this.#hungUntil, Date.now() + this.#timeout + skipFor);
     if (this.#avoidUntil > this.#monitorUntil) this.#avoidUntil = Date.now() + avoidFor;
   }
 
@@ -144,10 +149,12 @@ export class Node {
     const reply = await this.transport.send({ method: "GET", path: "/readyz", background: true }).catch(() => undefined);
     const { status, state } = parseObject(reply?.text ?? "");
     this.#hungUntil = 0;
+    this.#foundHanging = false;
     if (status === "ready" || (state && reply?.status === 503)) {
       this.failed = false;
       this.#unreadyUntil = status === "ready" ? 0 : Date.now() + skipFor;
     } else if ((!reply || reply.status >= 500) && this.#wasSlow(began)) {
+      this.#foundHanging = true;
       this.#hungUntil = began + 2 * this.#timeout + skipFor; // beyond the end of the next check
       if (began < this.#avoidUntil) this.#avoidUntil = Date.now() + avoidFor;
     }
@@ -164,7 +171,6 @@ const isTimeout = (error) => (error?.cause ?? error)?.name === "TimeoutError";
 export function* inOrder(nodes, rank) {
   /** @type {Node[]} */
   const declined = [];
-  for (const node of nodes) node.keepMonitoring();
   for (let left = nodes; left.length > 0; ) {
     const node = left.reduce((best, other) => (rank(other) < rank(best) ? other : best));
     const requireReady = nodes.length > 1 && rank(node) !== ranks.home && !node.unready && !declined.includes(node);

@@ -12,7 +12,7 @@ const hasStatus = (statuses, status) => statuses.includes(`${status}`) || (statu
 
 /** Gives each observation one attempt, because a second could count twice. */
 export class Observer {
-  #gate = new Gate(maxSending);
+  #gate = new Gate(() => maxSending);
   #pending = 0;
   #cluster;
   #backlog;

@@ -1,6 +1,7 @@
 // The transport for runtimes other than Node.js. The package's "#transport" import selects it or pool.js.
 
 import { Distance } from "./distance.js";
+import { reasonOf } from "./log.js";
 import { isRateLimitHeader } from "./protocol.js";
 
 /**
@@ -16,6 +17,7 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {boolean} [strict]  A node has said that the limit is strict.
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {boolean} [repeated]  A node has asked for it again with a longer timeout, so it displaces no call.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
  * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
  * @property {number} [granter]  The position of the node that has applied the call.
@@ -34,12 +36,21 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {string} text
  *
  * @typedef {object} Transport
- * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
+ * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made, and
+ *   also `displaced: true` if the process is above its ceiling.
+ * @property {number} [window]  How many connections may be busy, if it bounds them.
  * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close
+ *
+ * @typedef {object} Options
+ * @property {string} [token]
+ * @property {number} timeout
+ * @property {boolean} [adaptive]  A distant node gets a longer timeout.
+ * @property {boolean} [nearest]  The node is the client's first.
+ * @property {object} [owner]  Transports with the same owner share a bound on their sockets.
  */
 
-/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options @returns {Transport} */
+/** @param {URL} url @param {Options} options @returns {Transport} */
 export function connect(url, { token, timeout: usual, adaptive, nearest }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   const distance = adaptive ? new Distance(nearest) : undefined;
@@ -72,9 +83,10 @@ export function connect(url, { token, timeout: usual, adaptive, nearest }) {
       // Redirects are not followed, so the token never goes to another host.
       const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: either }).catch((error) => {
         if (expiry.aborted) measure();
-        throw error;
+        // Some runtimes quote the URL, which has the key.
+        throw new Error(reasonOf(error).replaceAll(path, ""), { cause: error });
       });
-      distance?.note(Date.now() - began);
+      if (!waiting) distance?.note(Date.now() - began);
       const fields = [...response.headers].filter(([name]) => isRateLimitHeader(name));
       return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
     },

@@ -45,7 +45,9 @@ export function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
     throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
-  const cluster = new Cluster(nodes, token, timeout);
+  const log = throttledLog();
+  const newCluster = () => new Cluster(nodes, { token, timeout }, log);
+  const cluster = newCluster();
   /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} Denials by key, oldest first. */
   const refused = new Map();
   /** @type {WeakMap<Decision, string>} The node that has made each reservation. */
@@ -66,7 +68,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
     }
     const answer = await cluster.ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, { ctx });
     if (!answer) {
-      const backup = await fallback?.limit({ key }).catch(() => undefined);
+      const backup = await fallback?.limit({ key }).catch((reason) => log("the fallback", reason));
       if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
       return new Decision("failure", onFailure === "open", onFailure === "open" ? {} : { "retry-after": "1" });
     }
@@ -108,7 +110,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
         };
         if (await attempt()) return;
         const warn = (/** @type {unknown} */ reason) => console.warn(`openclaw-edge: gave up on a settlement of ${limit} with ${usage}: ${reason}`);
-        const retry = () => attempt(new Cluster(nodes, token, timeout)); // no visitor waits, so it skips no node
+        const retry = () => attempt(newCluster()); // no visitor waits, so it skips no node
         ctx?.waitUntil(retrySettlement(retry).catch(warn)); // callers that do not use meter may have left ctx out
       }
 
@@ -153,8 +155,9 @@ class Cluster {
   /** @type {Map<string, Distance>} Empty if the user has set the timeout. */
   #distances = new Map();
 
-  /** @param {string[]} nodes @param {string | undefined} token @param {number | undefined} timeout */
-  constructor(nodes, token, timeout) {
+  /** @param {string[]} nodes @param {Partial<Config>} config @param {Function} log */
+  constructor(nodes, { token, timeout }, log) {
+    this.log = log;
     this.nodes = nodes;
     this.token = token;
     this.timeout = timeout ?? defaultTimeout;
@@ -233,7 +236,8 @@ class Cluster {
     const signal = AbortSignal.timeout(share);
     const outage = this.nodes.every((other) => this.#failed.has(other));
     if (outage && probed?.hung) this.#checkOthers(node, signal);
-    const answer = await post(new URL(path, node), headers, signal);
+    const url = new URL(path, node);
+    const answer = await post(url, headers, signal).catch((reason) => this.log(`request to ${url.origin}`, reason));
     if (probed && signal.aborted) {
       const ceiling = outage ? Math.max(pause, 3 * this.timeout) : 4 * Math.max(pause, this.timeout);
       this.#interval = Math.min(2 * this.#interval, ceiling);
@@ -354,27 +358,33 @@ async function nameOf({ key = "", keys, hash }) {
 }
 
 /**
- * Sends one request. Returns undefined unless a node responds in time.
+ * Sends one request. Throws unless a node responds in time.
  * @param {URL} url @param {Fields} headers @param {AbortSignal} signal
  */
 async function post(url, headers, signal) {
-  try {
-    const response = await fetch(url, {
-      method: "POST",
-      headers,
-      redirect: "manual", // never send the token to another host
-      signal,
-    });
-    const { status } = response;
-    /** @type {any} */
-    const body = await response.json().catch(() => ({}));
-    if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
-    if (status === 503 && hasCode(body, "loading", "loading its data")) throw new Error(body.detail);
-    if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
-    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
-  } catch (reason) {
-    console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
-  }
+  const response = await fetch(url, {
+    method: "POST",
+    headers,
+    redirect: "manual", // never send the token to another host
+    signal,
+  });
+  const { status } = response;
+  /** @type {any} */
+  const body = await response.json().catch(() => ({}));
+  if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
+  if (status === 503 && hasCode(body, "loading", "loading its data")) throw new Error(body.detail);
+  if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
+  return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
+}
+
+/** Logs the failures of each subject at most every 10 s. */
+function throttledLog() {
+  const next = new Map();
+  return (/** @type {string} */ subject, /** @type {any} */ reason) => {
+    if (Date.now() < next.get(subject)) return;
+    next.set(subject, Date.now() + 10_000);
+    console.warn(`openclaw-edge: ${subject} failed: ${reason?.cause ?? reason}`);
+  };
 }
 
 /** Older nodes send no code, only words. @param {any} body @param {string} code @param {string} words */

@@ -70,7 +70,7 @@ function simulate(t, roundTrip) {
       next.run();
     }
   }
-  return { run, sockets, idle: (ms) => run(sleep(ms)) };
+  return { run, sockets, idle: (ms) => run(sleep(ms)), freeze: (ms) => (now += ms) };
 }
 
 function takeWith(options) {
@@ -121,18 +121,22 @@ for (const [name, create] of Object.entries(callers)) {
     assert.deepEqual(await run(take()), [true, 3]);
   });
 
-  test(`${name}: concurrent calls after an idle time find the node that is back`, async (t) => {
+  test(`${name}: concurrent calls after an idle time find the hung node that is back`, async (t) => {
     const roundTrips = { a: Infinity, b: Infinity };
     const { run, idle } = simulate(t, (host) => roundTrips[host]);
     const take = create({ nodes });
     await run(take());
     await idle(60_000);
     roundTrips.b = 150;
+    if (name !== "worker") { // a client needs a check, or a trial of each node
+      await run(Promise.all([take(), take()]));
+      await idle(2_000);
+    }
     assert.deepEqual((await run(Promise.all([take(), take(), take()])))[0], [true, true, true]);
   });
 }
 
-test("after an idle time, a hung node is the last resort", async (t) => {
+test("after an idle time, a hung node is left to the checks", async (t) => {
   const roundTrips = { a: Infinity, b: 1 };
   const { run, idle } = simulate(t, (host) => roundTrips[host]);
   const take = callers.pool({ nodes });
@@ -141,7 +145,41 @@ test("after an idle time, a hung node is the last resort", async (t) => {
   assert.deepEqual(await run(take()), [true, 3]);
   await idle(60_000);
   Object.assign(roundTrips, { a: 1, b: Infinity });
-  assert.deepEqual(await run(take()), [true, 253]);
+  assert.deepEqual(await run(take()), [false, 250]);
+  await idle(1_100);
+  assert.deepEqual(await run(take()), [true, 3]);
+});
+
+test("an outage costs a quiet process one wait", async (t) => {
+  const { run, idle } = simulate(t, () => Infinity);
+  const take = callers.pool({ nodes: [...nodes, "https://c"], timeout: 4_000 });
+  const waits = [];
+  for (const pause of [0, 6_000, 6_000, 6_000, 60_000, 60_000]) {
+    await idle(pause);
+    waits.push((await run(take()))[1]);
+  }
+  assert.deepEqual(waits, [12_000, 0, 0, 0, 0, 0]);
+});
+
+test("a process whose checks no longer run relies on the latest one only once", async (t) => {
+  let roundTrip = Infinity;
+  const { run, idle, freeze } = simulate(t, () => roundTrip);
+  const take = callers.pool({ nodes: ["https://a"] });
+  await run(take());
+  await idle(60_000);
+  roundTrip = 1;
+  assert.deepEqual(await run(take()), [false, 0]);
+  freeze(60_000);
+  assert.deepEqual(await run(take()), [true, 3]);
+});
+
+test("the first response sets the timeout of the first node", async (t) => {
+  let roundTrip = 150;
+  const { run } = simulate(t, () => roundTrip);
+  const take = callers.pool({ nodes: ["https://a"] });
+  await run(take());
+  roundTrip = Infinity;
+  assert.deepEqual(await run(take()), [false, 450]);
 });
 
 test("a Worker follows a rolling restart", async (t) => {

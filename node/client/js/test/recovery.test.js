@@ -27,7 +27,7 @@ test("without background checks, a call tries one hung node, at a growing interv
     async send() {
       asked.push(host);
       t.mock.timers.tick(4_000);
-      throw new Error("timed out");
+      throw new DOMException("timed out", "TimeoutError");
     },
   });
   const client = new Client({ nodes: ["http://a", "http://b"], onFailure: "open", timeout: 4_000, onError() {}, [Symbol.for("openclaw-edge.connectWith")]: connectWith });
@@ -37,5 +37,19 @@ test("without background checks, a call tries one hung node, at a growing interv
     await client.take("l", "k");
     calls.push(asked.splice(0).join(""));
   }
-  assert.deepEqual(calls, ["ab", "a", "b", "a", "b", "", "a", "ba"]); // after an idle time, no failure is taken for an outage
+  assert.deepEqual(calls, ["ab", "a", "b", "a", "b", "", "a", "b"]);
+});
+
+test("a node that has failed without a timeout is the last resort after five seconds", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"] });
+  const asked = [];
+  const connectWith = ({ host }) => ({ send: async () => (asked.push(host), Promise.reject(new Error("refused"))) });
+  const client = new Client({ nodes: ["http://a", "http://b"], onFailure: "open", onError() {}, [Symbol.for("openclaw-edge.connectWith")]: connectWith });
+  const calls = [];
+  for (const idle of [0, 1_000, 3_999, 1, 5_000]) {
+    t.mock.timers.tick(idle);
+    await client.take("l", "k");
+    calls.push(asked.splice(0).sort().join(""));
+  }
+  assert.deepEqual(calls, ["ab", "", "a", "b", "ab"]);
 });

@@ -22,7 +22,7 @@ export type Config = {
     timeout?: number;
     /**
      * Receives errors that are not thrown: outages, and failed renewals and
-     * settlements. Default: console.warn, at most every 10 seconds
+     * settlements. Default: console.warn, at most every 10 seconds for each kind
      */
     onError?: (error: Error) => void;
     /**
@@ -54,7 +54,7 @@ export type Bucket = {
  * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
  * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a distant node or a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
- *   settlements. Default: console.warn, at most every 10 seconds
+ *   settlements. Default: console.warn, at most every 10 seconds for each kind
  * @property {number} [maxWaits]  The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96
  *
  * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation

@@ -14,17 +14,13 @@ export declare class Cluster {
     /**
      * @param {URL[]} urls
      * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, distant nodes and strict limits get longer.
-     * @param {(url: URL, options: {token?: string, timeout: number, nearest?: boolean}) => import("./transport.js").Transport} [connectTo]
+     * @param {(url: URL, options: import("./transport.js").Options) => import("./transport.js").Transport} [connectTo]
      */
     constructor(urls: URL[], options: {
         token?: string;
         timeout: number;
         adaptive?: boolean;
-    }, connectTo?: (url: URL, options: {
-        token?: string;
-        timeout: number;
-        nearest?: boolean;
-    }) => import("./transport.js").Transport);
+    }, connectTo?: (url: URL, options: import("./transport.js").Options) => import("./transport.js").Transport);
     /**
      * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict`, `inDoubt` and `granter`.
      * @param {import("./transport.js").Call} call

@@ -41,6 +41,10 @@ export type Call = {
      */
     inDoubt?: boolean;
     /**
+     * A node has asked for it again with a longer timeout, so it displaces no call.
+     */
+    repeated?: boolean;
+    /**
      * The nodes that may have applied the call, and have not confirmed it.
      */
     silent?: string[];
@@ -92,14 +96,35 @@ export type Reply = {
 };
 export type Transport = {
     /**
-     * Its error has `unsent: true` if no connection was made.
+     * Its error has `unsent: true` if no connection was made, and
+     * also `displaced: true` if the process is above its ceiling.
      */
     send: (call: Call) => Promise<Reply>;
+    /**
+     * How many connections may be busy, if it bounds them.
+     */
+    window?: number;
     /**
      * It can send calls between requests.
      */
     background?: boolean;
     close: () => void;
+};
+export type Options = {
+    token?: string;
+    timeout: number;
+    /**
+     * A distant node gets a longer timeout.
+     */
+    adaptive?: boolean;
+    /**
+     * The node is the client's first.
+     */
+    nearest?: boolean;
+    /**
+     * Transports with the same owner share a bound on their sockets.
+     */
+    owner?: object;
 };
 /**
  * @typedef {object} Call
@@ -114,6 +139,7 @@ export type Transport = {
  * @property {boolean} [strict]  A node has said that the limit is strict.
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {boolean} [repeated]  A node has asked for it again with a longer timeout, so it displaces no call.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
  * @property {number} [first]  The position of the node that has the record which the call concerns. It is asked first, ready or not.
  * @property {number} [granter]  The position of the node that has applied the call.
@@ -132,14 +158,18 @@ export type Transport = {
  * @property {string} text
  *
  * @typedef {object} Transport
- * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
+ * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made, and
+ *   also `displaced: true` if the process is above its ceiling.
+ * @property {number} [window]  How many connections may be busy, if it bounds them.
  * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close
+ *
+ * @typedef {object} Options
+ * @property {string} [token]
+ * @property {number} timeout
+ * @property {boolean} [adaptive]  A distant node gets a longer timeout.
+ * @property {boolean} [nearest]  The node is the client's first.
+ * @property {object} [owner]  Transports with the same owner share a bound on their sockets.
  */
-/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean, nearest?: boolean}} options @returns {Transport} */
-export declare function connect(url: URL, { token, timeout: usual, adaptive, nearest }: {
-    token?: string;
-    timeout: number;
-    adaptive?: boolean;
-    nearest?: boolean;
-}): Transport;
+/** @param {URL} url @param {Options} options @returns {Transport} */
+export declare function connect(url: URL, { token, timeout: usual, adaptive, nearest }: Options): Transport;
