@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from openclaw_edge import _failover, _gate, _nodes
+
 ROOT = Path(__file__).parents[4]
 TOKEN = "the-token-of-the-python-tests"
 PATIENCE = 60
@@ -126,3 +128,20 @@ def dead_node():
 @pytest.fixture
 def key():
     return f"user-{uuid.uuid4()}"
+
+
+class Clock:
+    now = 1000.0
+
+    def monotonic(self) -> float:
+        return self.now
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+    """Time passes, and checks run, only when the test says so."""
+    fake = Clock()
+    for module in (_failover, _gate, _nodes):
+        monkeypatch.setattr(module, "time", fake)
+    monkeypatch.setattr(_nodes.Node, "_run_checks", lambda _: None)
+    return fake

@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 from conftest import PATIENCE, eventually
 
-from openclaw_edge import AsyncClient, Client, _async, _nodes
+from openclaw_edge import AsyncClient, Client, UnavailableError, _async, _nodes
 from openclaw_edge._failover import DEFAULT_TIMEOUT, Call, Cluster, Failure, Response, Send, Steps
 
 UNCONNECTED = Failure("timed out", sent=False)
@@ -63,13 +63,15 @@ def test_a_slow_handshake_does_not_fail_a_node_that_responds() -> None:
     assert not cluster.nodes[0].down
 
 
-def test_after_an_idle_time_a_hung_node_is_the_last_resort() -> None:
+def test_after_an_idle_time_a_hung_node_is_left_to_the_checks() -> None:
     cluster = two_nodes()
     nearest = cluster.nodes[0]
     nearest.down = True
-    nearest._monitor_until, nearest._hung_until = time.monotonic() - 60, time.monotonic() - 59
-    assert timeouts(cluster, UNCONNECTED, after(0.001)) == [(0.6, True), (0.25, True)]
-    assert not nearest.down
+    nearest._monitor_until = time.monotonic() - 60
+    nearest._found_hung = True
+    with pytest.raises(UnavailableError, match="https://a: skipped"):
+        timeouts(cluster, UNCONNECTED)
+    cluster.stop_monitoring()
 
 
 def test_aiohttp_reports_the_end_of_the_tcp_handshake(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -22,6 +22,7 @@ from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Fai
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
+from ._local import MAX_IN_FLIGHT
 from ._nodes import stop_monitoring
 from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
@@ -88,19 +89,33 @@ class Progress:
 _progress: ContextVar[Progress] = ContextVar("progress")
 
 
+def _abort(reference: Callable[[], Any]) -> None:
+    """Closes a protocol at once. asyncio would keep its socket for up to 30 s, until the node ends TLS."""
+    if (protocol := reference()) is not None:
+        if protocol.transport and not protocol.transport.is_closing():
+            protocol.transport.abort()
+        type(protocol).close(protocol)
+
+
 class SteppingConnector(aiohttp.TCPConnector):
     """Reports the end of the TCP handshake, for which aiohttp has no trace. asyncio creates the protocol then, before the TLS handshake."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        create = getattr(self, "_factory", None)  # private, so without it the two handshakes share a timeout
+        create: Any = getattr(self, "_factory", None)  # private, so without it the two handshakes share a timeout
 
         def create_protocol() -> Any:
             if progress := _progress.get(None):
                 progress.step.restart()
-            return create and create()
+            protocol = create()
+            protocol.close = partial(_abort, weakref.ref(protocol))
+            return protocol
 
         vars(self)["_factory"] = create_protocol
+
+    def idle(self) -> list[Any]:
+        """Returns aiohttp's private pools. Each is a mutable sequence of pairs of a protocol and a time."""
+        return list(getattr(self, "_conns", {}).values())
 
 
 async def _on_resolve(_session: object, context: SimpleNamespace, _params: object) -> None:
@@ -138,9 +153,13 @@ class CorkedRequest(aiohttp.ClientRequest):
 class LoopPool:
     """The connections and reservations of one event loop."""
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, tls: ssl.SSLContext | None, max_sockets: int) -> None:
+        self._max_sockets = max_sockets
+        self._sending = 0  # each attempt in progress has at most one socket
+        self._connectors: list[SteppingConnector] = []
         trace: Any = aiohttp.TraceConfig()  # the types of its signals differ between versions
         trace.on_dns_resolvehost_end.append(_on_resolve)
+        trace.on_connection_create_start.append(self._make_room)
         trace.on_connection_create_end.append(_on_connect)
         trace.on_connection_reuseconn.append(_on_reuse)
 
@@ -149,6 +168,7 @@ class LoopPool:
                 options["ssl"] = tls
             # With a limit, waiting for a free connection would count as a timeout of the node.
             connector = SteppingConnector(limit=0, **options)
+            self._connectors.append(connector)
             jar = aiohttp.DummyCookieJar()
             return aiohttp.ClientSession(connector=connector, cookie_jar=jar, trace_configs=[trace], request_class=CorkedRequest)
 
@@ -168,6 +188,15 @@ class LoopPool:
             await self._fresh.close()
             await self._waits.close()
 
+    async def _make_room(self, *_: object) -> None:
+        """Closes the idle connections, to all nodes, if a new one would be too many. The gates bound the others."""
+        pools = [pool for connector in self._connectors for pool in connector.idle()]
+        if self._sending + sum(map(len, pools)) > self._max_sockets:
+            for pool in pools:
+                while pool:
+                    pool.pop()[0].close()
+        await asyncio.sleep(0)  # asyncio closes a socket in the next turn of the loop
+
     async def end_streams(self) -> None:
         if self.relays and (unfinished := (await asyncio.wait(self.relays, timeout=DRAIN_SECONDS))[1]):
             log.warning(CUT_SHORT, len(unfinished))
@@ -184,6 +213,7 @@ class LoopPool:
         connecting: Any = _running_timeout(send.timeout) if send.hold else nullcontext(_NO_TIMER)
         watch = send.liveness.watch_task() if send.liveness else nullcontext()
         token = _progress.set(progress)
+        self._sending += 1
         try:
             async with watch, _running_timeout(send.hold or send.timeout) as timer, connecting as progress.connecting:
                 if send.stepwise:
@@ -200,8 +230,9 @@ class LoopPool:
             return Failure("timed out", progress.connected)
         except (OSError, aiohttp.ClientError) as error:
             stale = progress.reused and isinstance(error, ConnectionError | aiohttp.ClientConnectionError)
-            return Failure(str(error) or type(error).__name__, progress.connected, stale)
+            return Failure(send.cause_of(error), progress.connected, stale)
         finally:
+            self._sending -= 1
             with suppress(ValueError):  # the garbage collector closes an abandoned call in another context
                 _progress.reset(token)
 
@@ -222,6 +253,7 @@ class AsyncClient:
         self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
         weakref.finalize(self, stop_monitoring, self._cluster.nodes)
         self._tls = tls
+        self._max_sockets = MAX_IN_FLIGHT + max_waits  # of each loop
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
 
@@ -404,7 +436,7 @@ class AsyncClient:
             for pid, loop in list(self._pools):
                 if pid == os.getpid() and loop.is_closed():
                     self._pools.pop((pid, loop), None)
-            self._pools[owner] = LoopPool(self._tls)
+            self._pools[owner] = LoopPool(self._tls, self._max_sockets)
             await anext(self._pools[owner].lifetime)
         return self._pools[owner]
 

@@ -16,9 +16,10 @@ from urllib.parse import urlencode
 
 from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._fallback import Buckets
+from ._gate import ABOVE_CEILING
 from ._liveness import Liveness
 from ._local import Locals
-from ._nodes import FAR_TIMEOUT, Homes, Node, Rank, Readiness, in_order, stop_monitoring, trial_node
+from ._nodes import FAR_TIMEOUT, Homes, Node, Rank, Readiness, in_order, round_trip_in_use, stop_monitoring, trial_node
 from ._observe import Observer
 from ._scheduler import DEFAULT_MAX_WAITS
 from ._suspects import Suspects
@@ -38,6 +39,7 @@ SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
 MAX_BODY = 2 << 20  # enough for the longest page of a ranking
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
+LOG_SECONDS = 10.0  # between two errors of one kind
 MAX_TAKE_RECORD = 1024  # characters
 GENERATED = "openclaw-generated-"
 
@@ -149,6 +151,10 @@ class Send:
     waits: bool = False  # it waits in a queue, so it has a connection pool of its own
     stepwise: bool = False  # `timeout` starts again after each step of connecting
 
+    def cause_of(self, error: Exception) -> str:
+        """Describes an error for the log. Some errors quote the URL, which contains keys."""
+        return str(error).replace(self.target, "/...") or type(error).__name__
+
 
 @dataclass(frozen=True)
 class Response:
@@ -258,14 +264,14 @@ class Cluster:
         self.fail_open = on_failure == "open"
         if token:
             self._headers["Authorization"] = f"Bearer {token}"
-        self._next_warning = 0.0
+        self._quiet_until: dict[tuple[str, bool], float] = {}  # by kind of error; see `complain`
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
         self._run_blocking, self._send_blocking = run_blocking, send_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
         self._homes = Homes()
         self._takes = Homes()  # by Call.take_records; separate, so that takes evict no idempotency key
-        self.locals = Locals(max_waits)
+        self.locals = Locals(max_waits, timeout, partial(round_trip_in_use, self.nodes))
         self.backlog = Backlog(self.complain)
         self.observer = Observer(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
@@ -326,10 +332,10 @@ class Cluster:
                 skipped.append(node)
         call.require_ready = False
         for node in skipped:
-            if not node.down or node.doubted:
+            if not node.down or time.monotonic() >= node.retry_at:
                 yield node
             else:
-                causes.append(f"{node.origin}: skipped after a failure")
+                causes.append(f"{node.origin}: skipped after a failure: {node.cause}")
         yield None
 
     def _headers_for(self, call: Call) -> dict[str, str]:
@@ -371,7 +377,7 @@ class Cluster:
             outcome = yield from self._attempt(node, call)
             if was_up and node.down:
                 for other in self.nodes:
-                    other.doubt_failure_before(started)
+                    other.retry_if_failed_before(started)
             if isinstance(outcome, Response):
                 if (outcome.foreign or outcome.lacks_route) and last_resort:
                     misdirected = outcome
@@ -463,6 +469,8 @@ class Cluster:
             if not (outcome.stale or serves_others):
                 node.failed(outcome.cause, began)
             return outcome
+        if not node.measured:  # not in `send_held`, whose response may take minutes
+            node.set_round_trip(outcome.elapsed)
         self._note(node, call, outcome)
 
         if call.reads_ratings and outcome.lacks_route:
@@ -494,9 +502,15 @@ class Cluster:
             log.warning("%s", message)
 
     def complain(self, message: str) -> None:
-        """Logs an error, at most every ten seconds."""
-        if (now := time.monotonic()) >= self._next_warning:
-            self._next_warning = now + 10
+        """Logs an error of the form "EFFECT: CAUSE", where EFFECT is a constant.
+
+        Each effect is logged at most every ten seconds, and separately for displaced calls, so that
+        no kind of error hides another.
+        """
+        kind = (message.partition(":")[0], ABOVE_CEILING in message)
+        now = time.monotonic()
+        if now >= self._quiet_until.get(kind, -math.inf):
+            self._quiet_until[kind] = now + LOG_SECONDS
             log.error("%s", message)
 
 
@@ -515,8 +529,9 @@ def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Map
     timeout = FAR_TIMEOUT if stepwise else node.timeout
     outcome = send_blocking(Send(node.origin, "GET", f"{node.prefix}/readyz", headers, timeout, fresh=False, stepwise=stepwise))
     if isinstance(outcome, Failure):
+        node.cause = outcome.cause  # a call may have timed out before it got as far, such as to the certificate
         return "failed"
-    node.round_trip = outcome.elapsed
+    node.set_round_trip(outcome.elapsed)
     if outcome.body.get("status") == "ready":
         return "ready"
     if outcome.status == 503 and "state" in outcome.body:

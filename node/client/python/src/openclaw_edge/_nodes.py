@@ -16,6 +16,7 @@ log = logging.getLogger("openclaw_edge")
 
 SKIP_SECONDS = 2.0  # for which a failure or a decline is believed without further evidence
 MAX_SKIP_SECONDS = 30.0
+RETRY_SECONDS = 5.0  # after a failure that was not a timeout; then the node is a last resort
 AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
 CHECK_SECONDS = 1.0  # between two checks of a node
 MONITOR_SECONDS = 5.0  # after the latest call or failure, so that an idle client has no threads
@@ -60,10 +61,12 @@ class Node:
         self.prefix = parts.path.rstrip("/")
         self.timeout = timeout
         self.down = False
-        self.doubted = False  # its failure may be outdated, so it is a call's last resort
+        self.cause = ""  # of the latest failure of a call or check
+        self.retry_at = math.inf  # from then on, it is a call's last resort although it is down
         self.round_trip = FARTHEST  # the shortest since the latest check
+        self.measured = False  # until then, the round trip is an assumption
         self.responded_at = -math.inf
-        self._failed_fast_at = math.inf  # of the latest failure, unless that was a timeout
+        self._found_hung = False  # by the latest check, and no call has relied on that after an idle time
         self._stop: SimpleQueue[None] = SimpleQueue()  # wakes the monitor; unlike an Event, it is safe in a finalizer
         self.trial = Claim()  # of the call that tries the node although it is down
         self._monitor = Claim()
@@ -73,6 +76,10 @@ class Node:
 
     def unready(self) -> bool:
         return time.monotonic() < self._unready_until
+
+    def set_round_trip(self, seconds: float) -> None:
+        self.round_trip = seconds
+        self.measured = True
 
     def step_timeout(self) -> float:
         """The seconds that its distance calls for. See "Distant nodes" in node/client/DESIGN.md."""
@@ -94,11 +101,12 @@ class Node:
 
     def failed(self, cause: str, began: float) -> None:
         slow = self._was_slow(began)
-        self.doubted = False
-        self._failed_fast_at = math.inf if "timed out" in cause else time.monotonic()
+        self.cause = cause
+        self.retry_at = math.inf if "timed out" in cause else time.monotonic() + RETRY_SECONDS
         if not self.down:
             log.warning("rate limiter node %s failed: %s", self.origin, cause)
             self._skip = SKIP_SECONDS
+            self._found_hung = False
         elif slow and began >= self._trial_at:
             self._skip = min(2 * self._skip, MAX_SKIP_SECONDS)
         self._trial_at = time.monotonic() + self._skip
@@ -106,10 +114,10 @@ class Node:
         self.down = True
         self.monitor()
 
-    def doubt_failure_before(self, moment: float) -> None:
+    def retry_if_failed_before(self, moment: float) -> None:
         """Notes that a further node has failed. In a rolling restart, those that failed before are back by then."""
-        if self._failed_fast_at < moment:
-            self.doubted = True
+        if self.retry_at < moment + RETRY_SECONDS:
+            self.retry_at = time.monotonic()
 
     def responded(self) -> None:
         self.responded_at = time.monotonic()
@@ -128,12 +136,11 @@ class Node:
     def keep_monitoring(self) -> None:
         """Notes that the client is in use."""
         now = time.monotonic()
-        if now > self._monitor_until:  # checks have ended, so the node may be back
-            self.doubted = True
-            if self._hung_until > self._monitor_until:  # the next check finds that out, and no call waits for it needlessly
-                self._hung_until = now + self.timeout + SKIP_SECONDS
-                if self._avoid_until > self._monitor_until:
-                    self._avoid_until = now + AVOID_SECONDS
+        if self._found_hung and now > self._monitor_until:  # checks have ended; the next one finds out whether it is back
+            self._found_hung = False  # so that a process whose checks cannot run still makes a trial
+            self._hung_until = max(self._hung_until, now + self.timeout + SKIP_SECONDS)
+            if self._avoid_until > self._monitor_until:
+                self._avoid_until = now + AVOID_SECONDS
         self.monitor()
 
     def monitor(self) -> None:
@@ -176,6 +183,7 @@ class Node:
             self._unready_until = time.monotonic() + SKIP_SECONDS if found == "unready" else -math.inf
             self.responded()
         hung = found == "failed" and self._was_slow(began)
+        self._found_hung = hung
         self._hung_until = began + 2 * self.timeout + SKIP_SECONDS if hung else -math.inf  # beyond the end of the next check
         if hung and began < self._avoid_until:
             self._avoid_until = time.monotonic() + AVOID_SECONDS
@@ -184,6 +192,12 @@ class Node:
 def stop_monitoring(nodes: Sequence[Node]) -> None:
     for node in nodes:
         node.stop_monitoring()
+
+
+def round_trip_in_use(nodes: Sequence[Node]) -> float:
+    """Returns the measured round trip of the node that calls ask first, or 0 if there is none."""
+    node = min(nodes, key=lambda node: (node.down, node.unready()))
+    return node.round_trip if node.measured and not node.down else 0
 
 
 def in_order(nodes: Sequence[Node], rank: Callable[[Node], Rank]) -> Iterator[tuple[Node, bool]]:

@@ -23,6 +23,7 @@ from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Fai
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
+from ._local import MAX_IN_FLIGHT
 from ._nodes import stop_monitoring
 from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
@@ -32,7 +33,6 @@ from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
 from ._types import Amounts, Fallback, Key, Queue, Result, UnavailableError, Usage
 from ._wakeup import Hold
 
-MAX_IDLE_CONNECTIONS = 128
 MAX_IDLE_WAITS = 16  # connections for waits
 
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # select fails on high file descriptors
@@ -66,15 +66,37 @@ def _disconnect_on(cancel: threading.Event, sock: socket.socket) -> Iterator[Non
             reading = False
 
 
+class Budget:
+    """Bounds the connections of several pools together, by closing the idle ones. The gates bound the others."""
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._open: set[http.client.HTTPConnection] = set()  # unlike a counter, it needs no lock
+        self.pools: list[Pool] = []
+
+    def add(self, connection: http.client.HTTPConnection) -> None:
+        """Makes room for a connection that is about to be opened."""
+        self._open.add(connection)
+        if len(self._open) > self._size:
+            for pool in self.pools:
+                pool.close()
+
+    def remove(self, connection: http.client.HTTPConnection) -> None:
+        self._open.discard(connection)
+
+
 class Pool:
     """Connections to one node. The deque's atomic operations make it safe for threads without a lock that a fork could leave held."""
 
-    def __init__(self, origin: str, tls: ssl.SSLContext | None, max_idle: int = MAX_IDLE_CONNECTIONS) -> None:
+    def __init__(self, origin: str, tls: ssl.SSLContext | None, max_idle: int = MAX_IN_FLIGHT, budget: Budget | None = None) -> None:
         url = urlsplit(origin)
+        self._budget = budget
         self._max_idle = max_idle
         self._address = url.netloc
         self.tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
         self._idle: deque[tuple[http.client.HTTPConnection, int, float]] = deque()  # with the process that owns it, and its expiry
+        if budget:
+            budget.pools.append(self)
 
     def send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
         deadline = time.monotonic() + send.timeout
@@ -109,12 +131,12 @@ class Pool:
             if cancel and cancel.is_set():
                 raise CancelledError from None
             stale = pooled is not None and isinstance(error, ConnectionError | ssl.SSLEOFError)
-            return Failure(str(error) or type(error).__name__, sent, stale)
+            return Failure(send.cause_of(error), sent, stale)
         finally:
             if keep:
                 self._idle.append((connection, os.getpid(), time.monotonic() + MAX_IDLE_SECONDS))
             else:
-                connection.close()
+                self._discard(connection)
 
     def _new_connection(self, timeout: float) -> http.client.HTTPConnection:
         if self.tls:
@@ -122,6 +144,8 @@ class Pool:
         return http.client.HTTPConnection(self._address, timeout=timeout)
 
     def _connect(self, connection: http.client.HTTPConnection, timeout: float) -> None:
+        if self._budget:
+            self._budget.add(connection)
         connection.response_class = DeadlineResponse
         connection.sock = connect(connection.host, connection.port, timeout)
         if self.tls:
@@ -138,11 +162,16 @@ class Pool:
                     selector.register(connection.sock, selectors.EVENT_READ)
                     if not selector.select(0):  # an idle connection is readable only if the node has closed it
                         return connection
-            connection.close()  # after a fork, this leaves the parent's descriptor open
+            self._discard(connection)  # after a fork, this leaves the parent's descriptor open
+
+    def _discard(self, connection: http.client.HTTPConnection) -> None:
+        connection.close()
+        if self._budget:
+            self._budget.remove(connection)
 
     def close(self) -> None:
         while connection := self._take_idle():
-            connection.close()
+            self._discard(connection)
 
 
 def run(steps: Steps[T], send: Callable[[Send], Response | Failure], cancel: threading.Event | None = None) -> T:
@@ -208,8 +237,9 @@ class Client:
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), LazyPools(tls).send, max_waits)
         weakref.finalize(self, stop_monitoring, self._cluster.nodes)
-        self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
-        self._wait_pools = {origin: Pool(origin, pool.tls, MAX_IDLE_WAITS) for origin, pool in self._pools.items()}
+        budget = Budget(MAX_IN_FLIGHT + max_waits)
+        self._pools = {node.origin: Pool(node.origin, tls, budget=budget) for node in self._cluster.nodes}
+        self._wait_pools = {origin: Pool(origin, pool.tls, MAX_IDLE_WAITS, budget) for origin, pool in self._pools.items()}
         for pool in (*self._pools.values(), *self._wait_pools.values()):
             weakref.finalize(self, pool.close)
 
