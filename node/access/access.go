@@ -53,17 +53,22 @@ func (g *Gate) admit(who Who, here bool, authorization string) *api.Refusal {
 	case g.Accepts(who, authorization):
 		return nil
 	case who == Operator && g.operators == nil:
-		return &api.Refusal{Status: http.StatusForbidden, Detail: "this endpoint requires the operator token, but the node has none; give the node a writable data directory, or set admin.token_env in its config"}
+		return &api.Refusal{Status: http.StatusForbidden, Code: api.CodeInvalidToken,
+			Detail: "this endpoint requires the operator token, but the node has none; give the node a writable data directory, or set admin.token_env in its config"}
 	case who == Operator:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "operator authentication required: send Authorization: Bearer TOKEN, using the token in " + g.operatorsIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Code: api.CodeInvalidToken,
+			Detail: "operator authentication required: send Authorization: Bearer TOKEN, using the token in " + g.operatorsIn}
 	case who == Reads && g.readers != nil:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.readersIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Code: api.CodeInvalidToken,
+			Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.readersIn}
 	case g.clients != nil:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.clientsIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Code: api.CodeInvalidToken,
+			Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.clientsIn}
 	case !here:
-		return &api.Refusal{Status: http.StatusForbidden, Detail: "authentication is required because the node listens on a non-loopback address or the request is not from a local client, but no API token is configured; " +
-			"add api: {token_env: OPENCLAW_API_TOKEN} to the node's config, restart the node with that variable set to a token (generate one with `openssl rand -hex 32`), " +
-			"and send Authorization: Bearer TOKEN"}
+		return &api.Refusal{Status: http.StatusForbidden, Code: api.CodeInvalidToken,
+			Detail: "authentication is required because the node listens on a non-loopback address or the request is not from a local client, but no API token is configured; " +
+				"add api: {token_env: OPENCLAW_API_TOKEN} to the node's config, restart the node with that variable set to a token (generate one with `openssl rand -hex 32`), " +
+				"and send Authorization: Bearer TOKEN"}
 	}
 	return nil
 }

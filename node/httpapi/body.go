@@ -51,6 +51,7 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 		}
 	case errors.Is(err, limiter.ErrUnknownLimit):
 		p.Status = http.StatusNotFound
+		p.Code = api.CodeUnknownLimit
 	case errors.As(err, &large):
 		p.Status = http.StatusRequestEntityTooLarge
 		p.Detail = "the request body is larger than 1 MiB; split it into smaller requests"

@@ -71,7 +71,7 @@ func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err 
 	case l == nil && set.Named(name) != nil:
 		return nil, nil, api.Refuse("%q is a group; specify one of its limits, such as %q", name, set.Named(name)[0].Name)
 	case l == nil:
-		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("unknown limit %.64q", api.Redact(name))}
+		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Code: api.CodeUnknownLimit, Detail: fmt.Sprintf("unknown limit %.64q", api.Redact(name))}
 	case window == "" || window == "current":
 		return l, l, nil
 	case window != "previous":

@@ -1,11 +1,14 @@
 package httpapi_test
 
 import (
+	"encoding/json"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
@@ -67,5 +70,22 @@ func TestOnLoopbackTheAPINeedsNoToken(t *testing.T) {
 	}
 	if w := fixture.Serve(s, "POST /v1/credit/per-user/alice", "127.0.0.1:8080", "Sec-Fetch-Site", "cross-site"); w.Code != 403 {
 		t.Errorf("a web page: %d", w.Code)
+	}
+}
+
+func codeOf(w *httptest.ResponseRecorder) api.Code {
+	var p api.Problem
+	_ = json.Unmarshal(w.Body.Bytes(), &p) // other bodies have no code
+	return p.Code
+}
+
+func TestTheCodeNamesAMissingToken(t *testing.T) {
+	config := fixture.Config(t)
+	config.HTTP = "10.0.0.1:8080"
+	s := harness.IdleServer(t, config)
+	for _, call := range everyCall(s) {
+		if w := fixture.Serve(s, call, config.HTTP); refused(w.Code) != (codeOf(w) == "invalid_token") {
+			t.Errorf("%s: %d %s", call, w.Code, w.Body)
+		}
 	}
 }

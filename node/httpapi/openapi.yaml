@@ -104,6 +104,7 @@ components:
         | `peer` | The IP address of the client's connection. |
         | `keys` | `auto` if the application has chosen no key. The node then reads the keys from the description. |
         | `client` | The client's IP address, if the application has resolved it behind its own proxies. The node then reads `X-Forwarded-For` only to see whether that address may be a proxy. |
+        | `key_address` | The client's IPv6 address, if the key in the URL is its /64. Limits with a longer `ipv6_prefix` then count this address instead. The node never asks for it. |
         | `peer_replaced` | `1` if the server or the application has replaced `peer` with an address from a header. |
         | `method`, `host` | As in the request. |
         | `path` | As in the request line, not decoded, and without the query. |
@@ -189,7 +190,9 @@ components:
           description: >-
             Identifies the error to programs. Only older nodes omit it.
             These codes guarantee that the request changed nothing: not_applied; loading (the node is loading its data); no_route (the endpoint does
-            not exist); unknown_name (of a parameter, key or amount); reservation_expired (too long ago to tell whether it was settled).
+            not exist); unknown_name (of a parameter, key or amount); reservation_expired (too long ago to tell whether it was settled);
+            invalid_token (the token is wrong or missing, or the node has none that the endpoint accepts); unknown_limit (no limit or group has
+            that name). Earlier versions send other for the last two.
             The code other adds nothing to the status: a 4xx error has consumed nothing, but after a 500 or 503 a write may have been applied.
             A later version may give such an error a more specific code. Treat unknown codes like other.
         reason: {$ref: "#/components/schemas/Reason"}

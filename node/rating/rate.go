@@ -76,7 +76,8 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	switch {
 	case l == nil:
 		decision.RejectionsOf(r.Takes).UnknownLimit(req.Name)
-		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits, as in ratings: {limit: NAME}", req.Name)}
+		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Code: api.CodeUnknownLimit,
+			Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits, as in ratings: {limit: NAME}", req.Name)}
 	case !key.Fits(l.KeySpec, b.Payer):
 		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}

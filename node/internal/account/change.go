@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -284,7 +285,8 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		for i, l := range limits {
 			names[i] = l.Name
 		}
-		return fail("unknown limit; %s", api.DidYouMean(name, names, "GET /v1/limits lists them"))
+		return out, errcode.With(api.CodeUnknownLimit,
+			api.Refuse("overrides.%.64s: unknown limit; %s", api.Redact(name), api.DidYouMean(name, names, "GET /v1/limits lists them")))
 	case !slices.ContainsFunc(l.Keys, func(key string) bool { return strings.EqualFold(key, c.Key) }):
 		return fail("this limit is not keyed by %s", c.Key)
 	case l.Sized():

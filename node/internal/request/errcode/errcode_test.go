@@ -94,7 +94,7 @@ func refusalIn(n ast.Node) (r api.Refusal, ok bool) {
 		"CodeNotApplied": api.CodeNotApplied, "CodeLoading": api.CodeLoading, "CodeNoRoute": api.CodeNoRoute,
 		"CodeUnknownName": api.CodeUnknownName, "CodeReservationExpired": api.CodeReservationExpired,
 	}
-	r.Code = api.CodeOther
+	r.Code = api.CodeOther // also for an invalid token and an unknown limit, whose words must imply no code
 	for part := range ast.Preorder(n) {
 		switch part := part.(type) {
 		case *ast.Ident:
