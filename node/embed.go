@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -170,7 +171,7 @@ func withStatus(err error) error {
 type unknownLimit struct{ error }
 
 func (e unknownLimit) Unwrap() []error {
-	return []error{e.error, &api.Refusal{Status: http.StatusNotFound, Detail: e.Error()}}
+	return []error{e.error, &api.Refusal{Status: http.StatusNotFound, Code: api.CodeUnknownLimit, Detail: e.Error()}}
 }
 
 // complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key and Cost.
@@ -184,6 +185,9 @@ func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, so
 		limits := m.node.decisions.Limits(req)
 		if ownKeys = m.ConfiguredKeys || inbound.OwnKeys(limits); !ownKeys {
 			m.NoteAddressKey(r, inbound.UnusedKey(limits))
+			if strings.HasSuffix(req.Key, "/64") {
+				decision.SetKeyAddress(req, forwarded.ClientOrPeer(r, m.TrustedProxies, m.ClientAddressHeader))
+			}
 		}
 	}
 	source.Bind(req, m.direct(r), m.node.trust(), ownKeys)

@@ -70,7 +70,7 @@ func (g internals) DecideRequest(r *http.Request, take guarded.Take) *Decision {
 		g.warnOnce("DecideRequest does not see the response, so it ignores Count", "call Refund instead")
 	}
 	r, header := withCanonicalHeader(r), http.Header{}
-	d := g.decide(r, header, take)
+	d := g.decide(g.withClient(r), header, take)
 	d.guard = g.Guard
 	d.request = r
 	d.header = header
@@ -86,7 +86,7 @@ func (g internals) Admit(r *http.Request, header http.Header, take guarded.Take)
 	if err := g.Check(); err != nil {
 		return g.invalid(err)
 	}
-	d := g.decide(r, header, take)
+	d := g.decide(g.withClient(r), header, take)
 	d.guard, d.request = g.Guard, r
 	return d
 }

@@ -200,5 +200,26 @@ func (g *Guard) addressKey(r *http.Request) string {
 	return string(api.AppendNet(make([]byte, 0, keyRoom), client, api.Subscriber))
 }
 
+// AddressKey returns the client's IPv4 address, or the /64 of its IPv6 address, for a Key function
+// such as "the user, or else the address". A visitor can use any address of its /64, so
+// r.RemoteAddr is not a safe key. AddressKey follows TrustedProxies and ClientAddressHeader, also
+// those of earlier middleware. It returns "" if the request has no address.
+func AddressKey(r *http.Request) string {
+	client := forwarded.ClientOrPeer(r, nil, "")
+	if !client.IsValid() {
+		return ""
+	}
+	return string(api.AppendNet(make([]byte, 0, keyRoom), client, api.Subscriber))
+}
+
+// withClient returns r with the client's address, if the application's key function may pass it to
+// AddressKey.
+func (g *Guard) withClient(r *http.Request) *http.Request {
+	if g.TrustedProxies == nil || g.Key == nil && g.Keys == nil {
+		return r
+	}
+	return forwarded.WithAddress(r, forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader))
+}
+
 // keyRoom is the size of the stack buffers in which keys are built. It holds any address.
 const keyRoom = 64

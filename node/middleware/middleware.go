@@ -40,8 +40,10 @@ const (
 
 // Config says which requests are limited, and by what. Limit and OnFailure are required.
 //
-// Without Key and Keys, the key is the client's address (for IPv6, its /64). However, each key is read from the request as its limit's config says if
-// ConfiguredKeys is set, or if the limits have conditions, several key names, or a key with query, cookie, host or lowercase.
+// Without Key and Keys, the key is the client's address (for IPv6, its /64 or the limit's
+// ipv6_prefix). However, each key is read from the request as its limit's config says if
+// ConfiguredKeys is set, or if the limits have conditions, several key names, or a key with query,
+// cookie, host or lowercase.
 type Config struct {
 	Limit     string                                  // the limit or group that requests count against
 	Key       func(r *http.Request) string            // returns the request's key; "" is rejected with 400

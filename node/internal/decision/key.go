@@ -1,6 +1,7 @@
 package decision
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -25,8 +26,22 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 	case !req.AnyParts && !key.Fits(l.KeySpec, req.Key):
 		return k, req.needs(l.Keys)
 	}
-	k, err = key.FromPath(l.KeySpec, req.Key)
+	text := req.Key
+	if req.keyAddress != "" && key.HasLongPrefix(l.KeySpec) {
+		text = req.keyAddress
+	}
+	k, err = key.FromPath(l.KeySpec, text)
 	return k, req.keyError(invalid(err))
+}
+
+// SetKeyAddress makes the limits with an ipv6_prefix above 64 count an address instead of req.Key.
+// It does nothing unless req.Key is the /64 of that address. It is not a method, because that would
+// make it part of the public API.
+func SetKeyAddress(req *Request, address netip.Addr) {
+	var room [64]byte
+	if address.Is6() && string(key.AppendNet(room[:0], address, key.DefaultPrefix)) == req.Key {
+		req.keyAddress = address.String()
+	}
 }
 
 // bucketFor is like keyFor, but returns only the bucket key, which is all that the fast path needs. If lossy is true, the decision also needs the

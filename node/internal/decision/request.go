@@ -45,6 +45,8 @@ type Request struct {
 	Keys   Args      // the parts, by the names that the config gives them
 	Source KeySource // extracts the parts from a request that a proxy describes
 
+	keyAddress string // see SetKeyAddress
+
 	// SourceID identifies the customer in the hash of an idempotency key when Source is set. It holds all values that Source reads, or any other text
 	// that differs between customers. If it is empty, the keys of the buckets are used.
 	SourceID string

@@ -55,7 +55,12 @@ limits:
   - {name: trap, key: ip, capacity: 1, refill_rate: 1/d, count_when: {path: /bans/trap}}
   - {name: wrong, key: org, capacity: 2, refill_rate: 1/d, count_when: {path: /ban-org/login, status: 401}}
   - {name: by-user, capacity: 2, refill_rate: 1/d, count_when: {status: 401}}
+  - {name: ipv6-128, key: {ip: true, ipv6_prefix: 128}, capacity: 2, window: lifetime}
+  - {name: ipv6-112, key: {ip: true, ipv6_prefix: 112}, capacity: 2, window: lifetime}
+  - {name: ipv6-64, key: ip, capacity: 3, window: lifetime}
+  - {name: ipv6-48, key: {ip: true, ipv6_prefix: 48}, capacity: 2, window: lifetime}
 groups:
+  addresses: [ipv6-128, ipv6-64]
   bans: [scans, trap]
   site: [by-address, route]
   both: [by-address, roomy]
@@ -77,7 +82,7 @@ func TestMain(m *testing.M) {
 type scenario struct {
 	Name         string
 	Only, Except []string // the application flavors to include or to skip
-	Via          string   // "": direct
+	Via          string   // "": direct; "trusted": direct, from the address of the trusted proxy
 	Log          string   // the application must log this once
 	Steps        []step
 }
@@ -167,6 +172,10 @@ func checkClients(t *testing.T, addr, path string) {
 // play runs a scenario. remote is true if the application calls the node n instead of embedding one.
 func play(t *testing.T, a *app, s scenario, remote bool, n *process.Node) {
 	v := newVisitor(a.addrs[cmp.Or(s.Via, "direct")])
+	if s.Via == "trusted" {
+		v.addr = a.addrs["direct"]
+		v.ip = net.IPv4(127, 0, 0, 1)
+	}
 	for i, step := range s.Steps {
 		if step.Headers["X-Org"] == "blocked" && !remote {
 			continue // an embedded node has no API to block with

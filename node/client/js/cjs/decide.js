@@ -8,6 +8,7 @@ const errors_js_1 = require("./errors.js");
 const fallback_js_1 = require("./fallback.js");
 const options_js_1 = require("./options.js");
 const platform_js_1 = require("./platform.js");
+const protocol_js_1 = require("./protocol.js");
 const request_js_1 = require("./request.js");
 const symbols_js_1 = require("./symbols.js");
 const unlisted_js_1 = require("./unlisted.js");
@@ -33,9 +34,10 @@ function decider(options, { client, limit, learned, trust, refunds }) {
     const keysSubject = `read by ${subject}`;
     async function take({ who, price, incoming, preflight }) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
+        const hints = (custom ? "" : keyAddress(who, incoming)) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
         for (let attempt = 1;; attempt++) {
             const needs = learned.get(subject) ?? [];
-            const description = (0, describe_js_1.describe)(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+            const description = (0, describe_js_1.describe)(incoming, needs, !custom) + hints;
             if (path.length + description.length > describe_js_1.maxDescribed)
                 throw tooLarge();
             try {
@@ -123,6 +125,9 @@ const isRequestError = (error) => (error)?.name === "RequestError";
 const isProxyRejection = (error) => isRequestError(error) && error.status === 400 && error.detail === errors_js_1.noDetail;
 const tooLarge = () => new errors_js_1.RequestError(431, "the request is too large to describe");
 const defaultKey = ({ client, peer }) => (0, address_js_1.addressKey)(client ? (0, address_js_1.withoutPort)(client) : peer) || {};
+function keyAddress(key, { client, peer }) {
+    return typeof key === "string" && key.endsWith("/64") ? `&key_address=${(0, protocol_js_1.encode)((0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(client || peer)))}` : "";
+}
 function validKey(key) {
     if (typeof key?.toHexString === "function")
         return key.toHexString();

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.UnavailableError = exports.RequestError = exports.OutcomeUnknownError = exports.EdgeError = exports.Client = void 0;
+exports.addressKey = exports.UnavailableError = exports.RequestError = exports.OutcomeUnknownError = exports.EdgeError = exports.Client = void 0;
+const address_js_1 = require("./address.js");
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -8,3 +9,5 @@ Object.defineProperty(exports, "EdgeError", { enumerable: true, get: function ()
 Object.defineProperty(exports, "OutcomeUnknownError", { enumerable: true, get: function () { return errors_js_1.OutcomeUnknownError; } });
 Object.defineProperty(exports, "RequestError", { enumerable: true, get: function () { return errors_js_1.RequestError; } });
 Object.defineProperty(exports, "UnavailableError", { enumerable: true, get: function () { return errors_js_1.UnavailableError; } });
+const addressKey = (ip) => (0, address_js_1.addressKey)((0, address_js_1.withoutPort)(ip ?? ""));
+exports.addressKey = addressKey;

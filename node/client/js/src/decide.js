@@ -1,11 +1,12 @@
 // The decision on an HTTP request, for Client.decideRequest and all middleware.
 
-import { addressKey, withoutPort } from "./address.js";
+import { addressKey, plainAddress, withoutPort } from "./address.js";
 import { describe, isPreflight, maxDescribed, maxDescription } from "./describe.js";
 import { RequestError, noDetail } from "./errors.js";
 import { localDecider } from "./fallback.js";
 import { optionalFunction, warnOnce } from "./options.js";
 import { headerReader } from "./platform.js";
+import { encode } from "./protocol.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
 import { isFake, takeDescribed } from "./symbols.js";
 import { detectProxy } from "./unlisted.js";
@@ -80,9 +81,10 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   /** @param {Take} request */
   async function take({ who, price, incoming, preflight }) {
     const path = await pathOf(prefix, who, costParams(price));
+    const hints = (custom ? "" : keyAddress(who, incoming)) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
     for (let attempt = 1; ; attempt++) {
       const needs = learned.get(subject) ?? [];
-      const description = describe(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+      const description = describe(incoming, needs, !custom) + hints;
       if (path.length + description.length > maxDescribed) throw tooLarge();
       try {
         return await client[takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
@@ -172,6 +174,15 @@ const tooLarge = () => new RequestError(431, "the request is too large to descri
 
 /** @param {import("./describe.js").Incoming} incoming */
 const defaultKey = ({ client, peer }) => addressKey(client ? withoutPort(client) : peer) || {};
+
+/**
+ * Returns the field that names the address behind a default key, for limits with an ipv6_prefix
+ * above 64.
+ * @param {import("./request.js").Key} key @param {import("./describe.js").Incoming} incoming
+ */
+function keyAddress(key, { client, peer }) {
+  return typeof key === "string" && key.endsWith("/64") ? `&key_address=${encode(plainAddress(withoutPort(client || peer)))}` : "";
+}
 
 /** Keys often come from parsed input, which a client can turn into an array or an object. @param {any} key @returns {string} */
 function validKey(key) {

@@ -3,6 +3,7 @@ package main
 // The recipes of the manual. TestRecipesWorkInAnotherModule runs them.
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httptest"
@@ -40,6 +41,7 @@ func newHandler(limiter *client.Client) http.Handler {
 	})
 	orders := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	search := orders
+	articles := orders
 	perIP := limiter.MiddlewareFor(middleware.Config{
 		Limit:          "per-ip",
 		TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
@@ -50,6 +52,11 @@ func newHandler(limiter *client.Client) http.Handler {
 		Skip:  func(r *http.Request) bool { return userOf(r).IsAdmin },
 	})
 	mux.Handle("GET /orders", authenticate(perUser(orders)))
+	perVisitor := limiter.MiddlewareFor(middleware.Config{
+		Limit: "per-user",
+		Key:   func(r *http.Request) string { return cmp.Or(userOf(r).ID, middleware.AddressKey(r)) },
+	})
+	mux.Handle("GET /articles", authenticate(perVisitor(articles)))
 	failures := limiter.MiddlewareFor(middleware.Config{Limit: "login", Count: middleware.Failed})
 	mux.Handle("POST /login", failures(login))
 	costly := limiter.MiddlewareFor(middleware.Config{
@@ -89,6 +96,10 @@ func TestRecipes(t *testing.T) {
 	}{
 		{"GET", "/orders?user=ann", "127.0.0.1", "203.0.113.1", []int{200, 200, 429}},
 		{"GET", "/orders?user=admin", "127.0.0.1", "203.0.113.1", []int{200, 200, 200}},
+		{"GET", "/articles", "127.0.0.1", "2001:db8::1", []int{200, 200}},
+		{"GET", "/articles", "127.0.0.1", "2001:db8::2", []int{429}},
+		{"GET", "/articles", "127.0.0.1", "2001:db8:1::1", []int{200}},
+		{"GET", "/articles?user=bob", "127.0.0.1", "2001:db8::1", []int{200, 200, 429}},
 		{"POST", "/login?password=right", "203.0.113.2", "", []int{200, 200, 200}},
 		{"POST", "/login?password=wrong", "203.0.113.2", "", []int{401, 401, 429}},
 		{"GET", "/search", "203.0.113.3", "", []int{200, 200, 429}},

@@ -14,6 +14,11 @@ const (
 	// AttrReplaced, if "1", says that the peer is not the connection's, but an address from a header that the server or the application has put in its place.
 	AttrReplaced = "peer_replaced"
 
+	// AttrKeyAddress is the IPv6 address whose /64 is the take's default key. It is for limits with a
+	// longer ipv6_prefix. The key itself stays a /64, because older nodes and limits without a key
+	// setting would otherwise count each address by itself.
+	AttrKeyAddress = "key_address"
+
 	// AttrKeyed has no value. When a node asks for it, the client adds an idempotency key to its refundable takes.
 	AttrKeyed = "idempotency_key"
 )

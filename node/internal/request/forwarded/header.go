@@ -18,6 +18,19 @@ func ClientByHeader(r *http.Request, trusted []netip.Prefix, name string) netip.
 	return Client(r, trusted)
 }
 
+// ClientOrPeer is like ClientByHeader, but returns the peer if the application has not determined
+// the client. That is the address of the middleware's default key. It is invalid if the connection
+// has none.
+func ClientOrPeer(r *http.Request, trusted []netip.Prefix, name string) netip.Addr {
+	if client := ClientByHeader(r, trusted, name); client.IsValid() {
+		return client
+	}
+	if peer, ok := Peer(r); ok {
+		return peer
+	}
+	return netip.Addr{}
+}
+
 // LacksHeader reports whether a trusted peer has forwarded a request without an address in the named header. A health check is not forwarded.
 func LacksHeader(r *http.Request, trusted []netip.Prefix, name string) bool {
 	if name == "" || len(r.Header["X-Forwarded-For"]) == 0 {

@@ -44,6 +44,9 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownK
 		req.Source = s
 		s.defaultKey = req.Key
 		req.Key = ""
+	} else if values, _ := s.request.Attribute(forwarded.AttrKeyAddress); len(values) == 1 {
+		address, _ := key.ParseAddr(values[0])
+		decision.SetKeyAddress(req, address)
 	}
 }
 

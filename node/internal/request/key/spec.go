@@ -150,6 +150,12 @@ func AddressIndex(s Spec) int {
 	return slices.IndexFunc(s.parts, func(p Part) bool { return p.Source == IP })
 }
 
+// HasLongPrefix reports whether the only part is the client's address, with an IPv6 prefix that is
+// longer than the default.
+func HasLongPrefix(s Spec) bool {
+	return len(s.parts) == 1 && s.parts[0].Source == IP && s.parts[0].Width > DefaultPrefix
+}
+
 // HasClaim reports whether a part is a claim.
 func HasClaim(s Spec) bool {
 	return slices.ContainsFunc(s.parts, func(p Part) bool { return p.Source == Claim })

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -123,6 +124,34 @@ envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
 			if got := f.used("wide/"+address) - before; got != want {
 				t.Errorf("%s, from %s: %v allowed, want %v", way, address, got, want)
 			}
+		}
+	}
+}
+
+// The middleware's default key is a /64. Released middleware does not say which address it stands
+// for.
+func TestTheDefaultKeyFollowsALongerIPv6Prefix(t *testing.T) {
+	f := startFrontEnds(t, `limits:
+  - {name: host, key: {ip: true, ipv6_prefix: 128}, capacity: 9, window: lifetime}
+  - {name: site, key: ip, capacity: 9, window: lifetime}
+  - {name: keyless, capacity: 9, window: lifetime}`)
+	const network, address = "2001:db8::/64", "&key_address=2001:db8::1"
+	for _, c := range []struct{ limit, attribute, want string }{
+		{"host", address, "2001:db8::1/128"},
+		{"host", "", network},
+		{"host", "&key_address=2001:db8:1::1", network},
+		{"host", "&key_address=invalid", network},
+		{"site", address, network},
+		{"keyless", address, network},
+	} {
+		path := c.limit + "/" + url.PathEscape(network)
+		description := "keys=auto&peer=2001:db8::1" + c.attribute
+		for i := range 2 { // the refund must find the same bucket
+			taken := f.Call(t, "POST", "/v1/take/"+path, "", "X-RateLimit-Request", description).Text
+			if !strings.Contains(taken, `"key":"`+c.want+`","cost":1,"remaining":8`) {
+				t.Errorf("%+v, take %d: %s", c, i+1, taken)
+			}
+			f.Call(t, "POST", "/v1/refund/"+path, "", "X-RateLimit-Request", description)
 		}
 	}
 }
