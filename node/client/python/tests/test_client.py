@@ -2,14 +2,17 @@
 
 import asyncio
 import json
+import math
 import multiprocessing
 import pickle
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from fractions import Fraction
 from urllib.parse import unquote
 
 import anyio
 import pytest
-from conftest import PATIENCE, ROOT
+from conftest import PATIENCE, ROOT, TOKEN
 
 from openclaw_edge import AsyncClient, Client, RequestError, _calls
 
@@ -74,10 +77,10 @@ def test_reservation_settles_when_every_await_is_canceled(node, options, key):
 def test_reservation_rejects_invalid_reports(node, options, key):
     client = Client(node, **options)
     with client.reserve("tokens", key, amounts={"tokens": 50}) as reservation:
-        for report in ({"tokns": 1}, {"tokens": -1}, {"tokens": 1.5}):
+        for report in ({"tokns": 1}, {"tokens": -1}, {"tokens": -0.5}, {"tokens": math.nan}, {"tokens": True}):
             with pytest.raises(ValueError):
                 reservation.report(**report)
-        reservation.report(tokens=9)
+        reservation.report(tokens=8.1)
     assert client.usage("tokens", key)[0].used == 9
 
 
@@ -111,3 +114,32 @@ def test_a_rejection_has_the_code_of_the_node(node, options):
     with Client(node, **options) as client, pytest.raises(RequestError) as rejected:
         client.take("many", {"usr": "ann"})
     assert rejected.value.code == "unknown_name"
+
+
+def test_the_code_names_a_wrong_token_and_an_unknown_limit(node, options):
+    for limit, token, code in (("many", "wrong", "invalid_token"), ("many", None, "invalid_token"), ("mny", TOKEN, "unknown_limit")):
+        with Client(node, **options | {"token": token}) as client, pytest.raises(RequestError) as rejected:
+            client.take(limit, "ann")
+        assert rejected.value.code == code
+
+
+@pytest.mark.parametrize(("number", "whole"), [(2.0, 2), (1.5, 2), (1e-9, 1), (Decimal("2.1"), 3), (Fraction(7, 2), 4), ("3", 3)])
+def test_costs_and_amounts_are_rounded_up(node, options, key, number, whole):
+    with Client(node, **options) as client:
+        for limit, price in (("many", {"cost": number}), ("tokens", {"amounts": {"tokens": number}})):
+            assert client.take(limit, key, **price) and client.wait(limit, key, timeout=5, **price)
+            client.charge(limit, key, **price)
+            client.refund(limit, key, **price)
+            with client.reserve(limit, key, **price):
+                pass  # the estimate counts
+            assert client.usage(limit, key)[0].used == 3 * whole
+
+
+@pytest.mark.parametrize("wrong", [-1, -0.5, math.nan, math.inf, Decimal("NaN"), 2**53, True, "1.5", [1]])
+def test_an_invalid_number_never_fails_open(dead_node, options, wrong):
+    with Client(dead_node, **options) as client:
+        for price in ({"cost": wrong}, {"amounts": {"tokens": wrong}}, {"capacity": wrong, "refill_rate": 1}):
+            with pytest.raises(RequestError, match=r"400: \w+ must be a non-negative number"):
+                client.take("many", "ann", **price)
+        with pytest.raises(RequestError):
+            client.decide_request("site", {"REQUEST_METHOD": "GET"}, cost=lambda _: wrong)

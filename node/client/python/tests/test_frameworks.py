@@ -5,6 +5,7 @@ import time
 import uuid
 
 import pytest
+from aiohttp.test_utils import make_mocked_request
 from asgiref.sync import markcoroutinefunction
 from conftest import PREFLIGHT
 from django.conf import settings
@@ -17,7 +18,7 @@ from fastapi.testclient import TestClient
 from flask import Flask
 from starlette.websockets import WebSocketDisconnect
 
-from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, django, flask
+from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, address_key, django, flask
 from openclaw_edge._failover import Response
 from openclaw_edge.fastapi import rate_limit
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
@@ -234,7 +235,7 @@ def test_cost_of_zero_with_an_older_node(tokens, costs):
 
 def test_fake_rejects_what_a_node_rejects(node, options, key):
     for client in (Client(node, **options), FakeClient()):
-        for wrong in ({"cost": 0}, {"cost": -1}, {"cost": 1.5}, {"cost": 10**13}, {"amounts": {"tokens": -1}}):
+        for wrong in ({"cost": 0}, {"cost": -1}, {"cost": -0.5}, {"cost": 10**13}, {"amounts": {"tokens": -1}}):
             with pytest.raises(RequestError):
                 client.take("tokens", key, **wrong)
         with pytest.raises(RequestError), client.reserve("many", key, ttl=60_000):
@@ -246,3 +247,10 @@ def test_fake_rejects_what_a_node_rejects(node, options, key):
 def test_client_address_header_needs_a_name_and_proxies(header, proxies):
     with pytest.raises(ValueError, match="client_address_header"):
         WSGIMiddleware(None, FakeClient(), "limit", client_address_header=header, trusted_proxies=proxies)
+
+
+def test_address_key_follows_the_proxy_settings_without_a_scope():
+    limiter = FakeClient()
+    request = make_mocked_request("GET", "/", {"X-Forwarded-For": "2001:db8::7"}).clone(remote="10.0.0.1")
+    limiter.decide_request("api", request, key=address_key, trusted_proxies=["10.0.0.0/8"])
+    assert (limiter.calls[0].key, address_key(request)) == ("2001:db8::/64", "10.0.0.1")

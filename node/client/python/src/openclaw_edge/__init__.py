@@ -7,6 +7,7 @@ send or how long to sleep. _sync and _async run those generators, so both client
 from ._async import AsyncClient, AsyncReservation
 from ._decision import AsyncDecision, Decision, Denial
 from ._middleware import ASGIMiddleware, WSGIMiddleware
+from ._proxies import address_key
 from ._ratings import Ranking, Rating, VoteResult
 from ._request import Request
 from ._sync import Client, Reservation
@@ -35,4 +36,5 @@ __all__ = [
     "Usage",
     "VoteResult",
     "WSGIMiddleware",
+    "address_key",
 ]

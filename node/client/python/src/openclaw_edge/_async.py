@@ -263,9 +263,9 @@ class AsyncClient:
         request: object,
         *,
         key: Callable[[Any], RequestKey] | Literal["config"] | None = None,
-        cost: int | Callable[[Any], int] | None = None,
+        cost: float | Callable[[Any], float] | None = None,
         amounts: Callable[[Any], Amounts] | None = None,
-        capacity: int | Callable[[Any], int] | None = None,
+        capacity: float | Callable[[Any], float] | None = None,
         refill_rate: float | str | Callable[[Any], float | str] | None = None,
         skip: Callable[[Any], object] | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
@@ -288,9 +288,9 @@ class AsyncClient:
         limit: str,
         key: Key,
         *,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
     ) -> Result:
@@ -304,9 +304,9 @@ class AsyncClient:
         key: Key,
         *,
         idempotency_key: str | None = None,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
     ) -> None:
         """Undoes the take with the same arguments. Call it if you give up on a take that may have counted.
@@ -322,9 +322,9 @@ class AsyncClient:
         key: Key,
         *,
         timeout: float,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
         queue: Queue | None = None,
@@ -356,7 +356,7 @@ class AsyncClient:
         limit: str,
         key: Key,
         *,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
         ttl: float = 60,
         idempotency_key: str | None = None,
@@ -370,7 +370,7 @@ class AsyncClient:
         return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key, timeout, queue))
 
     async def charge(
-        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
+        self, limit: str, key: Key, *, cost: float | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
     ) -> list[Usage]:
         """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
         return await self._run(_calls.charge(self._cluster, limit, key, cost, amounts, idempotency_key))

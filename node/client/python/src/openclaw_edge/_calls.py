@@ -1,10 +1,13 @@
 """The operations of the HTTP API."""
 
 import hashlib
+import math
 import random
 import time
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
@@ -14,6 +17,7 @@ from ._types import Amounts, Key, OutcomeUnknownError, RequestError, Result, Una
 
 MAX_KEY = 255
 MAX_QUERY = 16 << 10  # a node accepts a request head of about 30 kB
+MAX_NUMBER = 2**53 - 1  # as in the JavaScript client; a node's own maximum is lower
 NEVER_MS = 2**31 - 1
 
 FORWARDED_HEADERS = (
@@ -51,7 +55,24 @@ def key_text(value: object) -> str:
     return value if isinstance(value, str) else str(value)
 
 
-def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[str, object] | None = None) -> str:
+def whole(name: str, number: Any) -> int:
+    """Validates a cost, an amount or a capacity, and rounds it up.
+
+    It also accepts an integer's text, such as the value of a header.
+    """
+    with suppress(TypeError, ValueError, ArithmeticError):  # Decimal raises the last one for NaN
+        value = int(number) if isinstance(number, str) else number
+        if not isinstance(value, bool) and 0 <= value <= MAX_NUMBER:
+            rounded: int = math.ceil(value)
+            return rounded
+    raise RequestError(400, f"{name} must be a non-negative number, not {number!r:.64}")
+
+
+def whole_amounts(amounts: Amounts | None) -> dict[str, int]:
+    return {name: whole(name, number) for name, number in amounts.items()} if amounts else {}
+
+
+def bucket_path(limit: str, key: Key, cost: float | None = None, params: Mapping[str, object] | None = None) -> str:
     path = quote(limit, safe="")
     query: list[tuple[str, object]] = []
     if isinstance(key, Mapping):
@@ -64,17 +85,17 @@ def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[s
     else:
         raise RequestError(400, "the key is empty")
     if cost is not None:
-        query.append(("cost", cost))
+        query.append(("cost", whole("cost", cost)))
     query += (params or {}).items()
     return f"{path}?{urlencode(query)}" if query else path
 
 
-def sized(amounts: Amounts | None, capacity: int | None, refill_rate: float | str | None) -> dict[str, object]:
+def sized(amounts: Amounts | None, capacity: float | None, refill_rate: float | str | None) -> dict[str, object]:
     """Returns amounts and a caller's size as parameters."""
     if isinstance(refill_rate, float):  # a node accepts no exponent and few decimals
         refill_rate = f"{refill_rate * 86400:.3f}/d"
-    size = {"capacity": capacity, "refill_rate": refill_rate}
-    return {**(amounts or {}), **{name: value for name, value in size.items() if value is not None}}
+    size = {"capacity": None if capacity is None else whole("capacity", capacity), "refill_rate": refill_rate}
+    return {**whole_amounts(amounts), **{name: value for name, value in size.items() if value is not None}}
 
 
 def decision(limit: str, response: Response) -> Result:
@@ -201,7 +222,7 @@ def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
     cluster.later(release)
 
 
-def take_call(limit: str, key: Key, cost: int | None, params: Mapping[str, object], idempotency_key: str | None) -> Call:
+def take_call(limit: str, key: Key, cost: float | None, params: Mapping[str, object], idempotency_key: str | None) -> Call:
     return Call("take", bucket_path(limit, key, cost, params), ("allowed",), key=idempotency_key)
 
 
@@ -254,8 +275,9 @@ def _repeat_charge(cluster: Cluster, path: str, idempotency_key: str | None) -> 
         raise UnavailableError("the charge is not applied yet")
 
 
-def charge(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, own_key: str | None) -> Steps[list[Usage]]:
-    return _buckets(cluster, "charge", bucket_path(limit, key, cost, amounts), generate_key() if own_key is None else own_key)
+def charge(cluster: Cluster, limit: str, key: Key, cost: float | None, amounts: Amounts | None, own_key: str | None) -> Steps[list[Usage]]:
+    path = bucket_path(limit, key, cost, whole_amounts(amounts))
+    return _buckets(cluster, "charge", path, generate_key() if own_key is None else own_key)
 
 
 def reset(cluster: Cluster, limit: str, key: Key, own_key: str | None) -> Steps[list[Usage]]:

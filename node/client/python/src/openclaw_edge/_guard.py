@@ -16,7 +16,7 @@ from ._failover import Call, Cluster, Response, Steps, generate_key
 from ._fallback import Bucket, Size, parse_size
 from ._observe import has_status
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
-from ._proxies import Proxies, is_replaced, is_unlisted_proxy
+from ._proxies import KEYED_REQUEST, Proxies, is_replaced, is_unlisted_proxy
 from ._request import Request
 from ._types import Amounts, Error, Fallback, Key, Result, UnavailableError
 
@@ -38,9 +38,9 @@ class Rule:
 
     limit: str
     key: Callable[[Any], RequestKey] | Literal["config"] | None
-    cost: int | Callable[[Any], int] | None
+    cost: float | Callable[[Any], float] | None
     amounts: Callable[[Any], Amounts] | None
-    capacity: int | Callable[[Any], int] | None
+    capacity: float | Callable[[Any], float] | None
     refill_rate: float | str | Callable[[Any], float | str] | None
     skip: Callable[[Any], object] | None
     count: Count | None
@@ -104,7 +104,11 @@ class Guard:
             return Pass(Result(True, limit=rule.limit))
         chosen: RequestKey = _address.key_of(client or peer or _address.LOOPBACK)
         if self._key:
-            chosen = read(self._key)
+            outer = KEYED_REQUEST.set(request)
+            try:
+                chosen = read(self._key)
+            finally:
+                KEYED_REQUEST.reset(outer)
         elif rule.key == "config" or not (request.peer or client):  # a Unix socket does not identify a client
             chosen = {}  # the node reads the keys
         elif not (client or peer):
@@ -115,9 +119,9 @@ class Guard:
             chosen = {}
         key: Key = {name: "" if value is None else value for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
         incomplete = self._key and isinstance(key, Mapping) and (not key or "" in key.values())
-        cost, amounts = read(rule.cost), read(rule.amounts) or {}
+        cost, amounts = read(rule.cost), _calls.whole_amounts(read(rule.amounts))
         size = read(rule.capacity), read(rule.refill_rate)
-        params = amounts if preflight and None in size else _calls.sized(amounts, *size)
+        params = _calls.sized(amounts, None, None) if preflight and None in size else _calls.sized(amounts, *size)
         describe = partial(self._describe, request, peer, client)
         try:
             call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
@@ -246,6 +250,8 @@ class Guard:
             form["peer_replaced"] = [1]
         if not self._key:
             form["keys"] = ["auto"]
+        if self._rule.key is None and (address := client or peer) and address.version == 6:
+            form["key_address"] = [address]  # for limits with an ipv6_prefix above 64
         if self._refundable:
             form["refundable"] = [1]
         if self._rule.skip_preflight and request._is_preflight():

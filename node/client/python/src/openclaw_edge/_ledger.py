@@ -3,6 +3,7 @@
 import os
 import threading
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from urllib.parse import quote, urlencode
 
@@ -31,7 +32,7 @@ class Ledger:
         cluster: Cluster,
         limit: str,
         key: Key,
-        cost: int | None,
+        cost: float | None,
         amounts: Amounts | None,
         ttl: float,
         idempotency_key: str | None,
@@ -39,12 +40,13 @@ class Ledger:
         queue: Queue | None,
     ) -> None:
         self._cluster, self._limit = cluster, limit
-        path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
+        named = _calls.whole_amounts(amounts)
+        path = _calls.bucket_path(limit, key, cost, {**named, "ttl": f"{ttl:.3f}s"})
         self._reserve = Call("reserve", path, ("id",), key=idempotency_key)
         self._timeout = timeout
         self._waiter = None if queue is None else Waiter(cluster, limit, key, self._reserve, queue)
         self._key: Key = dict(key) if isinstance(key, Mapping) else key
-        self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
+        self._estimate = named or {"used": 1 if cost is None else _calls.whole("cost", cost)}
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
         self._id = ""
         self._reported: dict[str, int] = {}  # totals
@@ -94,13 +96,16 @@ class Ledger:
             return not self._users
 
     def report(self, totals: Amounts) -> None:
+        rounded: dict[str, int] = {}
         for name, total in totals.items():
             if name not in self._estimate:
                 raise ValueError(f"{name} was not reserved; report one of: {', '.join(self._estimate)}")
-            if type(total) is not int or not 0 <= total <= MAX_USED:
-                raise ValueError(f"{name} must be an integer from 0 to {MAX_USED}")
+            with suppress(RequestError):
+                rounded[name] = _calls.whole(name, total)
+            if name not in rounded or rounded[name] > MAX_USED:
+                raise ValueError(f"{name} must be a number from 0 to {MAX_USED}")
         if self._users:
-            self._reported.update(totals)
+            self._reported.update(rounded)
         elif not self._warned_late:
             self._warned_late = True
             log.warning("usage of %s is ignored, as its reservation has ended; for a streamed response, use its stream method", self._limit)
@@ -201,7 +206,7 @@ class Ledger:
             raise
         self.settled = True
 
-    def _confirm_later(self, usage: Amounts) -> None:
+    def _confirm_later(self, usage: Mapping[str, int]) -> None:
         """Repeats a settlement that got 202 until a node has the reservation, or reports it lost. In that case it charges the usage."""
         key = "openclaw-lost-" + self._id.partition(".")[0]  # the same for all scopes that share the reservation
         owner = os.getpid()
@@ -222,7 +227,7 @@ class Ledger:
         if any(usage.values()):
             self._cluster.later(confirm, 2 * self._renewal_ttl + REMEMBERED_SECONDS)  # a renewed reservation lasts up to twice its ttl
 
-    def _charge(self, usage: Amounts, idempotency_key: str) -> Steps[None]:
+    def _charge(self, usage: Mapping[str, int], idempotency_key: str) -> Steps[None]:
         """Records usage without the reservation."""
         rest = dict(usage)
         cost = rest.pop("used", 0)
@@ -243,10 +248,10 @@ class Ledger:
         log.warning("a renewal of %s may have counted, so it is not charged: %s", self._limit, self._unconfirmed)
         return True
 
-    def _count(self, used: Amounts) -> None:
+    def _count(self, used: Mapping[str, int]) -> None:
         self._counted = {name: self._counted.get(name, 0) + amount for name, amount in used.items()}
 
-    def _uncounted(self, totals: Amounts) -> dict[str, int]:
+    def _uncounted(self, totals: Mapping[str, int]) -> dict[str, int]:
         return {name: max(0, totals.get(name, 0) - self._counted.get(name, 0)) for name in self._estimate}
 
     def _call(self, operation: str, params: Mapping[str, object]) -> Call:
@@ -280,6 +285,6 @@ class BaseReservation:
     def __bool__(self) -> bool:
         return self.allowed
 
-    def report(self, used: int | None = None, /, **amounts: int) -> None:
+    def report(self, used: float | None = None, /, **amounts: float) -> None:
         """Sets the total usage so far: report(30) for a reserved cost, or report(tokens=1152) for amounts. It does no I/O."""
         self._ledger.report(amounts if used is None else {"used": used, **amounts})

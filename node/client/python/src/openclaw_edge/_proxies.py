@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from contextvars import ContextVar
 from itertools import pairwise
 from typing import Any, cast
 
@@ -9,6 +10,10 @@ from . import _address
 from ._address import LOOPBACK, PRIVATE, Address
 from ._failover import Cluster, log
 from ._request import CLIENT, Request
+
+# The request whose key function is running. Those of aiohttp and Tornado have no scope that could
+# keep the client's address.
+KEYED_REQUEST: ContextVar[Request | None] = ContextVar("openclaw_edge.keyed_request", default=None)
 
 
 class Proxies:
@@ -90,6 +95,15 @@ class Proxies:
         if hops[0] != peer or peer in hops[1:]:
             return False
         return any(hop and hop not in (self._trusted or PRIVATE) for hop in map(_address.parse, hops[1:][-_address.MAX_HOPS :]))
+
+
+def address_key(request: object) -> str:
+    """Returns the client's address, or its /64 for IPv6, as in "the user, or else the address".
+
+    Pass the argument of a key function. The result then follows trusted_proxies and
+    client_address_header.
+    """
+    return client_key(KEYED_REQUEST.get() or (request if isinstance(request, Request) else Request._of(request)[0]))
 
 
 def client_key(request: Request) -> str:

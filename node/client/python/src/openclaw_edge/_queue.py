@@ -47,9 +47,9 @@ def _milliseconds(seconds: float) -> int:
     return math.ceil(min(max(0.001, seconds), MAX_WAIT) * 1000)
 
 
-def cost_of(cost: int | None, amounts: Amounts | None) -> float:
-    """Returns the largest amount, because only the nodes know which one the queue's limit counts. They also reject invalid ones."""
-    return max(amount for amount in (1, cost, *(amounts or {}).values()) if isinstance(amount, int))
+def cost_of(cost: float | None, amounts: Amounts | None) -> float:
+    """Returns the largest amount, because only the nodes know which one the queue's limit counts."""
+    return max(1, _calls.whole("cost", cost or 0), *_calls.whole_amounts(amounts).values())
 
 
 def _shares(limit: str | None, key: Key) -> frozenset[str]:

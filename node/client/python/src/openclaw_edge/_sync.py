@@ -249,9 +249,9 @@ class Client:
         request: object,
         *,
         key: Callable[[Any], RequestKey] | Literal["config"] | None = None,
-        cost: int | Callable[[Any], int] | None = None,
+        cost: float | Callable[[Any], float] | None = None,
         amounts: Callable[[Any], Amounts] | None = None,
-        capacity: int | Callable[[Any], int] | None = None,
+        capacity: float | Callable[[Any], float] | None = None,
         refill_rate: float | str | Callable[[Any], float | str] | None = None,
         skip: Callable[[Any], object] | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
@@ -274,9 +274,9 @@ class Client:
         limit: str,
         key: Key,
         *,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
     ) -> Result:
@@ -290,9 +290,9 @@ class Client:
         key: Key,
         *,
         idempotency_key: str | None = None,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
     ) -> None:
         """Undoes the take with the same arguments. Call it if you give up on a take that may have counted.
@@ -308,9 +308,9 @@ class Client:
         key: Key,
         *,
         timeout: float,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
-        capacity: int | None = None,
+        capacity: float | None = None,
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
         cancel: threading.Event | None = None,
@@ -344,7 +344,7 @@ class Client:
         limit: str,
         key: Key,
         *,
-        cost: int | None = None,
+        cost: float | None = None,
         amounts: Amounts | None = None,
         ttl: float = 60,
         idempotency_key: str | None = None,
@@ -359,7 +359,7 @@ class Client:
         return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key, timeout, queue), cancel)
 
     def charge(
-        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
+        self, limit: str, key: Key, *, cost: float | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
     ) -> list[Usage]:
         """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
         return self._run(_calls.charge(self._cluster, limit, key, cost, amounts, idempotency_key))

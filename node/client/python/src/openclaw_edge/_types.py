@@ -8,7 +8,8 @@ from uuid import UUID
 Key = str | int | UUID | Mapping[str, str | int | UUID]
 """One key, or named keys such as {"org": "acme", "user": "ann"}. An integer or a UUID stands for its text."""
 
-Amounts = Mapping[str, int]
+Amounts = Mapping[str, float]
+"""By name, such as {"tokens": 4000}. Fractions are rounded up."""
 
 
 class Fallback(TypedDict):
@@ -91,7 +92,8 @@ class Error(Exception):
 class RequestError(Error):
     """The request is invalid, for example because of a wrong token or an unknown limit. Nothing was counted.
 
-    code identifies the error, whatever the wording of detail. It may be empty if the error is not from a current node.
+    code identifies the error, whatever the wording of detail: for example, "invalid_token" or
+    "unknown_limit". It may be empty or "other" if the error is not from a current node.
     """
 
     def __init__(self, status: int, detail: str, code: str = "") -> None:
