@@ -29,7 +29,7 @@ golangci_version=2.12.2
 golangci_program=$tool_cache/golangci-lint-$golangci_version/bin/golangci-lint
 
 install_linters() {
-	has_python_tools || install_apt python3-{aiohttp,django,django-cors-headers,djangorestframework,fastapi,flask,flask-cors,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy
+	has_python_tools || install_apt python3-{aiohttp,django,django-cors-headers,djangorestframework,fastapi,flask,flask-cors,gevent,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy
 	command -v npm >/dev/null || install_apt nodejs npm
 	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
 	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
@@ -140,7 +140,7 @@ has_javascript_tools() { [[ -d node/client/js/node_modules/oxlint ]]; }
 # has_python_tools: whether Debian's Python has what the Python client's checks need.
 has_python_tools() {
 	/usr/bin/python3 -c 'import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' \
-		aiohttp corsheaders django fastapi flake8 flask flask_cors gunicorn httpx mypy pip pytest rest_framework setuptools tornado uvicorn wheel 2>/dev/null
+		aiohttp corsheaders django fastapi flake8 flask flask_cors gevent gunicorn httpx mypy pip pytest rest_framework setuptools tornado uvicorn wheel 2>/dev/null
 }
 
 # install_conda NAME SPEC… installs a program that Debian lacks from conda-forge.

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import time
 import uuid
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -52,8 +53,9 @@ def free_address():
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
-def fetch(address, method, path, headers=None, body=None):
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE)) as connection:
+def fetch(address, method, path, headers=None, body=None, tls=None):
+    connect = partial(http.client.HTTPSConnection, context=tls) if tls else http.client.HTTPConnection
+    with contextlib.closing(connect(address, timeout=PATIENCE)) as connection:
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         return response.status, response.headers, response.read()
@@ -80,7 +82,7 @@ def eventually(condition):
 
 
 @contextlib.contextmanager
-def running_node(binary, directory, config=CONFIG):
+def running_node(binary, directory, config=CONFIG, tls=None):
     """Yields the process, its HTTP address and its gossip address. Without a config, the node has its built-in limits."""
     directory.mkdir(exist_ok=True)
     address, gossip = free_address(), free_address()
@@ -89,7 +91,7 @@ def running_node(binary, directory, config=CONFIG):
         (directory / "edge.yaml").write_text(config)
         command.append("--config=edge.yaml")
     with running(command, cwd=directory, env={"OPENCLAW_API_TOKEN": TOKEN}) as process:
-        eventually(lambda: fetch(address, "GET", "/readyz")[0] == 200)
+        eventually(lambda: fetch(address, "GET", "/readyz", tls=tls)[0] == 200)
         yield process, address, gossip
 
 

@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -350,3 +351,41 @@ def test_streamed_answers_are_billed_their_usage(serve, model, framework, stoppe
     assert (status, headers["x-should-retry"]) == (429, "false" if int(headers["Retry-After"]) > 60 else "true")
     stop_node()
     assert fetch(app, "GET", "/m1")[0] == 503
+
+
+SIGN_IN = """
+from flask import g
+@app.before_request
+def sign_in():
+    g.user_id = request.headers.get("X-User")
+app.get("/<name>")(lambda name: name)
+"""
+
+
+def test_the_user_or_else_the_address(serve):
+    code = recipe(PYTHON, "The user, or else the address").replace("key=", 'trusted_proxies=["127.0.0.1"], key=')
+    app, _, _ = serve(FLASK + SIGN_IN + code, "limits: [{name: per-user, capacity: 2, refill_rate: 1/h}]")
+
+    def visit(address, **headers):
+        return fetch(app, "GET", "/orders", {"X-Forwarded-For": address, **headers})[0]
+
+    assert [visit(address) for address in ("2001:db8::1", "2001:db8::2", "2001:db8::3", "2001:db8:1::1")] == [200, 200, 429, 200]
+    assert [visit(address, **{"X-User": "ann"}) for address in ("2001:db8::1", "192.0.2.1", "192.0.2.2")] == [200, 200, 429]
+
+
+def test_preloaded_gevent_workers_reach_a_node_with_tls(binary, tmp_path):
+    if not os.environ.get("TESTNET_NO_SKIPS"):
+        pytest.importorskip("gevent")
+    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=edge -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run(["openssl", *certificate.split(), "-keyout", "edge.key", "-out", "edge.pem"], cwd=tmp_path, check=True)
+    config = "version: 1\ntls: {cert: edge.pem, key: edge.key}\n" + TWO_PER_ADDRESS
+    tls = ssl.create_default_context(cafile=tmp_path / "edge.pem")
+    with running_node(binary, tmp_path, config, tls) as (_, node, _), socket.create_server(("127.0.0.1", 0)) as listener:
+        code = recipe(PYTHON, "Flask").replace('"http://127.0.0.1:8080"', f'"https://{node}", timeout={PATIENCE}')
+        (tmp_path / "main.py").write_text(code + 'app.get("/<name>")(lambda name: name)')
+        (tmp_path / "gunicorn.conf.py").write_text(recipe(PYTHON, "gevent"))
+        command = [sys.executable, "-m", "gunicorn", f"--bind=fd://{listener.fileno()}", "main:app"]
+        environment = {"PYTHONPATH": str(PACKAGE / "src"), "HOME": str(tmp_path), "SSL_CERT_FILE": "edge.pem"}
+        with running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]), ThreadPoolExecutor(5) as pool:
+            app = f"127.0.0.1:{listener.getsockname()[1]}"
+            assert sorted(pool.map(lambda _: fetch(app, "GET", "/orders")[0], range(5))) == [200, 200, 429, 429, 429]

@@ -6,7 +6,7 @@ groups: {site: [per-ip, orders, home], chat: [tokens, money, gpu], provider: [pr
 limits:
   - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
   - {name: per-user, capacity: 2, refill_rate: 1/d}
-  - {name: orders, key: user, capacity: 2, refill_rate: 1/d, when: {path: [/orders, /mcp]}}
+  - {name: orders, key: user, capacity: 2, refill_rate: 1/d, when: {path: [/orders, /mcp, /socket]}}
   - {name: home, key: user, capacity: 1, refill_rate: 1/d, when: {path: /}}
   - {name: tokens, key: org, capacity: 1000000, window: lifetime, counts: tokens}
   - {name: money, key: org, capacity: 5000000, window: lifetime, counts: usd_micros}

@@ -1,6 +1,7 @@
 import "reflect-metadata";
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import http from "node:http";
 import test from "node:test";
 import { getRequestListener } from "@hono/node-server";
@@ -18,8 +19,12 @@ import express from "express";
 import { Hono } from "hono";
 import { cors as honoCors } from "hono/cors";
 import Koa from "koa";
+import { Server } from "socket.io";
+import { io as connectSocket } from "socket.io-client";
+import { WebSocket, WebSocketServer } from "ws";
 import { rateLimit } from "../../src/express.js";
 import { rateLimit as honoLimit } from "../../src/hono.js";
+import { Client } from "../../src/index.js";
 import { listen, request } from "../helpers.js";
 import { needsBrowser, readFromAnotherOrigin } from "./browser.js";
 import { checkSite, connect, preflight, recipe, run } from "./harness.js";
@@ -149,4 +154,81 @@ test("an MCP server counts only tool calls", async (t) => {
   assert.equal((await request(url, "/mcp", preflight, "OPTIONS")).status, 200);
   outage();
   await assert.rejects(agent.callTool({ name: "greet" }), { code: 503 });
+});
+
+test("the user, or else the address", async (t) => {
+  const { client } = await connect(t);
+  const app = express().set("trust proxy", "loopback");
+  const identify = (req, res, next) => {
+    if (req.headers["x-user-id"]) res.locals.user = { id: req.headers["x-user-id"] };
+    next();
+  };
+  await run(recipe(page, "The user, or else the address"), { app, client, rateLimit, identify });
+  const url = await listen(t, http.createServer(app));
+  async function visit(addresses, headers = {}) {
+    const statuses = [];
+    for (const address of addresses) statuses.push((await request(url, "/articles", { "x-forwarded-for": address, ...headers })).status);
+    return statuses;
+  }
+  assert.deepEqual(await visit(["2001:db8::1", "[2001:db8::2]:80", "2001:db8::3", "2001:db8:1::1"]), [200, 200, 429, 200]);
+  assert.deepEqual(await visit(["192.0.2.1", "::ffff:192.0.2.1", "192.0.2.1:80"]), [200, 200, 429]);
+  assert.deepEqual(await visit(["2001:db8::1", "192.0.2.1", "192.0.2.2"], { "x-user-id": randomUUID() }), [200, 200, 429]);
+});
+
+/** Returns clients for a healthy node, for an outage, and with a wrong token. */
+async function clientsOf(t) {
+  const [healthy, down] = [await connect(t), await connect(t)];
+  down.outage();
+  t.mock.method(console, "error", () => {});
+  return [healthy.client, down.client, new Client({ ...healthy.config, token: "wrong" })];
+}
+
+test("ws", async (t) => {
+  async function handshakes(client, count) {
+    const server = http.createServer();
+    const wss = await run(recipe(page, "WebSockets with ws"), { server, client }, "wss");
+    assert.ok(wss instanceof WebSocketServer);
+    wss.on("connection", (socket) => socket.send("hello"));
+    const [url, headers, outcomes] = [await listen(t, server), { "x-user-id": randomUUID() }, []];
+    while (outcomes.length < count) {
+      const socket = new WebSocket(`${url}/orders`, { headers }).on("error", () => {});
+      const rejected = once(socket, "unexpected-response").then(([, res]) => `${res.statusCode}${res.headers["retry-after"] ? " later" : ""}`);
+      outcomes.push(`${await Promise.race([once(socket, "message"), rejected])}`.split(",")[0]);
+      socket.terminate();
+    }
+    return outcomes;
+  }
+  const [healthy, down, wrong] = await clientsOf(t);
+  assert.deepEqual(await handshakes(healthy, 3), ["hello", "hello", "429 later"]);
+  assert.match((await handshakes(down, 1))[0], /^503/);
+  assert.deepEqual(await handshakes(wrong, 1), ["500"]);
+});
+
+for (const transports of [["polling", "websocket"], ["websocket"]]) {
+  test(`Socket.IO over ${transports}`, async (t) => {
+    async function handshakes(client, count) {
+      const server = http.createServer();
+      const io = await run(recipe(page, "Socket.IO").replace("server, {", 'server, { path: "/socket",'), { server, client }, "io");
+      assert.ok(io instanceof Server);
+      t.after(() => io.engine.close());
+      io.on("connection", (socket) => socket.on("echo", (reply) => reply("hello")));
+      const [url, extraHeaders, outcomes] = [await listen(t, server), { "x-user-id": randomUUID() }, []];
+      while (outcomes.length < count) {
+        const socket = connectSocket(url, { path: "/socket", transports, extraHeaders, reconnection: false, forceNew: true });
+        outcomes.push(await new Promise((resolve) => socket.on("connect_error", () => resolve("rejected")).emit("echo", resolve)));
+        socket.close();
+      }
+      return outcomes;
+    }
+    const [healthy, down, wrong] = await clientsOf(t);
+    assert.deepEqual(await handshakes(healthy, 3), ["hello", "hello", "rejected"]); // only the handshake counts, not each poll
+    assert.deepEqual([await handshakes(down, 1), await handshakes(wrong, 1)], [["rejected"], ["rejected"]]);
+  });
+}
+
+test("the code names a wrong token and an unknown limit", async (t) => {
+  const [healthy, , wrong] = await clientsOf(t);
+  await assert.rejects(wrong.take("per-user", "ann"), { name: "RequestError", status: 401, code: "invalid_token" });
+  await assert.rejects(healthy.take("typo", "ann"), { name: "RequestError", status: 404, code: "unknown_limit" });
+  await assert.rejects(healthy.wait("typo", "ann", { maxWait: 1000, queue: {} }), { code: "unknown_limit" });
 });
