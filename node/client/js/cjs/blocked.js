@@ -14,7 +14,7 @@ class Blocked {
     #stale = new fifo_js_1.Fifo();
     #added = 0;
     #turnTime;
-    add(job, patience) {
+    add(job, patienceOf) {
         const lane = this.#laneOf(job);
         const now = this.#now();
         lane.push({ job, since: now, position: this.#added++ });
@@ -23,11 +23,17 @@ class Blocked {
         if (!isNew)
             return;
         const oldest = earlier(this.#pipelined, this.#singles);
-        if (now - (oldest.first?.since ?? now) >= patience)
+        if (oldest.first && now - oldest.first.since >= patienceOf(oldest.first.job.call))
             return this.#take(oldest, 1)[0];
     }
+    get #nextLane() {
+        return this.#stale.first ? this.#stale : earlier(earlier(this.#pipelined, this.#singles), this.#kept);
+    }
+    get firstCall() {
+        return (this.#nextLane.first).job.call;
+    }
     next() {
-        const lane = this.#stale.first ? this.#stale : earlier(earlier(this.#pipelined, this.#singles), this.#kept);
+        const lane = this.#nextLane;
         return this.#take(lane, lane === this.#pipelined ? exports.maxPipeline : 1);
     }
     #take(lane, most) {

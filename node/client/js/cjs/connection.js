@@ -129,7 +129,7 @@ class Connection {
                 if (reply.status < 200)
                     continue;
                 this.#used = true;
-                this.#pool.noteResponse(this.#jobs[0].call, performance.now() - this.#sentAt, this.#idleAtSend);
+                this.#pool.noteResponse(this.#jobs[0].call, reply.status, performance.now() - this.#sentAt, this.#idleAtSend);
                 this.#jobs.shift()?.resolve(reply);
                 if (reply.close)
                     return this.#fail(new Error("the node closed the connection"), true);

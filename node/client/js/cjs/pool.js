@@ -9,6 +9,7 @@ const maxIdleWaits = 16;
 const longestStep = 2 * distance_js_1.farthest;
 const nearby = 50;
 const leastIdle = 25;
+const strictFor = 60_000;
 const overdueAfter = 2_000;
 const strictTimeout = 3_000;
 const recent = 1_000;
@@ -22,6 +23,8 @@ class Pool {
     idleWaits = [];
     #queue = [];
     #busy = new Set();
+    #busyStrict = new Set();
+    #strict = { roundTrip: 0, until: 0 };
     #blocked = new blocked_js_1.Blocked();
     #distance;
     #confirmed = false;
@@ -42,6 +45,9 @@ class Pool {
     }
     get window() {
         return (0, window_js_1.windowFor)(this.#confirmed ? this.#distance.roundTrip : 0);
+    }
+    #roundTripOf({ strict }) {
+        return Math.max(this.#confirmed ? this.#distance.roundTrip : 0, strict ? this.#strict.roundTrip : 0);
     }
     send(call) {
         return new Promise((resolve, reject) => {
@@ -65,21 +71,24 @@ class Pool {
             this.#submit(this.#queue.splice(0));
     }
     #submit(jobs) {
-        const hasTurn = isWait(jobs[0].call) || (this.#blocked.size === 0 && this.#hasRoom());
+        const hasTurn = isWait(jobs[0].call) || (this.#blocked.size === 0 && this.#hasRoom(jobs[0].call));
         if (hasTurn)
             return this.#start(jobs);
-        const isDistant = this.#confirmed && this.#distance.roundTrip > nearby;
-        const patience = isDistant ? Math.max(overdueAfter, this.timeout) : Infinity;
-        for (const job of jobs)
-            this.#blocked.add(job, patience)?.reject(this.#displacement(patience));
+        const patience = Math.max(overdueAfter, this.timeout);
+        const patienceOf = (call) => (this.#roundTripOf(call) > nearby ? patience : Infinity);
+        for (const job of jobs) {
+            const displaced = this.#blocked.add(job, patienceOf);
+            displaced?.reject(this.#displacement(this.#roundTripOf(displaced.call), patience));
+        }
     }
-    #displacement(patience) {
-        const window = `${this.window} connections at a round trip of ${Math.round(this.#distance.roundTrip)} ms`;
+    #displacement(roundTrip, patience) {
+        const window = `${(0, window_js_1.windowFor)(roundTrip)} connections at a round trip of ${Math.round(roundTrip)} ms`;
         const message = `this process is above its ceiling of ${window}, and a call has queued for ${patience} ms; use a nearer node or more processes`;
         return Object.assign(new Error(message), { unsent: true, displaced: true });
     }
-    #hasRoom() {
-        if (this.#busy.size >= this.window)
+    #hasRoom(call) {
+        const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
+        if (ofItsKind >= (0, window_js_1.windowFor)(this.#roundTripOf(call)))
             return false;
         let busy = 0;
         for (const pool of this.#group)
@@ -100,6 +109,8 @@ class Pool {
         const connection = reuse ? last : new connection_js_1.Connection(this, idle);
         if (!isWait(call))
             this.#busy.add(connection);
+        if (!isWait(call) && call.strict)
+            this.#busyStrict.add(connection);
         connection.start(jobs);
     }
     #makeRoom() {
@@ -113,6 +124,7 @@ class Pool {
     }
     release(connection) {
         this.#busy.delete(connection);
+        this.#busyStrict.delete(connection);
         for (const pool of this.#group)
             if (pool.#busy.size < this.#busy.size)
                 pool.#unblock();
@@ -120,12 +132,12 @@ class Pool {
             pool.#unblock();
     }
     #unblock() {
-        while (this.#blocked.size > 0 && this.#hasRoom())
+        while (this.#blocked.size > 0 && this.#hasRoom(this.#blocked.firstCall))
             this.#start(this.#blocked.next());
     }
     resend(job) {
         job.stale = true;
-        this.#blocked.add(job, Infinity);
+        this.#blocked.add(job, () => Infinity);
     }
     failBlocked(cause) {
         while (this.#blocked.size > 0) {
@@ -133,7 +145,7 @@ class Pool {
                 reject((0, connection_js_1.failure)(cause, true));
         }
     }
-    noteResponse(call, elapsed, idleAtSend) {
+    noteResponse(call, status, elapsed, idleAtSend) {
         this.responses++;
         if (isWait(call))
             return;
@@ -142,6 +154,13 @@ class Pool {
         this.#distance.note(elapsed, call.background);
         const isTypical = elapsed > leastIdle && elapsed < 1.25 * this.#distance.roundTrip;
         this.#confirmed ||= isTypical && (0, connection_js_1.idleTime)() - idleAtSend >= leastIdle;
+        if (call.strict && status === 200)
+            this.#noteStrict(elapsed, (0, connection_js_1.idleTime)() - idleAtSend >= leastIdle);
+    }
+    #noteStrict(elapsed, wasIdle) {
+        if (wasIdle && Date.now() >= this.#strict.until)
+            this.#strict = { roundTrip: elapsed, until: Date.now() + strictFor };
+        this.#strict.roundTrip = Math.min(this.#strict.roundTrip, elapsed);
     }
     timeoutOf({ timeout = this.timeout, background }) {
         if (!this.adaptive)
@@ -149,7 +168,7 @@ class Pool {
         return Math.max(timeout, background ? longestStep : Math.min(Math.ceil(3 * this.#distance.roundTrip), longestStep));
     }
     mostIdle(idle) {
-        return idle === this.idleWaits ? maxIdleWaits : this.window;
+        return idle === this.idleWaits ? maxIdleWaits : Math.max(this.window, (0, window_js_1.windowFor)(this.#strict.roundTrip));
     }
     format({ method, path, description, announced, headers, waiting, requireReady, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";

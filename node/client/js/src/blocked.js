@@ -32,9 +32,9 @@ export class Blocked {
 
   /**
    * Adds a job, and returns the one that it displaces, if any.
-   * @param {Job} job @param {number} patience  Milliseconds after which a job is overdue.
+   * @param {Job} job @param {(call: import("./transport.js").Call) => number} patienceOf  Milliseconds after which a call is overdue.
    */
-  add(job, patience) {
+  add(job, patienceOf) {
     const lane = this.#laneOf(job);
     const now = this.#now();
     lane.push({ job, since: now, position: this.#added++ });
@@ -42,12 +42,21 @@ export class Blocked {
     const isNew = (lane === this.#pipelined || lane === this.#singles) && !job.call.repeated;
     if (!isNew) return;
     const oldest = earlier(this.#pipelined, this.#singles);
-    if (now - (oldest.first?.since ?? now) >= patience) return this.#take(oldest, 1)[0];
+    if (oldest.first && now - oldest.first.since >= patienceOf(oldest.first.job.call)) return this.#take(oldest, 1)[0];
+  }
+
+  get #nextLane() {
+    return this.#stale.first ? this.#stale : earlier(earlier(this.#pipelined, this.#singles), this.#kept);
+  }
+
+  /** The first call of the next write. There must be one. */
+  get firstCall() {
+    return /** @type {{job: Job}} */ (this.#nextLane.first).job.call;
   }
 
   /** Removes and returns the jobs for the next write. */
   next() {
-    const lane = this.#stale.first ? this.#stale : earlier(earlier(this.#pipelined, this.#singles), this.#kept);
+    const lane = this.#nextLane;
     return this.#take(lane, lane === this.#pipelined ? maxPipeline : 1);
   }
 

@@ -12,6 +12,7 @@ const maxIdleWaits = 16; // connections for waits, which a client may have to ev
 const longestStep = 2 * farthest; // ms; the most that distance makes of the default timeout
 const nearby = 50; // ms; no call to a node within this round trip is displaced
 const leastIdle = 25; // ms of a round trip in which the process must have had nothing to do
+const strictFor = 60_000; // ms; then the time that strict limits take is measured again
 const overdueAfter = 2_000; // ms in the queue, unless the timeout is longer
 
 // A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
@@ -44,6 +45,9 @@ export class Pool {
   #queue = [];
   /** @type {Set<Connection>} Without those of waits. */
   #busy = new Set();
+  /** @type {Set<Connection>} Those of them with a call to a strict limit, which may wait for other nodes. */
+  #busyStrict = new Set();
+  #strict = { roundTrip: 0, until: 0 }; // the shortest of such calls that were allowed
   #blocked = new Blocked(); // their timeout starts when they are sent
   #distance;
   #confirmed = false; // the round trip is due to distance, and not to this process
@@ -68,6 +72,11 @@ export class Pool {
   /** How many connections may be busy. */
   get window() {
     return windowFor(this.#confirmed ? this.#distance.roundTrip : 0);
+  }
+
+  /** Returns how long a call is known to occupy its connection. @param {Call} call */
+  #roundTripOf({ strict }) {
+    return Math.max(this.#confirmed ? this.#distance.roundTrip : 0, strict ? this.#strict.roundTrip : 0);
   }
 
   /** @param {Call} call @returns {Promise<import("./transport.js").Reply>} */
@@ -98,22 +107,27 @@ export class Pool {
 
   /** @param {Job[]} jobs */
   #submit(jobs) {
-    const hasTurn = isWait(jobs[0].call) || (this.#blocked.size === 0 && this.#hasRoom());
+    const hasTurn = isWait(jobs[0].call) || (this.#blocked.size === 0 && this.#hasRoom(jobs[0].call));
     if (hasTurn) return this.#start(jobs);
-    const isDistant = this.#confirmed && this.#distance.roundTrip > nearby;
-    const patience = isDistant ? Math.max(overdueAfter, this.timeout) : Infinity;
-    for (const job of jobs) this.#blocked.add(job, patience)?.reject(this.#displacement(patience));
+    const patience = Math.max(overdueAfter, this.timeout);
+    const patienceOf = (/** @type {Call} */ call) => (this.#roundTripOf(call) > nearby ? patience : Infinity);
+    for (const job of jobs) {
+      const displaced = this.#blocked.add(job, patienceOf);
+      displaced?.reject(this.#displacement(this.#roundTripOf(displaced.call), patience));
+    }
   }
 
-  /** @param {number} patience */
-  #displacement(patience) {
-    const window = `${this.window} connections at a round trip of ${Math.round(this.#distance.roundTrip)} ms`;
+  /** @param {number} roundTrip @param {number} patience */
+  #displacement(roundTrip, patience) {
+    const window = `${windowFor(roundTrip)} connections at a round trip of ${Math.round(roundTrip)} ms`;
     const message = `this process is above its ceiling of ${window}, and a call has queued for ${patience} ms; use a nearer node or more processes`;
     return Object.assign(new Error(message), { unsent: true, displaced: true });
   }
 
-  #hasRoom() {
-    if (this.#busy.size >= this.window) return false;
+  /** @param {Call} call */
+  #hasRoom(call) {
+    const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
+    if (ofItsKind >= windowFor(this.#roundTripOf(call))) return false;
     let busy = 0;
     for (const pool of this.#group) busy += pool.#busy.size;
     return busy < maxSockets;
@@ -130,6 +144,7 @@ export class Pool {
     else this.#makeRoom();
     const connection = reuse ? last : new Connection(this, idle);
     if (!isWait(call)) this.#busy.add(connection);
+    if (!isWait(call) && call.strict) this.#busyStrict.add(connection);
     connection.start(jobs);
   }
 
@@ -146,19 +161,20 @@ export class Pool {
   /** Notes that a connection has no more jobs. @param {Connection} connection */
   release(connection) {
     this.#busy.delete(connection);
+    this.#busyStrict.delete(connection);
     // Pools with fewer connections go first, or others could keep all of `maxSockets` in use.
     for (const pool of this.#group) if (pool.#busy.size < this.#busy.size) pool.#unblock();
     for (const pool of this.#group) pool.#unblock();
   }
 
   #unblock() {
-    while (this.#blocked.size > 0 && this.#hasRoom()) this.#start(this.#blocked.next());
+    while (this.#blocked.size > 0 && this.#hasRoom(this.#blocked.firstCall)) this.#start(this.#blocked.next());
   }
 
   /** Queues a job whose connection was stale. That connection's release starts it. @param {Job} job */
   resend(job) {
     job.stale = true;
-    this.#blocked.add(job, Infinity);
+    this.#blocked.add(job, () => Infinity);
   }
 
   /** Lets the blocked calls go on to the next node, or each would wait for a timeout of its own. @param {Error} cause */
@@ -171,15 +187,22 @@ export class Pool {
   /**
    * A process that starts with a burst reads every response late. That looks like distance, and a larger window would make it worse. So the window
    * follows a round trip only once the process has been idle while it waited for a response that took about that long.
-   * @param {Call} call @param {number} elapsed  Milliseconds since it was sent. @param {number} idleAtSend  The `idleTime` then.
+   * @param {Call} call @param {number} status @param {number} elapsed  Milliseconds since it was sent. @param {number} idleAtSend  The `idleTime` then.
    */
-  noteResponse(call, elapsed, idleAtSend) {
+  noteResponse(call, status, elapsed, idleAtSend) {
     this.responses++;
     if (isWait(call)) return;
     if (elapsed < this.#distance.roundTrip / 2) this.#confirmed = false;
     this.#distance.note(elapsed, call.background);
     const isTypical = elapsed > leastIdle && elapsed < 1.25 * this.#distance.roundTrip;
     this.#confirmed ||= isTypical && idleTime() - idleAtSend >= leastIdle;
+    if (call.strict && status === 200) this.#noteStrict(elapsed, idleTime() - idleAtSend >= leastIdle);
+  }
+
+  /** @param {number} elapsed @param {boolean} wasIdle */
+  #noteStrict(elapsed, wasIdle) {
+    if (wasIdle && Date.now() >= this.#strict.until) this.#strict = { roundTrip: elapsed, until: Date.now() + strictFor };
+    this.#strict.roundTrip = Math.min(this.#strict.roundTrip, elapsed);
   }
 
   /** Returns the milliseconds for each step of a call: resolving, connecting, the TLS handshake and the response. @param {Call} call */
@@ -190,7 +213,7 @@ export class Pool {
 
   /** Returns how many connections a list keeps. @param {Connection[]} idle */
   mostIdle(idle) {
-    return idle === this.idleWaits ? maxIdleWaits : this.window;
+    return idle === this.idleWaits ? maxIdleWaits : Math.max(this.window, windowFor(this.#strict.roundTrip));
   }
 
   /** @param {Call} call */

@@ -42,7 +42,10 @@ function simulate(t, roundTrips) {
     socket.write = (text) => {
       const paths = text.match(/(?<=^(POST|GET) )\S+/gm);
       net.paths.push(...paths.map((path) => host + path));
-      emit(Math.max(0, readyAt - now) + roundTrips[host], "data", Buffer.from(response.repeat(paths.length)));
+      const isStrict = paths[0].includes("/strict/");
+      const asksForTime = isStrict && !text.includes("Timeout: 3000");
+      const reply = asksForTime ? "HTTP/1.1 428 No\r\nX-RateLimit-Timeout: 3000\r\nContent-Length: 0\r\n\r\n" : response;
+      emit(Math.max(0, readyAt - now) + roundTrips[host] + (isStrict && !asksForTime ? 290 : 0), "data", Buffer.from(reply.repeat(paths.length)));
     };
     if (Number.isNaN(readyAt)) emit(0, "error", new Error("refused"));
     emit(roundTrips[host], "connect");
@@ -84,7 +87,7 @@ function simulate(t, roundTrips) {
 function clientOf(hosts, options) {
   const errors = new Set();
   const client = new Client({ nodes: [...hosts].map((host) => `https://${host}`), onFailure: "open", onError: ({ message }) => errors.add(message), ...options });
-  return { errors, take: () => client.take("l", "k"), reserve: (work = (result) => result) => client.reserve("l", "k", {}, work) };
+  return { errors, client, take: () => client.take("l", "k"), reserve: (work = (result) => result) => client.reserve("l", "k", {}, work) };
 }
 
 for (const timeout of [undefined, 4_000]) {
@@ -96,6 +99,13 @@ for (const timeout of [undefined, 4_000]) {
     assert.ok(net.opened <= 704 + 96, `${net.opened} connections`); // idle ones are kept
   });
 }
+
+test("a strict limit's wait for other nodes counts as distance", async (t) => {
+  const { load } = simulate(t, { a: 10 });
+  const { client } = clientOf("a");
+  const { decided, slowest } = await load(() => client.take("strict", "k"), { perSecond: 2_000, seconds: 3 });
+  assert.deepEqual([decided, slowest < 1_000], [6_000, true], `${slowest} ms`);
+});
 
 test("blocked takes share pipelines", async (t) => {
   const { net, load } = simulate(t, { a: 40 });

@@ -59,7 +59,7 @@ def test_the_window_follows_the_round_trip(seconds: float, takes: int, settlemen
 
 
 @pytest.mark.parametrize("unready", [False, True])
-def test_the_window_of_the_next_node_opens_with_its_first_response(unready: bool) -> None:
+def test_the_window_of_the_next_node_opens_with_its_first_responses(unready: bool) -> None:
     cluster = at_distance(0.15)
     if unready:
         cluster.nodes[0].declined()
@@ -67,8 +67,19 @@ def test_the_window_of_the_next_node_opens_with_its_first_response(unready: bool
         cluster.nodes[0].failed("refused", 0)
     flying, queued = start(cluster, 500)
     assert len(flying) == 64
-    respond(flying[0], 0.3)
-    assert [isinstance(next(steps), Send) for steps in queued] == [True] * 321 + [False] * 115
+    for steps in flying:
+        respond(steps, 0.3)
+    assert [isinstance(next(steps), Send) for steps in queued] == [True] * 384 + [False] * 52
+
+
+def test_the_wait_of_a_strict_limit_for_other_nodes_counts_as_distance() -> None:
+    cluster = cluster_of("a")
+    first = start(cluster, 1)[0][0]
+    first.send(Response(428, {"x-ratelimit-timeout": "3000"}, {}, 0.3))
+    respond(first, 0.3)
+    cluster.nodes[0].set_round_trip(0.001)
+    flying, _ = calls = start(cluster, 500)
+    assert len(flying) == 384, calls
 
 
 def test_a_held_wait_does_not_make_a_node_distant() -> None:

@@ -267,11 +267,12 @@ class Cluster:
         self._quiet_until: dict[tuple[str, bool], float] = {}  # by kind of error; see `complain`
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
+        self._strict_seconds: dict[str, float] = {}  # by Call.subject, the shortest of those calls that were allowed
         self._run_blocking, self._send_blocking = run_blocking, send_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
         self._homes = Homes()
         self._takes = Homes()  # by Call.take_records; separate, so that takes evict no idempotency key
-        self.locals = Locals(max_waits, timeout, partial(round_trip_in_use, self.nodes))
+        self.locals = Locals(max_waits, timeout, partial(round_trip_in_use, self.nodes, self._strict_seconds))
         self.backlog = Backlog(self.complain)
         self.observer = Observer(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
@@ -306,7 +307,7 @@ class Cluster:
         """Returns the first response that is not a failure of its node. A call with a key gets a second attempt, even on the same node."""
         local = self.locals.current()
         gate = local.gate if call.names_reservation else local.others
-        return (yield from gate.run(self._send(call)))
+        return (yield from gate.run(self._send(call), call.subject))
 
     def stop_monitoring(self) -> None:
         stop_monitoring(self.nodes)
@@ -448,6 +449,8 @@ class Cluster:
             outcome = yield replace(send, fresh=True)
         else:
             call.in_doubt = before
+        if asked and isinstance(outcome, Response) and outcome.status == 200:  # a denial may not have waited for other nodes
+            self._strict_seconds[call.subject] = min(outcome.elapsed, self._strict_seconds.get(call.subject, math.inf))
         return outcome
 
     def _exchange_in_time(self, node: Node, call: Call) -> Steps[Response | Failure]:
@@ -459,6 +462,7 @@ class Cluster:
             return outcome
         timeout = min(max(float(needed) / 1000, DEFAULT_TIMEOUT), MAX_TIMEOUT)
         self._slow[call.subject] = (timeout, time.monotonic() + SLOW_SECONDS)
+        self._strict_seconds.pop(call.subject, None)
         return (yield from self._exchange(node, call, timeout))
 
     def _attempt(self, node: Node, call: Call) -> Steps[Response | Failure]:

@@ -26,7 +26,7 @@ class Local:
 class Locals:
     """A forked child, or another loop, starts afresh. Otherwise it could wait for permits whose holders no longer run."""
 
-    def __init__(self, max_waits: int, timeout: float, round_trip: Callable[[], float]) -> None:
+    def __init__(self, max_waits: int, timeout: float, round_trip: Callable[[str], float]) -> None:
         if type(max_waits) is not int or max_waits < 1:
             raise ValueError("max_waits must be a positive integer")
         self._max_waits = max_waits

@@ -5,7 +5,7 @@ import math
 import os
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import IntEnum
 from queue import Empty, SimpleQueue
@@ -194,10 +194,12 @@ def stop_monitoring(nodes: Sequence[Node]) -> None:
         node.stop_monitoring()
 
 
-def round_trip_in_use(nodes: Sequence[Node]) -> float:
-    """Returns the measured round trip of the node that calls ask first, or 0 if there is none."""
-    node = min(nodes, key=lambda node: (node.down, node.unready()))
-    return node.round_trip if node.measured and not node.down else 0
+def round_trip_in_use(nodes: Sequence[Node], strict: Mapping[str, float], subject: str) -> float:
+    """Returns how long a call is known to take on the node that calls ask first. `strict` has the times of strict limits."""
+    node = nodes[0]
+    if node.down or node.unready():
+        node = min(nodes, key=lambda node: (node.down, node.unready()))
+    return max(node.round_trip, strict.get(subject, 0)) if node.measured and not node.down else 0
 
 
 def in_order(nodes: Sequence[Node], rank: Callable[[Node], Rank]) -> Iterator[tuple[Node, bool]]:
