@@ -161,6 +161,9 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if l.Strict {
 		l.shown = &g.Refill.Steady
 	}
+	if l.Strict && was != nil && !was.Strict { // its buckets have readings of the ordinary clock
+		g.Refill.SetSteady(g.Refill.Reading(crdt.Quorum))
+	}
 	if d.Interval().Short() {
 		l.Window = crdt.NoWindow // it is enforced as a token bucket; see short_window.go
 		l.step = g.stepClockOf(d.Interval(), l.shown)

@@ -27,6 +27,7 @@ type stepClock struct {
 	end    atomic.Int64  // the end of the current window, in Unix seconds
 
 	mu       sync.Mutex // serializes writes to shown and end, and guards what follows
+	followed int64      // the reading of refill at the last advance
 	nearEnd  bool       // a peer may have started the next window
 	anchor   stepAnchor // relates the current step to wall-clock time; until the resumed field is set, it is from before the restart
 	fromFile bool       // RestoreSteps has found an anchor
@@ -60,6 +61,13 @@ func (g *Registry) stepClockOf(w crdt.Interval, refill *atomic.Int64) *stepClock
 func (c *stepClock) advance(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	reading := c.refill.Load()
+	if reading < c.followed-stepJitter { // the strict clock has replaced a wrong estimate
+		c.anchor, c.resumed = stepAnchor{}, true
+		c.shown.Store(0)
+		c.end.Store(0)
+	}
+	c.followed = reading
 	start, end := c.window.Around(now, time.UTC)
 	length := int64(c.window.Length())
 	held := c.shown.Load()

@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // A charge reports usage that has already happened, so it cannot be denied. Usage beyond the capacity becomes a debt. A credit reverses a take or a
@@ -106,8 +107,8 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return 0, false
 	}
-	if l.Strict && !n.CaughtUp() && n.KnowsTime() { // start the clock first, or the refill for this node's downtime would repay the charge
-		n.refill.StartSteady(n.Now())
+	if l.Strict && n.KnowsTime() { // start the clock first, or the refill for this node's downtime would repay the charge
+		refill.LeadSteady(n.refill, n.Now())
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))

@@ -83,7 +83,8 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 		c.byTag[in.Who.Tag()] = e
 	}
 	e.changed = c.Local()
-	c.steady(e.Steady) // advance the strict clock; if it stayed behind the tombstone, new usage would look erased
+	// If the strict clock stayed behind either date of the tombstone, new usage would look erased.
+	c.steady(max(e.Steady, e.Clock[crdt.Quorum]))
 	if row := c.rowOf(in.Who); row != 0 {
 		c.dropStoredSecret(row)
 		if a := c.table.All[row].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {

@@ -73,7 +73,9 @@ var strictBreakages = []breakage{
 
 	// The strict clock.
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",
-		file: "node/limiter/charge.go", from: "if l.Strict && !n.CaughtUp() &&", to: "if false &&"},
+		file: "node/limiter/charge.go", from: "if l.Strict && n.KnowsTime() {", to: "if false {"},
+	{name: "an estimate advances a running clock", law: "has gained", story: "TestNoStartAdvancesTheStrictClock",
+		file: "node/refill/steady.go", from: "		least = 0\n", to: ""},
 	{name: "the quorum clock stays behind", law: "s ahead", story: "TestRestartsDoNotSeparateTheStrictClock",
 		file: "node/tick.go", from: "n.refill.FollowSteady()", to: ""},
 }

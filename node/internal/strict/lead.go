@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -94,6 +95,7 @@ func (l *leader) follow(route group.Route) bool {
 		return false
 	}
 	l.tenure = tenure{term: route.Term, origins: map[uint64]*origin{}}
+	refill.LeadSteady(l.Refill, l.Limiter.Now())
 	l.payOwed() // so that the first decision counts the usage that was recorded without a leader
 	return true
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/refill"
 )
 
 var (
@@ -154,7 +155,10 @@ func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 }
 
 func (g *Group) messageFor(p *peer, watched bool) []byte {
-	m := message{from: g.cfg.Writer, serial: g.serial, knows: p.serial, clock: g.cfg.Refill.SteadyNow(), watches: watched}
+	m := message{from: g.cfg.Writer, serial: g.serial, knows: p.serial, watches: watched}
+	if clock, running := refill.SharedSteady(g.cfg.Refill); running {
+		m.clock = clock
+	}
 	if p.knows != g.serial {
 		m.status = g.encoded
 	}
@@ -200,6 +204,6 @@ func (g *Group) hear(encoded []byte) (*peer, error) {
 	if m.watches {
 		p.polledAt = p.heardAt
 	}
-	g.cfg.Refill.SetSteady(m.clock)
+	refill.JoinSteady(g.cfg.Refill, m.clock)
 	return p, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/refill"
 )
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
@@ -18,7 +19,8 @@ func (c *Copier) whenLoaded(handler gossip.Handler) gossip.Handler {
 }
 
 func (c *Copier) answerSummary([]byte) ([]byte, error) {
-	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), hasLog: true, clock: c.Refill.SteadyNow()}
+	clock, _ := refill.SharedSteady(c.Refill)
+	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), hasLog: true, clock: clock}
 	return o.encode(), nil
 }
 

@@ -108,7 +108,8 @@ func (c *Copier) Sync(ctx context.Context) error {
 // Clocks encodes two times for which journals and snapshots have no field: the refill clock of strict limits, and the horizon, before which reservation
 // records are forgotten.
 func (c *Copier) Clocks() []byte {
-	return codec.Writer{}.Int(c.records().Horizon()).Int(c.Refill.Steady.Load())
+	clock, _ := refill.SharedSteady(c.Refill)
+	return codec.Writer{}.Int(c.records().Horizon()).Int(int64(clock))
 }
 
 // RaiseClocks advances the two times that Clocks has encoded in b, unless this node's are later. It ignores malformed input.

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
@@ -200,6 +201,21 @@ func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		nodes[0].OK("POST /v1/charge/quota/bob?cost=7", "POST /v1/charge/quota/cat?cost=60")
 		wantOnlyUnerasedUsage(nodes[:2]...)
+	})
+}
+
+// A wrong wall clock advances the ordinary clock, which also dates an erasure, but not the strict one.
+func TestStrictUsageCountsAfterAnErasureWhileTheOrdinaryClockIsAhead(t *testing.T) {
+	seeds.SkipSlow(t)
+	harness.Story(t, 3, strictQuota, func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(15 * time.Second)
+		clock := harness.PartsOf(nodes[2].Node).Refill()
+		refill.CatchUp(clock, &clock.Shown[crdt.Quorum], crdt.Instant(time.Hour))
+		time.Sleep(5 * time.Second)
+		nodes[1].OK("POST /-/erase/org=bob")
+		time.Sleep(5 * time.Second)
+		nodes[0].OK("POST /v1/charge/quota/bob?cost=7", "POST /v1/charge/quota/cat?cost=60")
+		wantOnlyUnerasedUsage(nodes...)
 	})
 }
 
