@@ -42,6 +42,7 @@ const (
 	cutOff       = "^Network partition in region eu[^;]*$"
 	regionLost   = "^Region eu is cut off or down$"
 	majorityLost = "^Cluster sim has lost its majority, or Prometheus is cut off from it$"
+	partitioned  = "^The cluster is partitioned: [^;]*$"
 	atRisk       = "one failure away"
 )
 
@@ -49,8 +50,9 @@ func partitionPages(seen, unseen time.Duration, inside string) map[view][]messag
 	return map[view][]message{everyNode: {{cutOff, minute, seen}}, minorityOnly: {{inside, minute, seen}}, majorityOnly: {{regionLost, 2 * minute, unseen}}}
 }
 
-// flaps has any of the causes, because the scrapes of one side can keep falling between the partitions.
-var flaps = []message{{cutOff + "|" + regionLost + "|" + majorityLost, minute, 7 * minute}}
+// flaps has the title of any alert about a partition, because the scrapes of one side can keep
+// falling between the partitions. The manual promises one incident, and no title.
+var flaps = []message{{cutOff + "|" + regionLost + "|" + majorityLost + "|" + partitioned, minute, 7 * minute}}
 
 func pages(all ...message) map[view][]message { return map[view][]message{everyNode: all} }
 
