@@ -116,3 +116,21 @@ func TestChainWaitsForTheEstimatesOfOverdrawnQuotas(t *testing.T) {
 		s.wantDenied(1)
 	})
 }
+
+// An erasure leaves the overflow bucket alone, and callers with a larger capacity may have used it.
+func TestWaitAfterAnErasureCoversTheUsageOfAnOverflowBucket(t *testing.T) {
+	l := tokenBucket(20, perMinute(2))
+	l.Sized, l.MaxBuckets = true, 1
+	playFound(t, 3, []model.Limit{l}, func(s scenario) {
+		s.take(20)
+		s.org = "globex"
+		s.take(10)
+		s.erase(s.customer())
+		s.betweenOperations()
+		small := s.call(1)
+		small.Size = &model.Size{Capacity: 3, Rate: l.Rate}
+		if d := s.decide(s.httpTake(small), small.Request); d.Outcome != model.RateLimited {
+			s.failf("a take with a capacity of 3 is %v after 10 tokens were used", d.Outcome)
+		}
+	})
+}

@@ -69,7 +69,11 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 	used, room := v.Effective()*Token-v.Level, (v.Effective()-max(1, v.Cost))*Token
 	low, high := max(0, used-v.Bucket.Margin), used+v.Bucket.Margin
 	if v.Bucket.Unknown {
-		low, high = 0, max(high, v.Effective()*Token)+v.Bucket.charged
+		full := v.Effective()
+		if v.Limit.Sized { // callers with a larger capacity may have used the key's overflow bucket
+			full = max(full, v.Limit.Capacity)
+		}
+		low, high = 0, max(high, full*Token)+v.Bucket.charged
 	}
 	if v.AfterUnsure {
 		low = 0
