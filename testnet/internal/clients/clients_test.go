@@ -112,7 +112,11 @@ func TestClients(t *testing.T) {
 		eachDriver(t, func(t *testing.T, command []string) { playAll(t, command, nodes, reworded(scenarios)) })
 	})
 	t.Run("ceiling", func(t *testing.T) {
-		eachDriver(t, func(t *testing.T, command []string) { reachesItsCeiling(t, command, nodes) })
+		eachDriver(t, func(t *testing.T, command []string) {
+			processor.Lock()
+			defer processor.Unlock()
+			reachesItsCeiling(t, command, nodes)
+		})
 	})
 	t.Run("frozen node", func(t *testing.T) {
 		n := loseNode(t, nodes, (*process.Node).Pause)

@@ -66,7 +66,7 @@ type proxy struct {
 	mu     sync.Mutex // guards the rest
 	server *http.Server
 	fault  fault
-	seen   map[string]int  // requests by endpoint, such as "take"
+	seen   map[string]int  // requests by path, and by endpoint, such as "take"
 	waits  []time.Duration // how long each queued request was willing to wait
 
 	pass int             // see holdAfter
@@ -138,6 +138,7 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	defer p.mu.Unlock()
 	if r.URL.Path != "/readyz" { // no caller waits for a check
 		p.seen[endpoint]++
+		p.seen[r.URL.Path]++
 		p.seen[""]++
 	}
 	if wait, err := time.ParseDuration(r.Header.Get(api.HeaderWait)); err == nil {

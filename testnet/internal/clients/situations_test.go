@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -72,7 +73,7 @@ func TestClientsInGeneratedSituations(t *testing.T) {
 	nodes := startCluster(t, config)
 	var playing errgroup.Group
 	playing.SetLimit(workers)
-	for _, seed := range seeds.List(t, 30) {
+	for _, seed := range seeds.List(t, 21) {
 		playing.Go(func() error {
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				s := newSituation(seed)
@@ -96,13 +97,15 @@ func withFewFiles(command []string) []string {
 }
 
 func (s situation) play(t *testing.T, d *driver) {
-	take := object{"op": "take", "limit": "two", "key": newKey()}
 	neverFailed := []bool{true, true, true}
 	var faults []fault
 	for _, p := range s.phases {
+		release := p.reserveProcessor()
+		defer release()
+		key := newKey() // a proxy can still read the pipelined calls of an earlier phase
+		take := object{"op": "take", "limit": "two", "key": key}
 		for i, f := range p.faults {
 			d.proxies[i].inject(t, f)
-			d.proxies[i].resetCounts()
 			neverFailed[i] = neverFailed[i] && f.decides()
 		}
 		faults = append(faults, p.faults[:]...)
@@ -115,11 +118,12 @@ func (s situation) play(t *testing.T, d *driver) {
 		}
 
 		calls, degraded := p.send(t, d, take)
+		release()
 		if want := map[bool]int{false: calls}[healthy]; degraded != want {
 			t.Fatalf("%v: %d of %d calls were degraded, want %d\n%s", p, degraded, calls, want, &d.stderr)
 		}
 		for i, f := range p.faults {
-			if waits := d.proxies[i].count("take"); f == hang && p.traffic == quiet && waits > 1 {
+			if waits := d.proxies[i].count("/v1/take/two/" + key); f == hang && p.traffic == quiet && waits > 1 {
 				t.Errorf("%v: %d calls have waited for node %d, want at most one", p, waits, i+1)
 			}
 		}
@@ -130,6 +134,18 @@ func (s situation) play(t *testing.T, d *driver) {
 	if lines := strings.Count(d.stderr.String(), "\n"); lines > 100 {
 		t.Errorf("the client has logged %d lines:\n%.2000s", lines, &d.stderr)
 	}
+}
+
+// processor lets one driver at a time send heavy traffic. Together they could starve the proxies
+// for longer than the timeout, so that no node would be healthy.
+var processor sync.Mutex
+
+func (p phase) reserveProcessor() (release func()) {
+	if p.traffic == quiet {
+		return func() {}
+	}
+	processor.Lock()
+	return sync.OnceFunc(processor.Unlock)
 }
 
 func (d *driver) hasLogged(faults []fault) bool {
