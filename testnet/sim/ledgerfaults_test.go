@@ -98,25 +98,25 @@ func (h *history) load(calls int, within time.Duration, first *node.Node) {
 }
 
 func (h *history) randomCall() (*call, func(*call)) {
-	c, cost := h.strictCluster, 10+h.random.Int64N(990)
-	name, spend := oneOf(c, "credits", "both", "mixed", "plain"), oneOf(c, (*call).reserve, (*call).reserve, (*call).take, (*call).charge)
+	c, cost := h.strictCluster, 10+h.traffic.Int64N(990)
+	name, spend := requestOneOf(c, "credits", "both", "mixed", "plain"), requestOneOf(c, (*call).reserve, (*call).reserve, (*call).take, (*call).charge)
 	recent := fmt.Sprint("c", len(h.calls)/24)
-	billed := oneOf(c, "credits", "credits", "plan")
-	switch h.random.IntN(22) {
+	billed := requestOneOf(c, "credits", "credits", "plan")
+	switch h.traffic.IntN(22) {
 	case 0, 1, 2: // a balance that is about to run out
-		return h.newCall("budget", recent, 8+cost%12), oneOf(c, (*call).reserve, (*call).take)
+		return h.newCall("budget", recent, 8+cost%12), requestOneOf(c, (*call).reserve, (*call).take)
 	case 3, 4: // a key whose usage is near zero, where a refund could be cut short
-		return h.newCall(name, oneOf(c, recent, fmt.Sprint("single", len(h.calls))), cost), spend
+		return h.newCall(name, requestOneOf(c, recent, fmt.Sprint("single", len(h.calls))), cost), spend
 	case 5:
-		return h.newCall(oneOf(c, "credits", "plain"), "hot", cost), (*call).credit
+		return h.newCall(requestOneOf(c, "credits", "plain"), "hot", cost), (*call).credit
 	case 6, 7, 8:
 		return h.newCall(billed, invoiced, 0), (*call).reset
 	case 9, 10, 11, 12:
-		return h.newCall(billed, invoiced, cost), oneOf(c, spend, spend, (*call).takeAndRefund)
+		return h.newCall(billed, invoiced, cost), requestOneOf(c, spend, spend, (*call).takeAndRefund)
 	case 13, 14:
-		return h.newCall("plan", oneOf(c, recent, invoiced), cost), oneOf(c, (*call).topUp, (*call).topUp, (*call).topUpAndRevoke)
+		return h.newCall("plan", requestOneOf(c, recent, invoiced), cost), requestOneOf(c, (*call).topUp, (*call).topUp, (*call).topUpAndRevoke)
 	case 15, 16, 17, 18:
-		return h.newCall(oneOf(c, "plan", "free", "ended"), recent, cost), spend
+		return h.newCall(requestOneOf(c, "plan", "free", "ended"), recent, cost), spend
 	}
 	return h.newCall(name, "hot", cost), spend
 }

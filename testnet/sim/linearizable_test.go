@@ -114,10 +114,10 @@ const recordedCustomers = 3
 func (r *recorder) randomOperation() (*call, func(*call)) {
 	c := r.strictCluster
 	take := operation{verb: "take", tokens: 200 + int64(r.begun)} // no two have the same cost, so none gets the cached denial of another
-	topUp := operation{verb: "topup", tokens: 50 + r.random.Int64N(200)}
-	invoice := operation{verb: "reset", quota: oneOf(c, monthly, metered)}
-	op := oneOf(c, take, take, take, topUp, invoice)
-	return r.callFor(r.random.IntN(recordedCustomers), op), func(c *call) { r.perform(c, op) }
+	topUp := operation{verb: "topup", tokens: 50 + r.traffic.Int64N(200)}
+	invoice := operation{verb: "reset", quota: requestOneOf(c, monthly, metered)}
+	op := requestOneOf(c, take, take, take, topUp, invoice)
+	return r.callFor(r.traffic.IntN(recordedCustomers), op), func(c *call) { r.perform(c, op) }
 }
 
 func (r *recorder) callFor(customer int, op operation) *call {

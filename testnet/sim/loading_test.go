@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -88,7 +87,8 @@ type loading struct {
 func playLoading(t *testing.T, seed uint64, nodes int, store *sharedStore, story func(*loading)) {
 	file, _, err := config.Parse("", []byte(loadingYAML))
 	must(t, err)
-	c := &strictCluster{store: store, voters: nodes, random: rand.New(rand.NewPCG(seed, 0x10ad))}
+	c := &strictCluster{store: store, voters: nodes}
+	c.seed(seed, 0x10ad)
 	l := &loading{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}, wrong: map[string][]time.Duration{}}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: l.configure}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t = cluster, t

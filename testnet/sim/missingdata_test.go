@@ -3,7 +3,6 @@ package sim_test
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -129,7 +128,8 @@ type gap struct {
 func playGap(t *testing.T, seed uint64, nodes int, store *sharedStore, story func(*gap)) {
 	file, _, err := config.Parse("", []byte(gapYAML))
 	must(t, err)
-	c := &strictCluster{store: store, voters: nodes, random: rand.New(rand.NewPCG(seed, 0x6a9))}
+	c := &strictCluster{store: store, voters: nodes}
+	c.seed(seed, 0x6a9)
 	g := &gap{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}, links: map[string]*storeLink{}}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: g.configure}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t = cluster, t

@@ -33,8 +33,9 @@ const strictDeadline = 3 * time.Second
 type strictCluster struct {
 	*sim.Cluster
 	t       *testing.T
-	random  *rand.Rand
-	loaded  bool // if true, the sleep method sends random requests
+	random  *rand.Rand // chooses the faults
+	traffic *rand.Rand // chooses the requests, whose number depends on timing and must not change the faults
+	loaded  bool       // if true, the sleep method sends random requests
 	probes  int
 	clients sync.WaitGroup
 	log     []string
@@ -80,7 +81,8 @@ func playStrictWith(t *testing.T, c *strictCluster, seed uint64, nodes int, yaml
 	must(t, err)
 	c.joins, c.grants = map[string][]string{}, map[strictBucket][]*grant{}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: c.tune}, func(t *testing.T, cluster *sim.Cluster) {
-		c.Cluster, c.t, c.random = cluster, t, rand.New(rand.NewPCG(seed, 0x57c1))
+		c.Cluster, c.t = cluster, t
+		c.seed(seed, 0x57c1)
 		defer c.clients.Wait()
 		for range nodes {
 			c.Add("r")
@@ -143,8 +145,19 @@ func (c *strictCluster) sleep(d time.Duration) {
 	}
 }
 
-// fork returns a new random source for another goroutine.
-func (c *strictCluster) fork() *rand.Rand { return rand.New(rand.NewPCG(c.random.Uint64(), 0)) }
+// seed gives the faults and the requests a random stream each.
+func (c *strictCluster) seed(seed, stream uint64) {
+	c.random = rand.New(rand.NewPCG(seed, stream))
+	c.traffic = rand.New(rand.NewPCG(seed, ^stream))
+}
+
+// fork returns a new random source for a client's goroutine.
+func (c *strictCluster) fork() *rand.Rand { return rand.New(rand.NewPCG(c.traffic.Uint64(), 0)) }
+
+// requestOneOf is oneOf for the choices of a request.
+func requestOneOf[T any](c *strictCluster, choices ...T) T {
+	return choices[c.traffic.IntN(len(choices))]
+}
 
 // request makes one random request. The keys of quotas change over time, so that every fault meets some that are about to run out.
 func (c *strictCluster) request(random *rand.Rand) {

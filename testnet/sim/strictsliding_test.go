@@ -99,7 +99,8 @@ func playStrictSliding(t *testing.T, seed uint64, nodes int, story func(c *slidi
 	base := &strictCluster{joins: map[string][]string{}, grants: map[strictBucket][]*grant{}, snapshots: seed%2 == 0}
 	c := &slidingCluster{base, map[strictBucket][]*grant{}}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: c.tune}, func(t *testing.T, cluster *sim.Cluster) {
-		c.Cluster, c.t, c.random = cluster, t, rand.New(rand.NewPCG(seed, 0x511d))
+		c.Cluster, c.t = cluster, t
+		c.seed(seed, 0x511d)
 		defer c.clients.Wait()
 		for range nodes {
 			c.Add("r")

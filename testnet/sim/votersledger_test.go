@@ -46,11 +46,11 @@ func TestAClusterOfAKnownSizeKeepsItsLedger(t *testing.T) {
 }
 
 func (s *sizedHistory) strictCall() (*call, func(*call)) {
-	c, cost := s.strictCluster, 10+s.random.Int64N(990)
-	if s.random.IntN(3) == 0 {
+	c, cost := s.strictCluster, 10+s.traffic.Int64N(990)
+	if s.traffic.IntN(3) == 0 {
 		return s.newCall("plan", fmt.Sprint("payer", len(s.calls)/8), cost), (*call).topUp
 	}
-	return s.newCall(oneOf(c, "credits", "both", "plan"), "hot", cost), oneOf(c, (*call).reserve, (*call).take, (*call).charge)
+	return s.newCall(requestOneOf(c, "credits", "both", "plan"), "hot", cost), requestOneOf(c, (*call).reserve, (*call).take, (*call).charge)
 }
 
 // step makes one change under load, and then lets up to 16 s pass, in which only the checks of the promise send requests.
