@@ -87,7 +87,6 @@ func (n *Network) Listen(addr string) (memberlist.NodeAwareTransport, error) {
 		packets: make(chan *memberlist.Packet, maxReceived),
 		streams: make(chan net.Conn, maxBacklog),
 		done:    make(chan struct{}),
-		conns:   make(map[*conn]struct{}),
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

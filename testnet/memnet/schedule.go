@@ -83,6 +83,7 @@ func (n *Network) deliver(p *packet) {
 	}
 	select {
 	case to.packets <- &memberlist.Packet{Buf: p.body, From: p.from.udp, Timestamp: time.Now()}:
+		n.record("UDP", pair{p.from.addr, p.to}, p.body)
 	default: // it does not read fast enough
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -90,7 +91,8 @@ func (n *Network) connect(from, to *transport) (near, far *conn) {
 	far.out = &half{lane: n.lane(to.addr, from.addr), from: far, to: near}
 	near.out.dialed, far.out.dialed = near.out.lane, near.out.lane
 	near.in, far.in = far.out, near.out
-	from.conns[near], to.conns[far] = struct{}{}, struct{}{}
+	from.conns = append(from.conns, near)
+	to.conns = append(to.conns, far)
 	return near, far
 }
 
@@ -152,6 +154,7 @@ func (h *half) pump(now time.Duration) {
 			h.from.reset() // nobody will read it: TCP answers with a reset
 			return
 		}
+		n.record("TCP", pair{h.from.owner.addr, h.to.owner.addr}, c.body)
 		h.arrived = append(h.arrived, c.body...)
 		h.ended = h.ended || c.fin
 	}
@@ -245,7 +248,7 @@ func (c *conn) Close() error {
 // shut closes this end; the mutex is held.
 func (c *conn) shut() {
 	c.closed = true
-	delete(c.owner.conns, c)
+	c.owner.conns = slices.DeleteFunc(c.owner.conns, func(open *conn) bool { return open == c })
 	if c.broken == nil {
 		c.out.put(chunk{fin: true})
 	}

@@ -28,7 +28,7 @@ type transport struct {
 	streams chan net.Conn
 	done    chan struct{} // closed by Shutdown
 	closed  bool
-	conns   map[*conn]struct{} // open ends, closed by Shutdown
+	conns   []*conn // open ends, which Shutdown closes in this order
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -193,8 +193,8 @@ func (t *transport) Shutdown() error {
 	t.closed = true
 	close(t.done)
 	delete(n.transports, t.addr)
-	for c := range t.conns {
-		c.shut()
+	for len(t.conns) > 0 {
+		t.conns[0].shut()
 	}
 	return nil
 }
