@@ -7,6 +7,8 @@
 #   bash testnet/test.sh STAGE   one stage of full
 #
 #   bash testnet/test.sh explore [MINUTES [PATTERN]]   the randomized tests on new seeds; it needs only Go
+#   bash testnet/test.sh replay SEED PACKAGE TEST      one history in virtual time, exactly as explore played it
+#   bash testnet/test.sh pairs [PAIRS [PATTERN]]       checks that two runs of a seed are identical
 #   bash testnet/test.sh stress [BASE [PATTERN]]       the Go tests that changed since BASE, many times under load; it needs only Go
 #
 # Package testnet/tier decides which Go tests belong to which command. A test that lacks a tool or root is skipped, and listed at the end.
@@ -17,8 +19,13 @@ cd "$(dirname "$0")/.."
 stages='packages|processes|simulator|race|lint|caddy'
 command=${1:-default}
 known="^(default|check|full|all|$stages)\$"
-if [[ $command != explore && $command != stress ]] && { (($# > 1)) || ! [[ $command =~ $known ]]; }; then
-	echo "usage: bash testnet/test.sh [check | full | explore MINUTES | stress BASE], or with one stage of full: [$stages]" >&2
+case $command in
+explore | replay | pairs) program=explore ;;
+stress) program=stress ;;
+*) program= ;;
+esac
+if [[ -z $program ]] && { (($# > 1)) || ! [[ $command =~ $known ]]; }; then
+	echo "usage: bash testnet/test.sh [check | full | explore MINUTES | replay SEED PACKAGE TEST | pairs PAIRS | stress BASE], or with one stage of full: [$stages]" >&2
 	exit 2
 fi
 if [[ $command == all || ($command == default && -n ${OPENCLAW_LONG-}) ]]; then command=full; fi
@@ -36,9 +43,10 @@ log=$(mktemp -d)
 trap 'wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
 failed=
 
-if [[ $command == explore || $command == stress ]]; then
-	go build -o "$log/$command" "./testnet/internal/$command"
-	"$log/$command" "${@:2}"
+if [[ -n $program ]]; then
+	[[ $program == explore ]] || shift # only explore has several commands
+	go build -o "$log/$program" "./testnet/internal/$program"
+	"$log/$program" ${1+"$@"}
 	exit
 fi
 
@@ -151,7 +159,10 @@ test_processes() {
 	run drill -run '^TestDrill$' ./alerts # its scrapes time out after 500 ms, so it runs alone
 }
 
-test_simulator() { run simulator ./testnet/sim; }
+test_simulator() {
+	run simulator ./testnet/sim
+	go run ./testnet/internal/explore pairs 16 '^Test(Simulation|StrictLimitsHoldWhenNodesStart|UsageEqualsTheLedger|NodesMatchModel)$' || fail pairs
+}
 
 # race NAME ARGS… runs the short tests with the race detector. Each package gets one processor, because the detector crashes when two
 # processors set timers of one testing/synctest bubble (golang.org/issue/78156).

@@ -49,6 +49,9 @@ func List(t testing.TB, n int) []uint64 {
 func Run(t *testing.T, n int, play func(t *testing.T, seed uint64)) {
 	for _, seed := range List(t, n) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			if os.Getenv("OPENCLAW_LIST_HISTORIES") != "" {
+				return // explore wants only the names, to play each history in a process of its own
+			}
 			t.Parallel()
 			play(t, seed)
 		})

@@ -152,11 +152,18 @@ func TestPassesOnlyIfAHistoryWasPlayed(t *testing.T) {
 
 func TestRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"0"}, {"-1"}, {"15m"}, {"NaN"}, {"1e30"}, {"1", "("}, {"1", "Model", "more"}} {
+		for _, command := range []string{"explore", "pairs"} {
+			if _, err := parseArgs(append([]string{command}, args...)); err == nil {
+				t.Errorf("%s %q was accepted", command, args)
+			}
+		}
+	}
+	for _, args := range [][]string{{}, {"15"}, {"replay", "1", "./story"}, {"replay", "seed", "./story", "TestPasses"}} {
 		if _, err := parseArgs(args); err == nil {
 			t.Errorf("%q was accepted", args)
 		}
 	}
-	if o, err := parseArgs([]string{"0.5"}); err != nil || o.duration != 30*time.Second {
+	if o, err := parseArgs([]string{"explore", "0.5"}); err != nil || o.duration != 30*time.Second {
 		t.Errorf("0.5 minutes are %v: %v", o.duration, err)
 	}
 }

@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -27,7 +25,7 @@ type listedPackage struct {
 type symbol struct{ importPath, name string }
 
 // findTests returns the tests that refer to seeds.List, directly or through other symbols of the module. It reads only the source, which is
-// much faster than compiling and running all tests.
+// much faster than compiling and running all tests. Those that use virtual time and need no other program are exact.
 func findTests(ctx context.Context, module string) ([]*test, error) {
 	packages, err := listPackages(ctx, module)
 	if err != nil {
@@ -45,12 +43,17 @@ func findTests(ctx context.Context, module string) ([]*test, error) {
 	}
 
 	seeded := map[symbol]bool{}
+	virtual := map[symbol]bool{}
+	external := map[symbol]bool{}
+	markUsers(virtual, users, symbol{"testing/synctest", "Test"})
 	var tests []*test
 	for _, p := range packages {
 		markUsers(seeded, users, symbol{p.Module.Path + "/testnet/seeds", "List"})
+		markUsers(external, users, symbol{p.Module.Path + "/testnet/tier", "Tool"})
 		for s := range seeded {
 			if s.importPath == p.ImportPath && strings.HasPrefix(s.name, "Test") && s.name != "TestMain" {
-				tests = append(tests, &test{pkg: "." + strings.TrimPrefix(p.ImportPath, p.Module.Path), dir: p.Dir, name: s.name})
+				pkg := "." + strings.TrimPrefix(p.ImportPath, p.Module.Path)
+				tests = append(tests, &test{pkg: pkg, dir: p.Dir, name: s.name, exact: virtual[s] && !external[s]})
 			}
 		}
 	}
@@ -59,15 +62,11 @@ func findTests(ctx context.Context, module string) ([]*test, error) {
 }
 
 func listPackages(ctx context.Context, module string) (packages []listedPackage, err error) {
-	var stderr bytes.Buffer
-	list := exec.CommandContext(ctx, "go", "list", "-json=Dir,ImportPath,Module,GoFiles,TestGoFiles,XTestGoFiles", "./...")
-	list.Dir = module
-	list.Stderr = &stderr
-	output, err := list.Output()
+	output, err := runGo(ctx, module, "list", "-json=Dir,ImportPath,Module,GoFiles,TestGoFiles,XTestGoFiles", "./...")
 	if err != nil {
-		return nil, fmt.Errorf("go list: %w\n%s", err, &stderr)
+		return nil, err
 	}
-	for decoder := json.NewDecoder(bytes.NewReader(output)); decoder.More(); {
+	for decoder := json.NewDecoder(strings.NewReader(output)); decoder.More(); {
 		var p listedPackage
 		if err := decoder.Decode(&p); err != nil {
 			return nil, fmt.Errorf("go list: %w", err)

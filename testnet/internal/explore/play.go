@@ -23,6 +23,7 @@ type test struct {
 	pkg    string // as go test takes it, such as ./crdt
 	dir    string
 	name   string
+	exact  bool // it is built with the overlay, and each run plays one history
 	binary string
 
 	progress // owned by schedule
@@ -30,20 +31,23 @@ type test struct {
 
 func (t *test) String() string { return t.pkg + " " + t.name }
 
-// compile builds the test binary of each package in the directory scratch.
-func compile(ctx context.Context, tests []*test, scratch string, out io.Writer) error {
+// compile builds the test binaries in the directory scratch, those of exact tests with the overlay.
+func compile(ctx context.Context, tests []*test, scratch, overlay string, out io.Writer) error {
 	binaries := map[string]string{}
 	for _, t := range tests {
-		if binaries[t.pkg] == "" {
-			binaries[t.pkg] = filepath.Join(scratch, strconv.Itoa(len(binaries))+".test")
-			fmt.Fprintln(out, "compiling", t.pkg)
-			build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-o", binaries[t.pkg])
-			build.Dir = t.dir
-			if output, err := build.CombinedOutput(); err != nil {
-				return fmt.Errorf("compiling %s: %w\n%s", t.pkg, err, output)
+		build, flag := t.pkg, "-overlay="
+		if t.exact {
+			build += " with the overlay"
+			flag += overlay
+		}
+		if binaries[build] == "" {
+			binaries[build] = filepath.Join(scratch, strconv.Itoa(len(binaries))+".test")
+			fmt.Fprintln(out, "compiling", build)
+			if _, err := runGo(ctx, t.dir, "test", "-c", "-vet=off", "-ldflags=-w", flag, "-o", binaries[build]); err != nil {
+				return fmt.Errorf("compiling %s: %w", build, err)
 			}
 		}
-		t.binary = binaries[t.pkg]
+		t.binary = binaries[build]
 	}
 	return nil
 }
@@ -55,17 +59,30 @@ type run struct {
 	seed     uint64
 }
 
-// play returns the output of a run, and an error if it has failed. Its temporary files are in the directory scratch, so that a run which is
-// killed leaves none behind.
-func (r run) play(ctx context.Context, scratch string) (string, error) {
-	cmd := exec.CommandContext(ctx, r.test.binary, "-test.v", "-test.cpu=1", "-test.timeout="+runTimeout.String(), "-test.run="+r.pattern())
-	cmd.Dir = r.test.dir
-	cmd.Env = append(os.Environ(), fmt.Sprint("OPENCLAW_SEED=", r.seed), "TMPDIR="+scratch,
-		"OPENCLAW_TIER=full", "TESTNET_NO_SKIPS=", "OPENCLAW_MODEL_SHRINK=0") // reducing a history is slow, and left to its replay
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must reach it through ctx, or it would look like a failure
-	cmd.WaitDelay = time.Second                           // a program that the test has started may hold its output open
+// listOnly is the setting with which the subtests of seeds.Run pass without playing anything.
+const listOnly = "OPENCLAW_LIST_HISTORIES=1"
+
+// play returns the output of a run, and an error if it has failed. env adds to its environment.
+func (r run) play(ctx context.Context, scratch string, env ...string) (string, error) {
+	cmd := r.process(ctx, scratch)
+	cmd.Env = append(cmd.Env, "OPENCLAW_MODEL_SHRINK=0") // reducing a history is slow, and left to its replay
+	cmd.Env = append(cmd.Env, env...)
 	output, err := cmd.CombinedOutput()
 	return string(output), err
+}
+
+// process returns the process of a run. Its temporary files are in the directory scratch, so that
+// a run which is killed leaves none behind.
+func (r run) process(ctx context.Context, scratch string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, r.test.binary, "-test.v", "-test.cpu=1", "-test.timeout="+runTimeout.String(), "-test.run="+r.pattern())
+	cmd.Dir = r.test.dir
+	cmd.Env = append(os.Environ(), fmt.Sprint("OPENCLAW_SEED=", r.seed), "TMPDIR="+scratch, "OPENCLAW_TIER=full", "TESTNET_NO_SKIPS=")
+	if r.test.exact {
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1") // from the start, so that the number of cores changes nothing
+	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must reach it through ctx, or it would look like a failure
+	cmd.WaitDelay = time.Second                           // a program that the test has started may hold its output open
+	return cmd
 }
 
 // pattern returns the argument of -run. It matches a subtest for any seed.
@@ -75,7 +92,7 @@ func (r run) pattern() string {
 	}
 	var patterns []string
 	for _, name := range r.subtests {
-		parent := regexp.QuoteMeta(seedSuffix.ReplaceAllString(name, ""))
+		parent := regexp.QuoteMeta(name[:strings.LastIndex(name, "/")])
 		patterns = append(patterns, "^"+strings.ReplaceAll(parent, "/", "$/^")+"$/^seed=")
 	}
 	return strings.Join(patterns, "|")
@@ -83,9 +100,17 @@ func (r run) pattern() string {
 
 // command returns a shell command that repeats the run.
 func (r run) command() string {
-	quoted := strings.ReplaceAll(r.pattern(), "'", `'\''`)
-	return fmt.Sprintf("OPENCLAW_SEED=%d go test %s -cpu 1 -count 1 -run '%s'", r.seed, r.test.pkg, quoted)
+	if !r.test.exact {
+		return fmt.Sprintf("OPENCLAW_SEED=%d go test %s -cpu 1 -count 1 -run %s", r.seed, r.test.pkg, quote(r.pattern()))
+	}
+	history := r.test.name
+	if len(r.subtests) > 0 {
+		history = seedSuffix.ReplaceAllString(r.subtests[0], "") + "/seed"
+	}
+	return fmt.Sprintf("bash testnet/test.sh replay %d %s %s", r.seed, r.test.pkg, quote(history))
 }
+
+func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 var (
 	seedSuffix  = regexp.MustCompile(`/seed=\d+$`) // see seeds.Run

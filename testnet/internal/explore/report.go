@@ -49,7 +49,7 @@ func (s *schedule) report() error {
 	}
 	s.list("Left out:", s.leftOut())
 	s.list("Still running at the end, so perhaps hanging:", s.unfinished)
-	s.list("Replay the failures. A seed does not fix the order of goroutines, so raise -count if one passes:", failures)
+	s.list("Replay the failures. With go test, a seed does not fix the order of goroutines, so raise -count if one passes:", failures)
 	switch {
 	case failed > 0:
 		return fmt.Errorf("%d of %d histories failed", failed, played)

@@ -29,6 +29,7 @@ type progress struct {
 	subtests []string // those of seeds.Run, once a run has shown them. Later runs leave out the rest of the test, which has no seed.
 	spent    time.Duration
 	running  int
+	runs     int // that have begun since the subtests are known
 	played   int
 	failures []failure
 	skipped  map[string]string // see outcome
@@ -80,10 +81,19 @@ func (s *schedule) work(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		output, err := r.play(ctx, s.scratch)
+		var env []string
+		isListing := r.test.exact && r.subtests == nil
+		if isListing {
+			env = append(env, listOnly)
+		}
+		output, err := r.play(ctx, s.scratch, env...)
 		if err != nil && ctx.Err() != nil {
 			s.abandon(r, time.Since(began))
 			return
+		}
+		if subtests := parseOutput(output).passed; isListing && len(subtests) > 0 {
+			s.setSubtests(r.test, subtests)
+			continue
 		}
 		s.record(r, output, err, time.Since(began))
 	}
@@ -104,7 +114,22 @@ func (s *schedule) next() (r run, ok bool) {
 		return r, false
 	}
 	best.running++
-	return run{test: best, subtests: best.subtests, seed: minSeed + rand.Uint64N(maxSeed-minSeed)}, true
+	r = run{test: best, subtests: best.subtests, seed: minSeed + rand.Uint64N(maxSeed-minSeed)}
+	if best.exact && len(best.subtests) > 0 {
+		r.subtests = []string{best.subtests[best.runs%len(best.subtests)]}
+		best.runs++
+	}
+	return r, true
+}
+
+// setSubtests ends a run that has only listed the histories of a test. They are shuffled, so that
+// short explorations do not all play the same ones.
+func (s *schedule) setSubtests(t *test, subtests []string) {
+	rand.Shuffle(len(subtests), func(i, j int) { subtests[i], subtests[j] = subtests[j], subtests[i] })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.running--
+	t.subtests = subtests
 }
 
 func (t *test) precedes(other *test) bool {
@@ -159,7 +184,8 @@ func (s *schedule) record(r run, output string, err error, took time.Duration) {
 		t.failures = append(t.failures, failure{f, s.saveLog(r, fmt.Sprintf("%s%v\n", output, err))})
 		fmt.Fprintln(s.out, "failed:", f.command())
 	}
-	t.retired = t.played == 0 || len(t.failures) >= maxFailures
+	hasUntried := t.exact && t.runs < len(t.subtests)
+	t.retired = t.played == 0 && !hasUntried || len(t.failures) >= maxFailures
 }
 
 // saveLog keeps the output of a failed run, because a failure that depends on the order of goroutines may be hard to repeat. It returns the
