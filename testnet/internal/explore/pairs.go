@@ -102,11 +102,11 @@ func (c *comparison) playPair(ctx context.Context, n int) {
 	case difference != "":
 		c.different++
 		fmt.Fprintf(c.out, "different: %s\n%s", r.command(), difference)
+	case len(first.schedules) == 0 && len(first.deliveries) == 0:
+		fmt.Fprintln(c.out, "nothing to compare, so it was skipped or ended early:", r.command())
 	case first.failed:
 		c.same++
 		fmt.Fprintln(c.out, "identical, and failed:", r.command())
-	case len(first.schedules) == 0:
-		fmt.Fprintln(c.out, "skipped by the test:", r.command())
 	default:
 		c.same++
 		fmt.Fprintf(c.out, "identical in %d deliveries: %s\n", len(first.deliveries), r.command())
