@@ -82,10 +82,13 @@ func (m *Model) Clear(c Customer) {
 func (m *Model) Erase(c Customer) {
 	m.erased = append(slices.Clip(m.erased), c)
 	delete(m.accounts, c.String())
+	m.eraseLocks(c)
 	m.eraseAside(c)
 	for id, b := range m.buckets {
 		if len(b.owners.former) > 0 {
-			m.eraseRekeyed(c, b)
+			if m.erases(c, b, *m.Config.Limit(b.Limit)) {
+				b.erase()
+			}
 			continue
 		}
 		if !m.belongsTo(b, c) {
@@ -94,7 +97,6 @@ func (m *Model) Erase(c Customer) {
 		b.erase()
 		maps.DeleteFunc(m.grants, func(g GrantID, _ Grant) bool { return g.Bucket == id })
 		m.eraseParts(id)
-		delete(m.locks, id.anyRate())
 	}
 }
 

@@ -76,7 +76,8 @@ type asideLockID struct {
 
 type asideLock struct {
 	Lock
-	limit Limit
+	limit  Limit
+	owners []Limit // see Model.lockOwners
 }
 
 // Reload replaces the config.
@@ -168,6 +169,7 @@ func (m *Model) catchUp() {
 // setAside moves all buckets of a limit to m.aside, and its lockouts to m.asideLocks unless they still apply. The parameter next is the limit's new
 // definition, or nil if it was removed.
 func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
+	m.noteLockOwners(was)
 	for id, b := range m.buckets {
 		if id.Limit != was.Name {
 			continue
@@ -201,7 +203,8 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	}
 	for id, lock := range m.locks {
 		if id.Limit == was.Name {
-			m.asideLocks[asideLockID{id, was.counting()}] = asideLock{lock, was}
+			m.asideLocks[asideLockID{id, was.counting()}] = asideLock{lock, was, m.lockOwners[id]}
+			delete(m.lockOwners, id)
 			delete(m.locks, id)
 		}
 	}
@@ -335,6 +338,7 @@ func (m *Model) bringLocksBack(l Limit, editedAt time.Time) {
 		lock.AtMost = latest(lock.AtMost, a.AtMost)
 		lock.RetryBy = latest(lock.RetryBy, a.RetryBy)
 		lock.Waiting = lock.Waiting || a.Waiting
+		m.lockOwners[id.BucketID] = slices.Concat(m.lockOwners[id.BucketID], a.owners)
 		if id.counting != l.counting() {
 			a.Steps = a.Steps.mayBeLost()
 		}
@@ -375,7 +379,7 @@ func (m *Model) expireAside() {
 	})
 }
 
-// eraseAside discards a customer's usage, lockouts, grants and reservations that belong to earlier definitions of limits.
+// eraseAside discards a customer's usage, grants and reservations that belong to earlier definitions of limits.
 func (m *Model) eraseAside(c Customer) {
 	for id, a := range m.aside {
 		if m.erases(c, &a.Bucket, a.limit) {
@@ -384,7 +388,6 @@ func (m *Model) eraseAside(c Customer) {
 			m.aside[id] = a
 		}
 	}
-	maps.DeleteFunc(m.asideLocks, func(id asideLockID, a asideLock) bool { return a.limit.isKeyOf(id.Key, c) })
 	maps.DeleteFunc(m.grants, func(id GrantID, g Grant) bool { return g.limit.isKeyOf(id.Bucket.Key, c) })
 	m.deferred = slices.DeleteFunc(slices.Clone(m.deferred), func(d deferred) bool { return d.Limit.isKeyOf(d.Bucket.Key, c) })
 	for _, res := range m.Reservations {
@@ -497,16 +500,28 @@ func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 	id := asideID{p.Bucket, l.locationAt(at)}
 	if _, exists := m.aside[id]; !exists && tokens > 0 && !l.InFlight { // the key's first usage in this window
 		b := Bucket{BucketID: p.Bucket, Keys: p.keys, requested: true}
-		m.noteWrite(&b, tokens)
 		m.aside[id] = aside{Bucket: b, limit: *l, size: l.Size, since: m.Now, ends: l.windowEnd(at), keepsPrevious: l.KeepsPrevious()}
 	}
-	before := m.aside[id].Used
-	m.adjustAside(id, p, tokens)
-	if a, ok := m.aside[id]; ok && l.IsBan() && at.Equal(m.Now) { // a ban has no debt
-		capacity := a.size.Capacity + m.granted(p.Bucket, id.location)
-		a.Used = min(a.Used, max(before, capacity*Token))
+	if a, ok := m.aside[id]; ok && tokens > 0 && at.Equal(m.Now) {
+		m.chargeAside(&a, *l, tokens)
 		m.aside[id] = a
+		return
 	}
+	m.adjustAside(id, p, tokens)
+}
+
+// chargeAside charges set-aside usage like any other bucket of l, the limit's present definition.
+// No request can reach that usage, so it has no plan or override, and needs no room for a bucket.
+func (m *Model) chargeAside(a *aside, l Limit, tokens int64) {
+	l.Key = nil
+	l.MaxBuckets = 0
+	view := *m
+	view.Config = Config{Limits: []Limit{l}}
+	view.buckets = nil
+	if l.UsesRefillClock() && a.Used > 0 && m.Now.After(a.since) && m.Tolerates(EditedBucket) {
+		a.mayHaveRefilled(a.size.Rate) // as in refillReturned
+	}
+	view.adjust(&a.Bucket, tokens)
 }
 
 // adjustAside charges or refunds a part in usage that is set aside, if there is any.
@@ -519,6 +534,7 @@ func (m *Model) adjustAside(id asideID, p Part, tokens int64) {
 		m.refundSliding(&a.Bucket, a.limit.Sliding, -tokens*Token, p.Made)
 	default:
 		a.Used = max(0, a.Used+tokens*Token)
+		m.noteWrite(&a.Bucket, tokens)
 	}
 	m.aside[id] = a
 }

@@ -37,6 +37,7 @@ type Model struct {
 
 	aside      map[asideID]aside
 	asideLocks map[asideLockID]asideLock
+	lockOwners map[BucketID][]Limit // the definitions under which each of locks may have started
 	replaced   []replacedWindow
 	deferred   []deferred
 	due        []deferred // their quota is back in the config, but no node has started yet
@@ -90,7 +91,8 @@ type Bucket struct {
 func New(cfg Config, now time.Time) *Model {
 	return &Model{Config: cfg, Now: now, Tally: NewTally(), buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
 		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}, locks: map[BucketID]Lock{}, crowded: map[string]bool{},
-		aside: map[asideID]aside{}, asideLocks: map[asideLockID]asideLock{}}
+		aside: map[asideID]aside{}, asideLocks: map[asideLockID]asideLock{},
+		lockOwners: map[BucketID][]Limit{}}
 }
 
 // Clone returns an independent copy without Holds.
@@ -98,7 +100,7 @@ func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		erased: m.erased, behind: m.behind, stalled: m.stalled, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
-		due: m.due, startedAt: m.startedAt,
+		due: m.due, startedAt: m.startedAt, lockOwners: maps.Clone(m.lockOwners),
 		replaced: m.replaced, takes: slices.Clone(m.takes), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)

@@ -238,3 +238,49 @@ func TestReservationThatLacksALimitOfItsGroupIsRenewedInANewWindow(t *testing.T)
 		})
 	}
 }
+
+func TestSettlementUnderAFormerKeyCountsInASlidingWindow(t *testing.T) {
+	playFound(t, 3, []model.Limit{slidingWindow(3, 7*time.Minute)}, func(s scenario) {
+		id := s.hold(1)
+		s.reload(func(l *model.Limit) { l.Sliding = time.Hour })
+		s.charge(4)
+		s.reload(func(l *model.Limit) { l.Key = []string{"ip"} })
+		s.settle(id, 4)
+		s.reload(func(l *model.Limit) { l.Key = []string{"org"} })
+		s.wantUsed(8)
+	})
+}
+
+func TestLateSettlementUnderAFormerKeyCountsInASlidingWindow(t *testing.T) {
+	playFound(t, 1, []model.Limit{slidingWindow(5, 45*time.Second)}, func(s scenario) {
+		id := s.holdFor(3, 2*time.Second)
+		s.pause(8 * time.Second)
+		s.take(1)
+		s.pause(time.Second)
+		s.charge(2)
+		s.hold(2)
+		s.reload(func(l *model.Limit) { l.Key = nil })
+		s.settle(id, 1)
+		s.reload(func(l *model.Limit) { l.Key = []string{"org"} })
+		s.stopAll()
+		s.startAllAfter(0)
+		s.wantUsed(6)
+	})
+}
+
+func TestErasureEndsALockoutUnderAFormerKey(t *testing.T) {
+	// The lockout outlasts the usage if the window ends before the erasure.
+	for _, wait := range []time.Duration{0, 8 * time.Minute} {
+		l := quota("a", 2, "7m", "")
+		l.Lockout = 30 * time.Minute
+		playFound(t, 3, []model.Limit{l}, func(s scenario) {
+			s.take(2, 1)
+			s.reload(func(l *model.Limit) { l.Key = []string{"org", "ip"} })
+			s.pause(wait)
+			s.erase(s.customer())
+			s.reload(func(l *model.Limit) { l.Key = []string{"org"} })
+			s.wantLocked(false)
+			s.take(1)
+		})
+	}
+}

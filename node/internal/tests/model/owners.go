@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -41,20 +42,48 @@ func (m *Model) erases(c Customer, b *Bucket, l Limit) bool {
 	return false
 }
 
-// eraseRekeyed is Erase for a bucket that was used under an earlier key setting. Its lockout may have started under any of its key settings, so the
-// erasure may or may not end it.
-func (m *Model) eraseRekeyed(c Customer, b *Bucket) {
-	l := *m.Config.Limit(b.Limit)
-	isInvolved := m.belongsTo(b, c) || slices.ContainsFunc(b.owners.former, func(was Limit) bool { return was.isKeyOf(b.Key, c) })
-	if lock, isLocked := m.locks[b.anyRate()]; isLocked && isInvolved && m.Tolerates(SharedBucket) {
+// noteLockOwners copies the owners of the buckets of l to their lockouts. A lockout needs its own
+// copy, because it stays when an edit sets its bucket aside, and can outlast that usage.
+func (m *Model) noteLockOwners(l Limit) {
+	byLock := map[BucketID][]Limit{}
+	for id, b := range m.buckets {
+		if id.Limit == l.Name {
+			byLock[id.anyRate()] = slices.Concat(byLock[id.anyRate()], b.owners.former, []Limit{l})
+		}
+	}
+	maps.Copy(m.lockOwners, byLock)
+}
+
+// eraseLocks ends a customer's lockouts under the present and all earlier definitions of limits.
+func (m *Model) eraseLocks(c Customer) {
+	for _, l := range m.Config.Limits {
+		m.noteLockOwners(l)
+	}
+	for id, lock := range m.locks {
+		m.locks[id] = m.lockAfterErasure(c, id.Key, lock, m.lockOwners[id])
+	}
+	for id, a := range m.asideLocks {
+		a.Lock = m.lockAfterErasure(c, id.Key, a.Lock, a.owners)
+		m.asideLocks[id] = a
+	}
+}
+
+// lockAfterErasure returns what the erasure of c leaves of a key's lockout. One that may also have
+// started for another customer may or may not end.
+func (m *Model) lockAfterErasure(c Customer, key string, lock Lock, users []Limit) Lock {
+	isOwn := func(l Limit) bool { return l.isKeyOf(key, c) }
+	if !slices.ContainsFunc(users, isOwn) {
+		return lock
+	}
+	if !slices.ContainsFunc(users, func(l Limit) bool { return !isOwn(l) }) {
+		return Lock{}
+	}
+	if m.Tolerates(SharedBucket) {
 		lock.AtLeast = time.Time{}
 		lock.RetryFrom = time.Time{}
 		lock.Steps = lock.Steps.mayBeLost()
-		m.locks[b.anyRate()] = lock
 	}
-	if m.erases(c, b, l) {
-		b.erase()
-	}
+	return lock
 }
 
 func (b *Bucket) erase() {
