@@ -392,11 +392,11 @@ func unexpected(base string, resp *http.Response) error {
 func (c *Client) send(ctx context.Context, n *node, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
 	base := n.base
 	steps := &steps{began: time.Now(), onConnect: func(elapsed time.Duration) { c.noteConnect(n, elapsed) }}
-	var extra *atomic.Int64
+	var extension func(time.Duration) time.Duration
 	if c.adaptive {
-		extra = &steps.completed
+		extension = steps.extension
 	}
-	ctx, cancel := withRunningTimeout(steps.trace(ctx), c.timeoutFor(n, call, timeout), extra)
+	ctx, cancel := withRunningTimeout(steps.trace(ctx), c.timeoutFor(n, call, timeout), extension)
 	defer cancel()
 	if call.once || call.key != "" || call.operation() == "renew" {
 		var finish func()

@@ -65,18 +65,26 @@ func (c *Client) noteConnect(n *node, elapsed time.Duration) {
 type steps struct {
 	onConnect  func(elapsed time.Duration)
 	began      time.Time
-	completed  atomic.Int64 // the time that resolving, connecting and the TLS handshake have taken
+	completed  atomic.Int64 // from began until the latest step of connecting ended
+	dials      atomic.Bool  // it does not only wait for the connection of another call
 	sent       atomic.Int64 // from began until the request had its connection
 	connecting atomic.Bool
+
+	granted time.Duration // by extension
+	waited  bool
 }
 
 func (s *steps) trace(ctx context.Context) context.Context {
 	now := func() int64 { return int64(time.Since(s.began)) }
 	var started atomic.Int64
-	start := func() { started.Store(now()) }
+	start := func() {
+		s.dials.Store(true)
+		started.Store(now())
+		s.completed.Store(now()) // it may have waited for room in the pool
+	}
 	done := func(err error) {
 		if err == nil {
-			s.completed.Add(now() - started.Load())
+			s.completed.Store(now())
 		}
 	}
 	connected := func(_, _ string, err error) {
@@ -96,8 +104,22 @@ func (s *steps) trace(ctx context.Context) context.Context {
 		GotConn: func(httptrace.GotConnInfo) {
 			s.connecting.Store(false)
 			s.sent.Store(now())
+			s.completed.Store(now())
 		},
 	})
+}
+
+// extension returns how much longer a request may take whose timeout has passed, so that each step
+// has a whole timeout. The connection of another call may need two steps.
+func (s *steps) extension(timeout time.Duration) time.Duration {
+	if s.connecting.Load() && !s.dials.Load() && !s.waited {
+		s.waited = true
+		s.granted += timeout
+		return timeout
+	}
+	more := max(0, time.Duration(s.completed.Load())-s.granted)
+	s.granted += more
+	return more
 }
 
 func (s *steps) sinceSent() time.Duration { return time.Since(s.began) - time.Duration(s.sent.Load()) }

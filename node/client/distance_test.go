@@ -107,6 +107,26 @@ func TestASlowHandshakeDoesNotFailANodeThatResponds(t *testing.T) {
 	})
 }
 
+// Canceled calls have left the pool full of handshakes. The next call gets one of those connections.
+func TestWaitingForAnotherCallsConnectionIsAStepOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client.UseRealDefaultTimeout(t)
+		transport := fakeNode(func(r *http.Request) (*http.Response, error) {
+			trace := httptrace.ContextClientTrace(r.Context())
+			trace.GetConn("")
+			time.Sleep(400 * time.Millisecond)
+			trace.GotConn(httptrace.GotConnInfo{})
+			time.Sleep(200 * time.Millisecond)
+			return answer(200, yes), r.Context().Err()
+		})
+		c, err := client.New(client.Config{Nodes: []string{"http://a"}, OnFailure: client.FailOpen, Transport: transport})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantDecision(t, c, true, 600*time.Millisecond)
+	})
+}
+
 func TestAfterAnIdleTimeAHungNodeIsLeftToTheCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Value
@@ -213,14 +233,15 @@ func TestTheWindowGrowsForASlowStrictLimit(t *testing.T) {
 		}
 		client.UseDefaultWindow(c)
 		wantDecision(t, c, true, 300*time.Millisecond)
-		requests.Store(0)
-		for range 1000 {
+		for range 5000 {
 			go c.Decide(t.Context(), alice)
 		}
-		synctest.Wait()
+		time.Sleep(1950 * time.Millisecond)
+		requests.Store(0)
+		time.Sleep(300 * time.Millisecond)
 		if n := requests.Load(); n != 704 {
 			t.Errorf("%d takes are in flight, want 704", n)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Minute)
 	})
 }

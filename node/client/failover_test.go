@@ -92,6 +92,8 @@ func TestNoCallWaitsBehindAnOpenBreaker(t *testing.T) {
 		}
 		recovered.Store(true)
 		time.Sleep(6 * time.Second)
+		c.Take(t.Context(), "uploads", "alice", 1) // restarts the checks, if they have ended
+		time.Sleep(2 * time.Second)
 		if _, err := c.Take(t.Context(), "uploads", "alice", 1); err != nil {
 			t.Error(err)
 		}

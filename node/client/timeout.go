@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -130,23 +129,28 @@ func (e timeoutError) Error() string { return fmt.Sprintf("no response within %v
 const timeoutSlices = 5
 
 // withRunningTimeout is like context.WithTimeout, but mostly ignores time in which this process is paused, as when its container is throttled. A
-// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards. Nanoseconds that are added
-// to extra, which may be nil, extend the timeout.
-func withRunningTimeout(parent context.Context, timeout time.Duration, extra *atomic.Int64) (context.Context, context.CancelFunc) {
+// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards. When the time is up,
+// extension, which may be nil, can add to it.
+func withRunningTimeout(parent context.Context, timeout time.Duration, extension func(time.Duration) time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	slice := timeout / timeoutSlices
 	var wait func(length time.Duration, left int) *time.Timer
 	wait = func(length time.Duration, left int) *time.Timer {
 		return time.AfterFunc(length, func() {
-			switch {
-			case ctx.Err() != nil:
-			case left > 1:
-				wait(slice, left-1)
-			case extra != nil && extra.Load() > 0:
-				wait(time.Duration(extra.Swap(0)), 1)
-			default:
-				cancel(timeoutError(timeout))
+			if ctx.Err() != nil {
+				return
 			}
+			if left > 1 {
+				wait(slice, left-1)
+				return
+			}
+			if extension != nil {
+				if more := extension(timeout); more > 0 {
+					wait(more, 1)
+					return
+				}
+			}
+			cancel(timeoutError(timeout))
 		})
 	}
 	first := wait(slice, timeoutSlices)

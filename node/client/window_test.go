@@ -22,7 +22,7 @@ type traffic struct {
 
 func newTraffic(roundTrip time.Duration) *traffic {
 	return &traffic{roundTrip: roundTrip, window: window{
-		least: minWindow, most: maxWindow, patience: queueFor, roundTrip: func(string) time.Duration { return roundTrip },
+		least: minWindow, most: maxWindow, patience: queueFor, roundTrip: func(string) (*node, time.Duration) { return nil, roundTrip },
 	}}
 }
 
@@ -58,14 +58,14 @@ func TestTheWindowBoundsDelaysAndDisplacesOnlyAboveTheCeiling(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			f := newTraffic(time.Duration(40+random.IntN(261)) * time.Millisecond)
 			perSecond := []int{10, 2000, 5000}[seed%3]
-			for range 60 {
+			for range 120 {
 				f.start(t, perSecond/10, false)
 				time.Sleep(100 * time.Millisecond)
 			}
 			f.calls.Wait()
 			mayDisplace := perSecond > 2000 && f.roundTrip > nearby
-			// When calls stop coming, the last 2 s of them drain at the ceiling.
-			if (f.displaced > 0) != mayDisplace || f.peak > maxWindow || f.longestWait > 5*time.Second || f.window.used != 0 {
+			// When calls stop coming, the last 3 s of them drain at the ceiling.
+			if (f.displaced > 0) != mayDisplace || f.peak > maxWindow || f.longestWait > 7*time.Second || f.window.used != 0 {
 				t.Errorf("%d calls a second at %v: %d displaced, %d at once, a wait of %v", perSecond, f.roundTrip, f.displaced, f.peak, f.longestWait)
 			}
 		})
@@ -77,7 +77,7 @@ func TestABatchIsDecidedWhole(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newTraffic(roundTrip)
 			f.start(t, 10_000, false)
-			time.Sleep(3 * time.Second)
+			time.Sleep(3500 * time.Millisecond)
 			f.start(t, 5, false)
 			f.calls.Wait()
 			if want := map[time.Duration]int{farthest: 5}[roundTrip]; f.displaced != want || f.peak != peak {
@@ -87,9 +87,27 @@ func TestABatchIsDecidedWhole(t *testing.T) {
 	}
 }
 
+func TestTheWindowOpensInStepsAgainAfterAnIdleTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTraffic(farthest)
+		for range 2 {
+			f.start(t, 5000, false)
+			for _, want := range []int{128, 256, 384, 512, 640, 704} {
+				synctest.Wait()
+				if f.running != want {
+					t.Fatalf("%d calls are in flight, want %d", f.running, want)
+				}
+				time.Sleep(farthest)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 func TestSettlementsLeaveRoomForTakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTraffic(farthest)
+		f.window.ramp = ramp{calls: maxWindow, neededAt: time.Now()}
 		f.start(t, 5000, true)
 		synctest.Wait()
 		settling := f.running
@@ -98,7 +116,7 @@ func TestSettlementsLeaveRoomForTakes(t *testing.T) {
 		if settling != maxWindow*3/8 || f.running != maxWindow {
 			t.Errorf("%d settlements and %d takes are in flight", settling, f.running-settling)
 		}
-		time.Sleep(3 * time.Second)
+		time.Sleep(3500 * time.Millisecond)
 		f.start(t, 100, true)
 		f.calls.Wait()
 		if f.displaced > 0 {

@@ -194,7 +194,7 @@ func reachesItsCeiling(t *testing.T, command []string, nodes []*process.Node) {
 		p.resetCounts()
 		arrived := make(chan struct{})
 		p.holdAfter(0, arrived)
-		d.send(t, object{"op": "load", "limit": "two", "key": key, "count": 1000, "concurrency": 1000})
+		d.send(t, object{"op": "load", "limit": "two", "key": key, "count": 1000, "per_second": 400})
 		eventually(func() bool { return p.count("take") >= inFlight })
 		if got := p.count("take"); got < inFlight {
 			t.Errorf("%d calls are in flight, want %d", got, inFlight)

@@ -72,6 +72,7 @@ func (d loadDriver) measure(b *testing.B, c *production.Cluster) {
 		}
 	}
 	paced, saturated := replies[1], replies[2]
+	b.Log(c.Run("ssh app 'head -c 2000 /run/background.log; : >/run/background.log'"))
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(100*(paced.Reply.Allowed+paced.Reply.Denied)/float64(count), "%decided")
 	b.ReportMetric(paced.Reply.SlowestMS, "slowest-ms")

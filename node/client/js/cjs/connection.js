@@ -51,6 +51,7 @@ class Connection {
         this.#socket.on(secure ? "secureConnect" : "connect", () => {
             this.#connected = true;
             this.#noteSent();
+            pool.noteConnected(this);
         });
         for (const step of ["lookup", "connect", "secureConnect"])
             this.#socket.on(step, () => this.#endStep());

@@ -6,11 +6,12 @@ const connection_js_1 = require("./connection.js");
 const distance_js_1 = require("./distance.js");
 const window_js_1 = require("./window.js");
 const maxIdleWaits = 16;
+const maxConnecting = 96;
 const longestStep = 2 * distance_js_1.farthest;
 const nearby = 50;
 const leastIdle = 25;
 const strictFor = 60_000;
-const overdueAfter = 2_000;
+const overdueAfter = 3_000;
 const strictTimeout = 3_000;
 const recent = 1_000;
 const groups = new WeakMap();
@@ -24,6 +25,7 @@ class Pool {
     #queue = [];
     #busy = new Set();
     #busyStrict = new Set();
+    #connecting = new Set();
     #strict = { roundTrip: 0, until: 0 };
     #blocked = new blocked_js_1.Blocked();
     #distance;
@@ -90,6 +92,8 @@ class Pool {
         const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
         if (ofItsKind >= (0, window_js_1.windowFor)(this.#roundTripOf(call)))
             return false;
+        if (this.idle.length === 0 && this.#connecting.size >= maxConnecting && this.#mayPipeline(call))
+            return false;
         let busy = 0;
         for (const pool of this.#group)
             busy += pool.#busy.size;
@@ -109,6 +113,8 @@ class Pool {
         const connection = reuse ? last : new connection_js_1.Connection(this, idle);
         if (!isWait(call))
             this.#busy.add(connection);
+        if (!isWait(call) && !reuse)
+            this.#connecting.add(connection);
         if (!isWait(call) && call.strict)
             this.#busyStrict.add(connection);
         connection.start(jobs);
@@ -125,11 +131,16 @@ class Pool {
     release(connection) {
         this.#busy.delete(connection);
         this.#busyStrict.delete(connection);
+        this.#connecting.delete(connection);
         for (const pool of this.#group)
             if (pool.#busy.size < this.#busy.size)
                 pool.#unblock();
         for (const pool of this.#group)
             pool.#unblock();
+    }
+    noteConnected(connection) {
+        this.#connecting.delete(connection);
+        this.#unblock();
     }
     #unblock() {
         while (this.#blocked.size > 0 && this.#hasRoom(this.#blocked.firstCall))

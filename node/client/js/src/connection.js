@@ -73,6 +73,7 @@ export class Connection {
     this.#socket.on(secure ? "secureConnect" : "connect", () => {
       this.#connected = true;
       this.#noteSent();
+      pool.noteConnected(this);
     });
     for (const step of ["lookup", "connect", "secureConnect"]) this.#socket.on(step, () => this.#endStep());
     this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));

@@ -9,11 +9,12 @@ import { Distance, farthest } from "./distance.js";
 import { maxSockets, windowFor } from "./window.js";
 
 const maxIdleWaits = 16; // connections for waits, which a client may have to every node
+const maxConnecting = 96; // for calls that can share a connection instead; more TLS handshakes could delay responses beyond their timeouts
 const longestStep = 2 * farthest; // ms; the most that distance makes of the default timeout
 const nearby = 50; // ms; no call to a node within this round trip is displaced
 const leastIdle = 25; // ms of a round trip in which the process must have had nothing to do
 const strictFor = 60_000; // ms; then the time that strict limits take is measured again
-const overdueAfter = 2_000; // ms in the queue, unless the timeout is longer
+const overdueAfter = 3_000; // ms in the queue, unless the timeout is longer
 
 // A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
 // A call whose timeout allows for that is not pipelined.
@@ -47,6 +48,8 @@ export class Pool {
   #busy = new Set();
   /** @type {Set<Connection>} Those of them with a call to a strict limit, which may wait for other nodes. */
   #busyStrict = new Set();
+  /** @type {Set<Connection>} Those of them that are new. */
+  #connecting = new Set();
   #strict = { roundTrip: 0, until: 0 }; // the shortest of such calls that were allowed
   #blocked = new Blocked(); // their timeout starts when they are sent
   #distance;
@@ -128,6 +131,7 @@ export class Pool {
   #hasRoom(call) {
     const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
     if (ofItsKind >= windowFor(this.#roundTripOf(call))) return false;
+    if (this.idle.length === 0 && this.#connecting.size >= maxConnecting && this.#mayPipeline(call)) return false;
     let busy = 0;
     for (const pool of this.#group) busy += pool.#busy.size;
     return busy < maxSockets;
@@ -144,6 +148,7 @@ export class Pool {
     else this.#makeRoom();
     const connection = reuse ? last : new Connection(this, idle);
     if (!isWait(call)) this.#busy.add(connection);
+    if (!isWait(call) && !reuse) this.#connecting.add(connection);
     if (!isWait(call) && call.strict) this.#busyStrict.add(connection);
     connection.start(jobs);
   }
@@ -162,9 +167,16 @@ export class Pool {
   release(connection) {
     this.#busy.delete(connection);
     this.#busyStrict.delete(connection);
+    this.#connecting.delete(connection);
     // Pools with fewer connections go first, or others could keep all of `maxSockets` in use.
     for (const pool of this.#group) if (pool.#busy.size < this.#busy.size) pool.#unblock();
     for (const pool of this.#group) pool.#unblock();
+  }
+
+  /** @param {Connection} connection */
+  noteConnected(connection) {
+    this.#connecting.delete(connection);
+    this.#unblock();
   }
 
   #unblock() {

@@ -15,10 +15,15 @@ import pytest
 from conftest import PATIENCE, Clock, eventually
 from test_outage import after, cluster_of
 
-from openclaw_edge import AsyncClient, Client, UnavailableError, _async, _calls, _sync
+from openclaw_edge import AsyncClient, Client, UnavailableError, _async, _calls, _gate, _sync
 from openclaw_edge._failover import DEFAULT_TIMEOUT, Call, Cluster, Failure, Response, Send, Steps
 
 pytestmark = pytest.mark.usefixtures("clock")
+
+
+@pytest.fixture(autouse=True)
+def without_ramp(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_gate, "RAMP_STEP_SECONDS", 0)
 
 
 def start(cluster: Cluster, count: int, operation: str = "take") -> tuple[list[Steps[Response]], list[Steps[Response]]]:
@@ -82,6 +87,23 @@ def test_the_wait_of_a_strict_limit_for_other_nodes_counts_as_distance() -> None
     assert len(flying) == 384, calls
 
 
+def test_the_window_opens_in_steps_again_after_an_idle_time(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_gate, "RAMP_STEP_SECONDS", 0.25)
+    cluster = at_distance(0.3)
+    for _ in range(2):
+        flying, queued = start(cluster, 500)
+        for expected in (64, 128, 192, 256, 320, 384, 384):
+            admitted = [steps for steps in queued if isinstance(next(steps), Send)]
+            flying += admitted
+            queued = [steps for steps in queued if steps not in admitted]
+            assert len(flying) == expected
+            clock.now += 0.25
+            queued += start(cluster, 1)[1]
+        for steps in queued + flying:
+            steps.close()
+        clock.now += 60
+
+
 def test_a_held_wait_does_not_make_a_node_distant() -> None:
     cluster = cluster_of("a")
     wait = cluster.send_held(cluster.nodes[0], Call("take", "l/k", ("allowed",)), 60)
@@ -93,8 +115,8 @@ def test_a_held_wait_does_not_make_a_node_distant() -> None:
 @pytest.mark.parametrize(
     ("seconds", "timeout", "operation", "waited", "expected"),
     [
-        (0.3, DEFAULT_TIMEOUT, "take", 2, [0, 1, 2]),
-        (0.3, DEFAULT_TIMEOUT, "take", 1.9, []),
+        (0.3, DEFAULT_TIMEOUT, "take", 3, [0, 1, 2]),
+        (0.3, DEFAULT_TIMEOUT, "take", 2.9, []),
         (0.3, 4, "take", 3.9, []),
         (0.3, 4, "take", 4, [0, 1, 2]),
         (0.05, DEFAULT_TIMEOUT, "take", 60, []),
@@ -117,7 +139,7 @@ def test_a_displaced_call_fails_open_and_logs_its_cause(clock: Clock, caplog: py
     _flying = start(cluster, 384)
     take = _calls.decide(cluster, "l", Call("take", "l/k", ("allowed",)))
     next(take)
-    clock.now += 2
+    clock.now += 3
     cluster.warn_degraded(UnavailableError("an outage"))
     _later = start(cluster, 1)
     with pytest.raises(StopIteration) as done:

@@ -12,11 +12,39 @@ from ._wakeup import Hold, Wakeup
 
 NEARBY = 0.05  # the longest round trip with the smallest window, and without displacement
 MAX_GROWTH = 6  # of a window, which it reaches at a round trip of 300 ms
+RAMP_STEP_SECONDS = 0.25
+RAMP_KEPT_SECONDS = 20.0  # without need; then the connections may have been closed
 WHOLE = 1 << 29  # the window, in the units of a call's part
 ABOVE_CEILING = "this process is above its ceiling of calls per second"
 
 Step = TypeVar("Step")
 T = TypeVar("T")
+
+
+class Ramp:
+    """Lets the calls in flight grow in steps, because each further one needs a connection.
+
+    Hundreds of TLS handshakes at once would delay the node's responses beyond their timeouts.
+    """
+
+    def __init__(self, step: int) -> None:
+        self._step = self._calls = step
+        self._node: object = None  # to which the connections lead
+        self._grown_at = self._needed_at = -math.inf
+
+    def allows(self, node: object, running: int) -> bool:
+        """Whether one more call may start beside those that are running."""
+        now = time.monotonic()
+        if node is not self._node or now - self._needed_at > RAMP_KEPT_SECONDS:
+            self._node = node
+            self._calls = self._step
+            self._grown_at = now
+        if running >= self._calls - self._step:
+            self._needed_at = now
+        if running >= self._calls and now - self._grown_at >= RAMP_STEP_SECONDS:
+            self._calls += self._step
+            self._grown_at = now
+        return running < self._calls
 
 
 class Gate:
@@ -28,12 +56,13 @@ class Gate:
     instead cut off the end of a single large batch.
     """
 
-    def __init__(self, size: int, round_trip: Callable[[str], float], overdue: float = math.inf) -> None:
+    def __init__(self, size: int, round_trip: Callable[[str], tuple[object, float]], overdue: float = math.inf) -> None:
         self._size = size
         self._round_trip = round_trip
         self._overdue = overdue
-        self._lock = threading.Lock()  # owns the next three
+        self._lock = threading.Lock()  # owns the next four
         self._running: dict[Wakeup, int] = {}  # with its part of the window
+        self._ramp = Ramp(size)
         self._used = 0  # the sum of those parts
         self._waiting: OrderedDict[Wakeup, tuple[float, str]] = OrderedDict()  # with its arrival and subject
         self._busy_at = -math.inf  # when a call last succeeded while others were waiting
@@ -71,8 +100,9 @@ class Gate:
     def _admit(self) -> None:
         while self._waiting:
             call, (_, subject) = next(iter(self._waiting.items()))
-            part = WHOLE // round(self._size * min(max(1, self._round_trip(subject) / NEARBY), MAX_GROWTH))
-            if self._used + part > WHOLE:
+            node, round_trip = self._round_trip(subject)
+            part = WHOLE // round(self._size * min(max(1, round_trip / NEARBY), MAX_GROWTH))
+            if self._used + part > WHOLE or not self._ramp.allows(node, len(self._running)):
                 return
             self._used += part
             self._running[call] = part  # first, because `run` takes a call that is in neither collection as displaced
@@ -81,6 +111,6 @@ class Gate:
 
     def _displace(self) -> None:
         oldest, (arrival, subject) = next(iter(self._waiting.items()))
-        if time.monotonic() - arrival >= self._overdue and self._round_trip(subject) > NEARBY:
+        if time.monotonic() - arrival >= self._overdue and self._round_trip(subject)[1] > NEARBY:
             del self._waiting[oldest]
             oldest.wake()

@@ -13,7 +13,7 @@ MIN_GATED = 48  # settlements, renewals, pauses and reports in progress; a batch
 MIN_OTHERS = 64  # other calls in progress, apart from waits
 
 MAX_IN_FLIGHT = MAX_GROWTH * (MIN_GATED + MIN_OTHERS)
-OVERDUE_SECONDS = 2.0  # in the queue, or the client's timeout if that is longer; then a call can be displaced
+OVERDUE_SECONDS = 3.0  # in the queue, or the client's timeout if that is longer; then a call can be displaced
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class Local:
 class Locals:
     """A forked child, or another loop, starts afresh. Otherwise it could wait for permits whose holders no longer run."""
 
-    def __init__(self, max_waits: int, timeout: float, round_trip: Callable[[str], float]) -> None:
+    def __init__(self, max_waits: int, timeout: float, round_trip: Callable[[str], tuple[object, float]]) -> None:
         if type(max_waits) is not int or max_waits < 1:
             raise ValueError("max_waits must be a positive integer")
         self._max_waits = max_waits

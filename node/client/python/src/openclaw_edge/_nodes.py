@@ -194,12 +194,12 @@ def stop_monitoring(nodes: Sequence[Node]) -> None:
         node.stop_monitoring()
 
 
-def round_trip_in_use(nodes: Sequence[Node], strict: Mapping[str, float], subject: str) -> float:
-    """Returns how long a call is known to take on the node that calls ask first. `strict` has the times of strict limits."""
+def round_trip_in_use(nodes: Sequence[Node], strict: Mapping[str, float], subject: str) -> tuple[Node, float]:
+    """Returns the node that calls ask first, and how long a call is known to take. `strict` has the times of strict limits."""
     node = nodes[0]
     if node.down or node.unready():
         node = min(nodes, key=lambda node: (node.down, node.unready()))
-    return max(node.round_trip, strict.get(subject, 0)) if node.measured and not node.down else 0
+    return node, max(node.round_trip, strict.get(subject, 0)) if node.measured and not node.down else 0
 
 
 def in_order(nodes: Sequence[Node], rank: Callable[[Node], Rank]) -> Iterator[tuple[Node, bool]]:
