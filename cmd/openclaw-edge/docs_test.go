@@ -201,6 +201,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--with": true, "--replace": true, "--environ": true, // xcaddy's, caddy's
 		"--alertmanager": true, "--duration": true, "--comment": true, // amtool's
 		"--chmod": true, "--chown": true, // rsync's
+		"--preload": true, "OPENCLAW_DELIVERIES": true, // gunicorn's, the simulated network's
 		"--data-urlencode": true, "--no-install-recommends": true, "--env-file": true} // curl's, apt's, node's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
