@@ -59,7 +59,7 @@ function example(text) {
 
 const apps = Object.fromEntries(["express", "fastify", "hono"].map((name) => [name, example(`"openclaw-edge/${name}"`)]));
 apps.http = /```js\n(.*?)```/s.exec(readme)[1];
-const recipes = ["trust proxy", "/orders", "/search"].map(example).join("");
+const recipes = ["trust proxy", "/orders", "/search", "/articles"].map(example).join("");
 const calls = ["edge.take(", "edge.wait(", "edge.reserve("].map(example).join("");
 const testRecipe = example("FakeClient");
 
@@ -87,8 +87,9 @@ for (const [name, code] of Object.entries(apps)) {
 }
 
 test("the recipes work", { timeout: 120_000 }, async (t) => {
-  const stubs = `const authenticate = (req, res, next) => ((res.locals.user = { id: Number(req.query.id), isAdmin: req.query.id === "0" }), next());\n`;
-  const code = stubs + apps.express + recipes.replace('"per-user"', '"two"').replace("cost: 100", "cost: 400");
+  const stubs = `const authenticate = (req, res, next) => ((res.locals.user = { id: Number(req.query.id), isAdmin: req.query.id === "0" }), next());
+    const identify = (req, res, next) => next();\n`;
+  const code = stubs + apps.express + recipes.replaceAll('"per-user"', '"two"').replace("cost: 100", "cost: 400");
   const { url } = await serve(t, "recipes.mjs", localize(code, node));
   const send = async (from, path) => {
     const headers = { "x-forwarded-for": from };
@@ -98,6 +99,8 @@ test("the recipes work", { timeout: 120_000 }, async (t) => {
   };
   assert.equal((await send("203.0.113.1", "/orders?id=7"))[0], "200,200,429");
   assert.equal((await send("203.0.113.1", "/orders?id=0"))[0], "200,200,200");
+  assert.equal((await send("2001:db8::1", "/articles"))[0], "200,200,429");
+  assert.equal((await send("2001:db8::2", "/articles"))[0], "429,429,429");
   assert.match((await send("203.0.113.4", "/search")).join(), /^200,200,429,\{"error":"rate_limited","retryAfterMs":/);
   assert.match((await send("203.0.113.5", "/search"))[0], /^200,200,/);
 });
@@ -125,7 +128,7 @@ test("CommonJS can require every entry point, also where Node.js cannot require 
 
 test("every example compiles under strict", () => {
   assert.deepEqual([...unused], []);
-  const stubs = `declare const authenticate: import("express").RequestHandler;
+  const stubs = `declare const authenticate: import("express").RequestHandler, identify: typeof authenticate;
     declare function generate(): Promise<{ usage: { total_tokens: number } }>;\n`;
   const wrong = "// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n";
   const [imports, ...body] = calls.split("\n");
