@@ -26,6 +26,7 @@ func twoNodes(t *testing.T, nodes fakeNode) *client.Client {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(c.Close) // or its checks would call the transport during later tests
 	return c
 }
 

@@ -52,6 +52,13 @@ func (f *traffic) start(t *testing.T, count int, urgent bool) {
 	}
 }
 
+func (f *traffic) inFlight() int {
+	synctest.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.running
+}
+
 func TestTheWindowBoundsDelaysAndDisplacesOnlyAboveTheCeiling(t *testing.T) {
 	for seed := range uint64(12) {
 		synctest.Test(t, func(t *testing.T) {
@@ -93,9 +100,8 @@ func TestTheWindowOpensInStepsAgainAfterAnIdleTime(t *testing.T) {
 		for range 2 {
 			f.start(t, 5000, false)
 			for _, want := range []int{128, 256, 384, 512, 640, 704} {
-				synctest.Wait()
-				if f.running != want {
-					t.Fatalf("%d calls are in flight, want %d", f.running, want)
+				if got := f.inFlight(); got != want {
+					t.Fatalf("%d calls are in flight, want %d", got, want)
 				}
 				time.Sleep(farthest)
 			}
@@ -109,12 +115,10 @@ func TestSettlementsLeaveRoomForTakes(t *testing.T) {
 		f := newTraffic(farthest)
 		f.window.ramp = ramp{calls: maxWindow, neededAt: time.Now()}
 		f.start(t, 5000, true)
-		synctest.Wait()
-		settling := f.running
+		settling := f.inFlight()
 		f.start(t, 5000, false)
-		synctest.Wait()
-		if settling != maxWindow*3/8 || f.running != maxWindow {
-			t.Errorf("%d settlements and %d takes are in flight", settling, f.running-settling)
+		if all := f.inFlight(); settling != maxWindow*3/8 || all != maxWindow {
+			t.Errorf("%d settlements and %d takes are in flight", settling, all-settling)
 		}
 		time.Sleep(3500 * time.Millisecond)
 		f.start(t, 100, true)
