@@ -230,6 +230,7 @@ func (v *View) continueFounding() Step {
 		return Step{Action: Abandon}
 	}
 	sealed := v.survey(func(m Member) bool { return m.isReachable() && (!m.canSeal() || m.Status.ballot() == l.Ballot) })
+	sealed.configs = append(sealed.configs, reachable.configs...) // l succeeds those logs too, so they must have stopped
 	if !sealed.supports(l) {
 		return Step{}
 	}

@@ -73,6 +73,7 @@ func failing(m *Member)  { m.Status.Failing = true }
 func led(m *Member)      { m.Status.Led = true }
 func unused(m *Member)   { m.Status.Log.Used = false }
 func founding(m *Member) { m.Status.Founding = true }
+func voteless(m *Member) { m.Votes = false }
 func replaced(m *Member) { m.Status, m.Votes, m.Replaced = nil, false, true }
 
 func returned(m *Member) {
@@ -135,6 +136,7 @@ func TestNextStep(t *testing.T) {
 		{"a majority replaces a dead founder", abc().with("b", sealed(second)).with("c", down), Propose},
 		{"the voters of its proposal are awaited", abc().add("d", Log{}).with("d", replaced).with("b", sealed(logOf(1, 2, "bcd"))).with("c", down), Rest},
 		{"all proposed voters must seal", abc().propose("b"), Rest},
+		{"so must those of a log whose votes it does not know", abc().with("a", wiped).with("bc", voteless).propose(""), Rest},
 		{"then the founder merges", abc().propose("bc"), Merge},
 		{"it gives up if one disappears", abc().propose("b").with("c", down), Abandon},
 		{"or has a higher seal", abc().propose("b").with("c", sealed(third)), Abandon},

@@ -26,6 +26,7 @@ type establishment struct {
 	established bool
 	checked     bool            // the stored value of established was reset if the member list did not survive the restart
 	joined      bool            // this run has copied the state of a log
+	source      string          // the member that this node has copied from to become established
 	isNew       map[uint64]bool // by writer: whether the member has answered that it is new (not established)
 	asking      map[uint64]bool
 	askedAt     time.Time
@@ -179,6 +180,13 @@ func (g *Group) copyToEstablish(ctx context.Context, from gossip.Member) {
 	e.copying = true
 	g.background(func() error { return g.data.Copier.Copy(ctx, from) }, func(err error) {
 		e.copying, e.copiedAt = false, time.Now()
-		e.established = e.established || err == nil
+		if err == nil {
+			e.established, e.source = true, from.Node
+		}
 	})
 }
+
+// awaitsSource reports whether a founder must count this member as a voter, because it has its data
+// from there. A node that started alone has given itself the only vote, and may not have learned the
+// cluster's votes yet. Without its source, it would take itself for a quorum.
+func (e *establishment) awaitsSource(member string) bool { return member == e.source && !e.joined }

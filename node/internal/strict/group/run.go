@@ -177,7 +177,7 @@ func (g *Group) updateView() {
 		}
 		member := founding.Member{
 			Name: m.Node, Writer: m.Writer, NonVoter: m.NonVoter,
-			Votes: a.HasVote(m.Node), Replaced: a.IsReplaced(m.Node),
+			Votes: a.HasVote(m.Node) || g.establishment.awaitsSource(m.Node), Replaced: a.IsReplaced(m.Node),
 		}
 		if m.Writer == g.cfg.Writer {
 			member.Status = v.Self.Status
