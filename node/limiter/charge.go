@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // A charge reports usage that has already happened, so it cannot be denied. Usage beyond the capacity becomes a debt. A credit reverses a take or a
@@ -108,7 +107,7 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 		return 0, false
 	}
 	if l.Strict && n.KnowsTime() { // start the clock first, or the refill for this node's downtime would repay the charge
-		refill.LeadSteady(n.refill, n.Now())
+		n.refill.StartSteady(n.Now())
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))

@@ -75,7 +75,9 @@ var strictBreakages = []breakage{
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",
 		file: "node/limiter/charge.go", from: "if l.Strict && n.KnowsTime() {", to: "if false {"},
 	{name: "an estimate advances a running clock", law: "has gained", story: "TestNoStartAdvancesTheStrictClock",
-		file: "node/refill/steady.go", from: "		least = 0\n", to: ""},
+		file: "node/internal/support/steady/steady.go", from: "		least = 0\n", to: ""},
+	{name: "the quorum clock passes the strict one", law: "has gained", story: "TestNoStartAdvancesTheStrictClock",
+		file: "node/refill/steady.go", from: "min(r.target[crdt.Quorum], limit)", to: "max(r.target[crdt.Quorum], limit)"},
 	{name: "the quorum clock stays behind", law: "s ahead", story: "TestRestartsDoNotSeparateTheStrictClock",
 		file: "node/tick.go", from: "n.refill.FollowSteady()", to: ""},
 }

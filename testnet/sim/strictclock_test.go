@@ -3,13 +3,19 @@ package sim_test
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -31,19 +37,22 @@ func TestNoStartAdvancesTheStrictClock(t *testing.T) {
 			if c.store != nil {
 				c.replaceAllDuringAStoreOutage()
 			}
+			oldDisks := c.copyDisks()
+			startWithOldDisk := func() *sim.Machine { return c.startWithOldDisk(oldDisks) }
 			for range 2 {
 				c.take(c.victim().Node, "login", "ann", 1) // the second starts the lockout
 			}
 			began, readings := c.Now(), c.strictReadings(c.roles()[0])
 			c.loaded = true
 			for range 3 {
-				m := oneOf(c, c.startWithWrongWallClock, c.startWithOldDisk, c.startNewNode)()
+				m := oneOf(c, c.startWithWrongWallClock, startWithOldDisk, c.startNewNode)()
 				c.recover()
 				if leader := c.roles()[0]; oneOf(c, true, false) && leader != m {
 					c.stop(leader)
 					c.start(leader)
 					c.recover()
 				}
+				c.eraseSomebody()
 				c.wantStrictClock(readings, began)
 			}
 			c.wantRefill()
@@ -73,8 +82,31 @@ func (c *strictCluster) wantStrictClock(before [2]time.Duration, at time.Duratio
 	}
 }
 
-// replaceAllDuringAStoreOutage leaves a downtime that the new nodes do not count, and a later node would.
+// eraseSomebody sends a tombstone, which carries readings of the ordinary clocks to strict limits.
+func (c *strictCluster) eraseSomebody() {
+	c.sleep(4 * time.Second) // the ordinary clocks count a downtime after a lease
+	if response := c.operate(c.victim(), http.MethodPost, "/-/erase/user=bob", nil); response.Code != http.StatusOK {
+		c.t.Fatalf("the erasure got %d: %s", response.Code, response.Body)
+	}
+	c.sleep(time.Second)
+}
+
+// operate sends a request with the operator's token to a node.
+func (c *strictCluster) operate(m *sim.Machine, method, path string, body io.Reader) *httptest.ResponseRecorder {
+	handler, err := nodetest.Handler(m.Node)
+	must(c.t, err)
+	token, err := os.ReadFile(filepath.Join(m.Dir(), "operator.token"))
+	must(c.t, err)
+	request, response := httptest.NewRequest(method, path, body), httptest.NewRecorder()
+	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	handler.ServeHTTP(response, request)
+	return response
+}
+
+// replaceAllDuringAStoreOutage lets the new nodes meet before they can read the store. The strict
+// clock must count the downtime all the same, and a later node must not count it again.
 func (c *strictCluster) replaceAllDuringAStoreOutage() {
+	began, before := c.Now(), c.strictReadings(c.roles()[0])[0]
 	var pods []*sim.Machine
 	for range c.endAll(c.Stop, true) {
 		pods = append(pods, c.Add("r"))
@@ -87,6 +119,11 @@ func (c *strictCluster) replaceAllDuringAStoreOutage() {
 	c.sleep(5 * time.Second)
 	c.store.down.Store(false)
 	c.recover()
+	// A second is withheld for the difference between wall clocks, and stopping nodes slow down the
+	// clock that stores hold.
+	if lost := c.Now() - began - (c.strictReadings(c.roles()[0])[0] - before); lost < -50*time.Millisecond || lost > 3*time.Second {
+		c.t.Fatalf("stalled: the strict clock has lost %v during the downtime\n%q", lost, c.log)
+	}
 }
 
 func (c *strictCluster) startNewNode() *sim.Machine {
@@ -128,11 +165,26 @@ func (c *strictCluster) startWithWrongWallClock() *sim.Machine {
 	return m
 }
 
-// startWithOldDisk brings back a node whose disk lacks the latest decisions.
-func (c *strictCluster) startWithOldDisk() *sim.Machine {
+// copyDisks returns a copy of each running machine's disk, as a snapshot of its volume has it.
+func (c *strictCluster) copyDisks() map[*sim.Machine]*sim.Machine {
+	synctest.Wait() // copying a disk is not atomic
+	copies := map[*sim.Machine]*sim.Machine{}
+	for _, m := range c.roles() {
+		copies[m] = &sim.Machine{Name: m.Name}
+		must(c.t, c.CopyDisk(copies[m], m))
+	}
+	return copies
+}
+
+// startWithOldDisk brings back a node after a while, often with an earlier copy of its disk.
+func (c *strictCluster) startWithOldDisk(copies map[*sim.Machine]*sim.Machine) *sim.Machine {
 	m := c.follower()
 	c.kill(m)
 	c.sleep(oneOf[time.Duration](c, 2, 30) * time.Second)
+	if old := copies[m]; old != nil && oneOf(c, true, true, false) {
+		c.note("%s gets an old copy of its disk", m.Name)
+		must(c.t, c.CopyDisk(m, old))
+	}
 	c.start(m)
 	return m
 }

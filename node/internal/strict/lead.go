@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/support/steady"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -95,7 +95,8 @@ func (l *leader) follow(route group.Route) bool {
 		return false
 	}
 	l.tenure = tenure{term: route.Term, origins: map[uint64]*origin{}}
-	refill.LeadSteady(l.Refill, l.Limiter.Now())
+	l.Refill.StartSteady(l.Limiter.Now())
+	steady.Of(l.Refill).Lead()
 	l.payOwed() // so that the first decision counts the usage that was recorded without a leader
 	return true
 }

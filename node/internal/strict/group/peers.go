@@ -8,7 +8,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/support/steady"
 )
 
 var (
@@ -156,7 +156,7 @@ func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 
 func (g *Group) messageFor(p *peer, watched bool) []byte {
 	m := message{from: g.cfg.Writer, serial: g.serial, knows: p.serial, watches: watched}
-	if clock, running := refill.SharedSteady(g.cfg.Refill); running {
+	if clock, running := steady.Of(g.cfg.Refill).Now(); running {
 		m.clock = clock
 	}
 	if p.knows != g.serial {
@@ -204,6 +204,6 @@ func (g *Group) hear(encoded []byte) (*peer, error) {
 	if m.watches {
 		p.polledAt = p.heardAt
 	}
-	refill.JoinSteady(g.cfg.Refill, m.clock)
+	steady.Of(g.cfg.Refill).Join(m.clock)
 	return p, nil
 }

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/support/steady"
 )
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
@@ -19,7 +19,7 @@ func (c *Copier) whenLoaded(handler gossip.Handler) gossip.Handler {
 }
 
 func (c *Copier) answerSummary([]byte) ([]byte, error) {
-	clock, _ := refill.SharedSteady(c.Refill)
+	clock := steady.Of(c.Refill).Proven()
 	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), hasLog: true, clock: clock}
 	return o.encode(), nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/codec"
+	"github.com/openclaw/edge/node/internal/support/steady"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
@@ -108,7 +109,7 @@ func (c *Copier) Sync(ctx context.Context) error {
 // Clocks encodes two times for which journals and snapshots have no field: the refill clock of strict limits, and the horizon, before which reservation
 // records are forgotten.
 func (c *Copier) Clocks() []byte {
-	clock, _ := refill.SharedSteady(c.Refill)
+	clock := steady.Of(c.Refill).Proven()
 	return codec.Writer{}.Int(c.records().Horizon()).Int(int64(clock))
 }
 
