@@ -53,11 +53,34 @@ func (r *Reservations) Tick() {
 	}
 }
 
+// maxSetBack is by how many seconds the time may be behind Reservations.second before the records
+// are rescheduled. It is normally one second behind.
+const maxSetBack = 2
+
+// reschedule reviews all records after the time of day was set back, as when a node with a wrong
+// clock meets its peers. Otherwise those that had seemed expired would hold no concurrency slot,
+// and none would expire until the clock had caught up. Caller holds mu.
+func (r *Reservations) reschedule(now int64) {
+	r.second = now
+	clear(r.due)
+	for at, p := range r.places {
+		if rec := r.at(uint32(at)); rec != nil {
+			r.schedule(rec, now)
+		}
+		if p.rec != nil {
+			r.restate(p.rec, now)
+		}
+	}
+}
+
 // reviewSome reports whether more is due.
 func (r *Reservations) reviewSome(now int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())
+	if now < r.second-maxSetBack {
+		r.reschedule(now)
+	}
 	if r.second <= now { // once a second
 		r.reviewAwaiting()
 	}

@@ -498,3 +498,27 @@ func TestAClockThatIsSetForwardHoldsNobodyUp(t *testing.T) {
 		t.Fatal("the tick does not end")
 	}
 }
+
+func TestAClockThatIsSetBackReopensAndExpiresReservations(t *testing.T) {
+	n, now := reserver(t), time.Unix(1_000_000_000, 0)
+	n.Wall = func() time.Time { return now }
+	mustReserve(t, n, "alice", 1, 10*time.Second)
+	mustReserve(t, n, "bob", 1, 10*time.Second)
+	for _, p := range n.places[1:] { // as if they had arrived while the clock was a minute ahead
+		n.restate(p.rec, now.Unix()+60)
+	}
+	n.queue, n.second = nil, n.second+60
+	for _, p := range n.places[1:] {
+		p.rec.queued = false
+	}
+	for _, step := range []struct {
+		after time.Duration
+		open  int
+	}{{0, 2}, {12 * time.Second, 0}} {
+		now = now.Add(step.after)
+		n.Reservations.Tick()
+		if open := n.inStates()[reservationOpen]; open != step.open {
+			t.Errorf("after %v, %d reservations are open, want %d", step.after, open, step.open)
+		}
+	}
+}
