@@ -212,6 +212,9 @@ func (n *Node) newCollections() (err error) {
 	n.customers = plan.New(plan.Config{
 		Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
 		Steady: func(least crdt.Instant) crdt.Instant {
+			if least == 0 && n.KnowsTime() { // the reading dates an erasure, which must cover the usage of this node's downtime
+				n.refill.StartSteady(n.Now())
+			}
 			n.refill.SetSteady(least)
 			n.refill.SteadyNow()
 			return crdt.Instant(n.refill.Steady.Load()) // unlike the result of SteadyNow, this value stands still while refill is paused

@@ -15,8 +15,9 @@ import (
 
 // lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts, and tick.go advances the start.
 type lifeCycle struct {
-	node      *Node
-	diagnosed time.Time // when tick last updated the findings
+	node        *Node
+	diagnosed   time.Time // when tick last updated the findings
+	hadMajority bool      // at the previous tick, which has then agreed on the time of day
 
 	mu        sync.Mutex // guards machine, and is held until a transition has been carried out and published
 	machine   lifecycle.Machine

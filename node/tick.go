@@ -73,6 +73,7 @@ func (c *lifeCycle) tick(now time.Time) {
 	before := n.refill.State.Load()
 	readings := n.refill.Readings()
 	starting := !c.caughtUp()
+	c.hadMajority = before.Majority
 	if n.refill.Tick(now, v) {
 		state := n.refill.State.Load()
 		n.log.Debug("refill", "refill", state, "members", state.Members)
@@ -156,7 +157,6 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 func (c *lifeCycle) catchUp() {
 	n := c.node
 	private.Of(n.Limiter).Store().RefillDowntime() // notes the readings without the downtime
-	n.refill.StartSteady(n.Now())
 	c.resumeClocks()
 	n.judge.CaughtUp()
 	n.history.Begin()
@@ -171,6 +171,9 @@ func (c *lifeCycle) resumeClocks() {
 	n := c.node
 	if refill.LacksDowntime(n.refill) {
 		defer private.Of(n.Limiter).Store().RefillDowntime()
+	}
+	if c.hadMajority { // until then, the time of day is this machine's alone, and a wrong one would refill strict buckets
+		n.refill.StartSteady(n.Now())
 	}
 	if n.HasStrict() {
 		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the

@@ -3,19 +3,17 @@ package sim_test
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -85,22 +83,9 @@ func (c *strictCluster) wantStrictClock(before [2]time.Duration, at time.Duratio
 // eraseSomebody sends a tombstone, which carries readings of the ordinary clocks to strict limits.
 func (c *strictCluster) eraseSomebody() {
 	c.sleep(4 * time.Second) // the ordinary clocks count a downtime after a lease
-	if response := c.operate(c.victim(), http.MethodPost, "/-/erase/user=bob", nil); response.Code != http.StatusOK {
-		c.t.Fatalf("the erasure got %d: %s", response.Code, response.Body)
-	}
+	operator := &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}
+	operator.operate(c.victim(), http.MethodPost, "/-/erase/user=bob", nil)
 	c.sleep(time.Second)
-}
-
-// operate sends a request with the operator's token to a node.
-func (c *strictCluster) operate(m *sim.Machine, method, path string, body io.Reader) *httptest.ResponseRecorder {
-	handler, err := nodetest.Handler(m.Node)
-	must(c.t, err)
-	token, err := os.ReadFile(filepath.Join(m.Dir(), "operator.token"))
-	must(c.t, err)
-	request, response := httptest.NewRequest(method, path, body), httptest.NewRecorder()
-	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	handler.ServeHTTP(response, request)
-	return response
 }
 
 // replaceAllDuringAStoreOutage lets the new nodes meet before they can read the store. The strict
@@ -149,7 +134,11 @@ func (c *strictCluster) startWithWrongWallClock() *sim.Machine {
 		Manifest bool         `json:"manifest"`
 	}
 	must(c.t, json.Unmarshal(text, &file))
-	file.Refill.SavedMS -= ahead.Milliseconds()
+	if oneOf(c, true, false) {
+		c.retune = func(cfg *config.Config) { cfg.WallAhead = ahead }
+	} else { // the clock was behind when the file was saved, so the time of its peers does not expose the error
+		file.Refill.SavedMS -= ahead.Milliseconds()
+	}
 	file.Refill.SteadyNS -= ahead.Nanoseconds()
 	text, err = json.Marshal(file.Refill)
 	must(c.t, err)

@@ -220,8 +220,10 @@ func (c *Collection) copyRow(b row) bool {
 			return false
 		}
 		s.prepare(b, l)
-		// Refill all copies to the same time, which then encodes in one byte.
-		c.addCopy(b, record{seriesKey{window: window{name: l.Name}}, b.key(), &b.Bucket, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading())
+		saved := c.addCopy(b, record{seriesKey{window: window{name: l.Name}}, b.key(), &b.Bucket, note{policy: l.Policy}})
+		if !s.isEstimate(l) { // refill all copies to the same time, which then encodes in one byte
+			saved.Advance(&l.Definition, l.Reading())
+		}
 	}
 	if l == nil || l.Window != crdt.NoWindow {
 		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/support/steady"
 )
 
 // isStrict reports whether the leader of strict limits needs a bucket. If withAside is true, that includes the buckets of strict quotas that an edit has
@@ -53,6 +54,9 @@ func (s *Store) followMark(l *Limit, mark crdt.Instant) {
 		s.cfg.Refill.SetSteady(mark - 2*crdt.Instant(l.Quota().Length())) // a window shorter than a minute rounds that time up
 	}
 }
+
+// isEstimate reports whether l's clock is only this node's estimate. A saved bucket must not have its readings, which other nodes would follow.
+func (s *Store) isEstimate(l *Limit) bool { return l.Strict && !steady.Of(s.cfg.Refill).IsRunning() }
 
 // refillTo returns the clock value up to which two copies are refilled before a merge. The parameter mine is the local copy or nil, and mark is the Mark
 // of the other. For an ordinary limit, the result is the parameter at. A strict token bucket is refilled only to the later of the two Marks, because this

@@ -28,13 +28,13 @@ type Config struct {
 
 // Clock is one node's copy of the clock. It is safe for concurrent use.
 type Clock struct {
-	cfg    Config
-	proven atomic.Int64 // the highest reading that Raise has got; written under mu
+	cfg     Config
+	proven  atomic.Int64 // the highest reading that Raise has got; written under mu
+	running atomic.Bool  // the reading is the cluster's, and not an estimate; written under mu
 
 	mu      sync.Mutex // guards what follows
 	reading crdt.Instant
 	at      time.Time // when the clock had that reading; zero before the first use
-	running bool      // the reading is the cluster's, and not an estimate
 }
 
 // New returns a clock with an estimate of 0.
@@ -50,10 +50,10 @@ func (c *Clock) Now() (reading crdt.Instant, running bool) {
 func (c *Clock) Estimate(least crdt.Instant) (reading crdt.Instant, running bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running {
+	if c.running.Load() {
 		least = 0
 	}
-	return c.advance(least), c.running
+	return c.advance(least), c.running.Load()
 }
 
 // Raise advances the clock to a reading that the cluster's clock has had, such as that of a log
@@ -76,8 +76,7 @@ func (c *Clock) Join(reading crdt.Instant) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.running {
-		c.running = true
+	if !c.running.Swap(true) {
 		c.reading, c.at = crdt.Instant(c.proven.Load()), time.Now()
 	}
 	c.advance(reading)
@@ -87,8 +86,11 @@ func (c *Clock) Join(reading crdt.Instant) {
 func (c *Clock) Lead() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running = true
+	c.running.Store(true)
 }
+
+// IsRunning reports whether the reading is that of the cluster's running clock.
+func (c *Clock) IsRunning() bool { return c.running.Load() }
 
 // Proven returns a reading that the cluster's clock has surely had, which a peer may pass to Raise.
 func (c *Clock) Proven() crdt.Instant {
