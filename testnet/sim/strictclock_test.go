@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,7 +135,8 @@ func (c *strictCluster) startWithWrongWallClock() *sim.Machine {
 		Manifest bool         `json:"manifest"`
 	}
 	must(c.t, json.Unmarshal(text, &file))
-	if oneOf(c, true, false) {
+	isOnlyOne := !slices.ContainsFunc(c.Up(), hasWrongWallClock) // the median corrects one wrong clock among three
+	if oneOf(c, true, false) && isOnlyOne {
 		c.retune = func(cfg *config.Config) { cfg.WallAhead = ahead }
 	} else { // the clock was behind when the file was saved, so the time of its peers does not expose the error
 		file.Refill.SavedMS -= ahead.Milliseconds()
@@ -152,6 +154,10 @@ func (c *strictCluster) startWithWrongWallClock() *sim.Machine {
 	c.start(m)
 	c.pause(oneOf[time.Duration](c, 1, 15) * time.Second)
 	return m
+}
+
+func hasWrongWallClock(m *sim.Machine) bool {
+	return time.UnixMilli(int64(m.Node.Cluster().TimeMS)).After(time.Now().Add(time.Second))
 }
 
 // copyDisks returns a copy of each running machine's disk, as a snapshot of its volume has it.
