@@ -107,8 +107,11 @@ func hasNode(ctx context.Context, base string) bool {
 // readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.
 func readLocalNode(dir string) *localNode {
 	n := &localNode{dir: dir}
-	text, err := os.ReadFile(filepath.Join(dir, "addresses.json"))
-	if err != nil || json.Unmarshal(text, n) != nil {
+	text := askForAddresses(dir) // first, because such a node could not replace the file of an earlier run either
+	if text == nil {
+		text, _ = os.ReadFile(filepath.Join(dir, "addresses.json")) // noNodeIn explains the error
+	}
+	if json.Unmarshal(text, n) != nil {
 		return nil
 	}
 	bound, err := netip.ParseAddrPort(n.HTTP)

@@ -10,6 +10,8 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
+const addressesFile = "addresses.json"
+
 // checkWritable returns an error if files cannot be created in dir, unless its disk is full or read-only.
 func checkWritable(dir string) error {
 	if dir == "" {
@@ -26,8 +28,8 @@ func checkWritable(dir string) error {
 }
 
 // writeAddresses puts the file in place whole: a program that polls for it never reads half of it.
-// forget removes it, so that nobody talks to a node that is gone.
-func writeAddresses(dir string, a config.Addresses, certs *certificates) (forget func(), err error) {
+// If the disk is full or read-only, the node offers the content on a socket instead, until stop is called. stop is never nil.
+func writeAddresses(dir string, a config.Addresses, certs *certificates) (stop func(), err error) {
 	if dir == "" {
 		return func() {}, nil
 	}
@@ -36,11 +38,21 @@ func writeAddresses(dir string, a config.Addresses, certs *certificates) (forget
 		tlsIdentity
 	}{a, certs.identity()})
 	if err != nil {
-		return nil, err
+		return func() {}, err
 	}
-	path := filepath.Join(dir, "addresses.json")
-	if err := datafile.Write(path, append(b, '\n'), 0o644); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
+	if err = datafile.Write(filepath.Join(dir, addressesFile), append(b, '\n'), 0o644); err == nil {
+		return func() {}, nil
 	}
-	return func() { storage.RemoveFile(path) }, nil
+	stop, socketErr := serveAddresses(dir, b)
+	if socketErr != nil {
+		return func() {}, fmt.Errorf("data directory: %w; %w", err, socketErr)
+	}
+	return stop, fmt.Errorf("data directory: %w", err)
+}
+
+// forgetAddresses removes the file, so that nobody talks to a node that is gone.
+func forgetAddresses(dir string) {
+	if dir != "" {
+		storage.RemoveFile(filepath.Join(dir, addressesFile))
+	}
 }

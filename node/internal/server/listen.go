@@ -118,10 +118,9 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 		bound.Redis = p.redis.Addr().String()
 		g.Go(func() error { return s.serveRedis(ctx, p.redis) })
 	}
-	forget, err := writeAddresses(cfg.DataDir, bound, s.certs)
+	stop, err := writeAddresses(cfg.DataDir, bound, s.certs)
 	if err != nil {
 		s.Log.Error("cannot write addresses.json", "err", err)
-		forget = func() {}
 	}
 	if p.grpc != nil {
 		g.Go(p.grpc.serve)
@@ -147,12 +146,15 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	}
 	g.Go(func() error {
 		for s.certs.awaitReload(ctx) {
-			if _, err := writeAddresses(cfg.DataDir, bound, s.certs); err != nil {
+			var err error
+			stop()
+			if stop, err = writeAddresses(cfg.DataDir, bound, s.certs); err != nil {
 				s.Log.Error("cannot write addresses.json", "err", err)
 			}
 		}
 		s.notifySystemd(daemon.SdNotifyStopping)
-		forget()
+		stop()
+		forgetAddresses(cfg.DataDir)
 		end := time.Now().Add(stopTimeout)
 		callers.Run(p.api, p.socket)
 		shutdown(servers[0], end)

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// serveAddresses offers the content of addresses.json on an abstract Unix socket, which needs no
+// writable disk. Package ctl derives the same name from the data directory's lock file.
+func serveAddresses(dir string, content []byte) (stop func(), err error) {
+	var lock syscall.Stat_t
+	if err := syscall.Stat(filepath.Join(dir, "lock"), &lock); err != nil {
+		return nil, err
+	}
+	l, err := net.Listen("unix", fmt.Sprintf("@openclaw-edge/%d/%d", lock.Dev, lock.Ino))
+	if err != nil {
+		return nil, err
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			if err != nil { // the process is out of file descriptors
+				time.Sleep(100 * time.Millisecond)
+				continue
+			}
+			_, _ = conn.Write(content) // it fits into the socket's buffer, and the command reports a failure
+			_ = conn.Close()
+		}
+	})
+	return func() {
+		_ = l.Close()
+		serving.Wait()
+	}, nil
+}
