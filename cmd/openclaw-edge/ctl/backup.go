@@ -24,12 +24,16 @@ import (
 
 type backupCmd struct {
 	File string `arg:"" help:"File to write, or - for standard output. An existing file is replaced only when the backup is complete."`
+
+	Partial bool `help:"Replace an existing file even if the node knows that its data is incomplete."`
 }
 
 func (*backupCmd) Help() string {
 	return `The backup contains usage, plans, blocks, overrides, top-ups, reservations and ratings, but not the config. Every node holds the
 data of the whole cluster, and keeps serving requests during the backup. The file identifies your customers, so it is
 created with mode 0600.
+
+If the node knows that its data is incomplete, the command warns, and fails rather than replace an earlier file.
 
 With -, messages and the result of -o json go to standard error. Check the exit code: it is 1 if the output is incomplete.`
 }
@@ -83,6 +87,9 @@ func (c *backupCmd) writeFile(s *session) (int64, error) {
 	defer os.Remove(tmp.Name())
 	size, err := s.downloadBackup(tmp)
 	if err = errors.Join(err, tmp.Close()); err == nil {
+		err = c.checkReplacing(s)
+	}
+	if err == nil {
 		err = os.Rename(tmp.Name(), c.File)
 	}
 	if err != nil {
@@ -92,6 +99,14 @@ func (c *backupCmd) writeFile(s *session) (int64, error) {
 		return 0, fmt.Errorf("%s may not survive a power failure: %w; check the disk and repeat the backup", c.File, err)
 	}
 	return size, nil
+}
+
+// checkReplacing returns an error if a backup that may lack data would replace a file that may have it.
+func (c *backupCmd) checkReplacing(s *session) error {
+	if info, err := os.Stat(c.File); s.isPartial && !c.Partial && err == nil && info.Size() > 0 {
+		return errors.New("the existing file may have data that this node lacks; use another node or another file name, or replace it anyway with --partial")
+	}
+	return nil
 }
 
 // downloadBackup writes a backup to out, and verifies it on the way. It syncs a regular file, because some file systems report a full disk only then.

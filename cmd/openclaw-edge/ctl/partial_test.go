@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 
@@ -30,6 +31,21 @@ func TestPartialDataIsRequestedAndReported(t *testing.T) {
 		code := run(t.Context(), append(strings.Fields(line), "--addr", node.URL), io.Discard, &errs)
 		if code != 0 || strings.Count(errs.String(), "Redis has not been read") != 1 {
 			t.Errorf("%s: exit code %d, %q", line, code, errs.String())
+		}
+	}
+
+	for _, c := range []struct {
+		earlier, flag string
+		code          int
+	}{{"last night's backup", "", 1}, {"last night's backup", "--partial", 0}, {"", "", 0}} {
+		if err := os.WriteFile("edge.backup", []byte(c.earlier), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		expectOutput(t, "backup edge.backup --addr "+node.URL+" "+c.flag, c.code, "may be incomplete")
+		now, err := os.ReadFile("edge.backup")
+		files, _ := os.ReadDir(".")
+		if isKept := string(now) == c.earlier; err != nil || isKept != (c.code == 1) || len(files) != 1 {
+			t.Errorf("%+v: the file has %q, in %v: %v", c, now, files, err)
 		}
 	}
 }

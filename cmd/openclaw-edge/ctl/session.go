@@ -38,7 +38,7 @@ type session struct {
 	confirm  bool        // see confirmFlag
 	actor    string
 
-	warnedOfPartial bool // an export has many pages
+	isPartial bool // the node has said that its data is incomplete, and the command has warned of that
 
 	flags   *flags
 	base    string // http://HOST:PORT; "" while no node runs in --data-dir
@@ -227,8 +227,8 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, s.unreachable(err)
 	}
-	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.warnedOfPartial {
-		s.warnedOfPartial = true
+	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.isPartial {
+		s.isPartial = true
 		s.warn("this node's data may be incomplete: %s", missing)
 	}
 	return resp, nil
