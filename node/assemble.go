@@ -15,6 +15,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -188,6 +189,7 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
 			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
 			Rejoin: n.membership.Rejoin, Data: n.life.offer,
+			Stores: func() (all, unread protocol.Stores) { return n.storage.SharedStores() }, // the storage is created later
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
 		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,

@@ -47,7 +47,9 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 		}
 		time.Sleep(n.life.step())
 	}
-	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
+	w, err := backup.NewWriter(out, backup.Header{
+		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings(), IsPartial: n.life.status().Gap().Exists(),
+	})
 	if err != nil {
 		return err
 	}
@@ -128,6 +130,9 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 		accountlog.CommitGrants(ctx, n.strict, n.customers)
 	}
 	done.Dropped = int(n.dropped.Total() - before)
+	if !h.IsPartial {
+		n.life.noteBackup()
+	}
 	if done.Stored = n.storage.Enabled(); done.Stored {
 		if err := n.Snapshot(ctx); err != nil {
 			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error()}

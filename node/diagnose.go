@@ -86,6 +86,9 @@ func (n *Node) facts() *findings.State {
 	s.Outage = outageFacts(n.strict.Outage())
 
 	stats := n.storage.Stats()
+	for _, store := range stats.Stores {
+		s.StoreErrors = append(s.StoreErrors, store.Error)
+	}
 	s.Stores, s.UsesFallback = n.storeHealth(stats), stats.FallbackActive
 	if n.storage.Enabled() {
 		s.SnapshotEvery = n.cfg.Persist.SnapshotEvery
@@ -96,7 +99,7 @@ func (n *Node) facts() *findings.State {
 	if !stats.LastOnDisk.IsZero() {
 		s.DiskAge = max(time.Nanosecond, time.Since(stats.LastOnDisk))
 	}
-	s.Skipped = n.life.skippedSources(n.gossip.View())
+	s.Gap = n.life.reportedGap()
 	s.UnknownWriters = n.storage.UnknownWriters(stats)
 
 	s.Shortage = n.shortage()

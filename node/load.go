@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +23,19 @@ func (c *lifeCycle) hasLoaded() bool {
 	return s.CaughtUp() && s.IsComplete() && s.Data() == lifecycle.HasData
 }
 
+// load updates the lifecycle.Data and the lifecycle.Gap. The caller holds mu.
+func (c *lifeCycle) load(v *gossip.View) {
+	if c.hasLoaded() && !c.status().Gap().Exists() && !v.AwaitsSync {
+		return
+	}
+	stored := c.stored()
+	if !stored.ReadsDisk {
+		c.node.files.ResumeShares(stored.HasCopy)
+	}
+	c.machine.Load(stored, c.peers(v))
+	c.publish()
+}
+
 func (c *lifeCycle) isRestored() bool { return !c.node.storage.Restoring() && c.node.strict.Replayed() }
 
 // stored returns the argument for Machine.Load.
@@ -38,12 +50,23 @@ func (c *lifeCycle) stored() lifecycle.Stored {
 func (c *lifeCycle) peers(v *gossip.View) lifecycle.Others {
 	n := c.node
 	a := n.refill.State.Load()
+	mayMeetCluster := v.Founded && v.Load.Source != protocol.Delivered && !a.ReachesAll(v) // its first frames will make a sync due
 	return lifecycle.Others{
 		Source:      c.source(v),
+		Unread:      v.Load.Unread,
 		IsSearching: !n.isolated() && n.gossip.Searching() != "",
-		HasMetAll:   a.Majority && a.ReachesAll(v),
+		MissesSeeds: missesSeeds(v),
 		LacksVoters: c.lacksVoters(v),
+		HasSynced:   v.Phase == gossip.Synced && !v.AwaitsSync && !mayMeetCluster,
+		AwaitsSync:  v.AwaitsSync && !v.Founded,
+		HasMajority: a.Majority,
+		ReachesAll:  a.Majority && a.ReachesAll(v),
 	}
+}
+
+// missesSeeds implements lifecycle.Others.MissesSeeds.
+func missesSeeds(v *gossip.View) bool {
+	return v.Load.Source == protocol.Unreachable && len(v.Known) <= 1
 }
 
 // lacksVoters implements lifecycle.Others.LacksVoters. Members that have left or were forgotten count as met.
@@ -73,28 +96,32 @@ func (c *lifeCycle) offer() (protocol.Data, uint64) {
 		return protocol.OwnData, 0
 	}
 	stored, values := c.node.storage.Stored()
-	return c.status().Offers(stored, lifecycle.Others{LacksVoters: c.lacksVoters(c.node.gossip.View())}), values
+	v := c.node.gossip.View()
+	return c.status().Offers(stored, lifecycle.Others{LacksVoters: c.lacksVoters(v), MissesSeeds: missesSeeds(v)}), values
+}
+
+// noteBackup lets a restored backup stand in for nodes that this one has never met. It waits until
+// that has taken effect, so that the snapshot of the restore counts as a copy.
+func (c *lifeCycle) noteBackup() {
+	c.node.storage.NoteBackup()
+	if c.status().Gap().Unmet {
+		time.Sleep(2 * c.step())
+	}
 }
 
 // tellCallers updates the gate through which all calls pass.
-func (c *lifeCycle) tellCallers(v *gossip.View) {
+func (c *lifeCycle) tellCallers() {
 	s := c.status()
-	c.node.start.Set(startup.Data{IsStarting: !s.CaughtUp(), IsLoading: s.Data() == lifecycle.Loading, Missing: c.missing(v)})
+	missing, _ := s.Gap().Explain()
+	c.node.start.Set(startup.Data{IsStarting: !s.CaughtUp(), IsLoading: s.Data() == lifecycle.Loading, Missing: missing})
 }
 
-// missing says why the node's data is known to be partial, or returns "".
-func (c *lifeCycle) missing(v *gossip.View) string {
-	switch s := c.status(); {
-	case s.Gap() == lifecycle.UnreadStore:
-		return "this node has not read the snapshots in " + strings.Join(c.node.unreadStores(), " and ")
-	case s.Gap() == lifecycle.UnreadMembers:
-		return "this node has started without data, and has not received that of the other members"
-	case s.Gap() == lifecycle.UnmetVoters:
-		return "this node has started without data, and has not met all voters, which may have some; start them, or lower gossip.voters"
-	case s.Data() == lifecycle.HasData && isBehind(v) && v.Load.Items < v.Load.Total:
-		return "this node is still fetching the changes that it has missed"
+// reportedGap returns the gap that operators are warned of. Until the start has ended, they are told its progress instead.
+func (c *lifeCycle) reportedGap() lifecycle.Gap {
+	if s := c.status(); s.CaughtUp() {
+		return s.Gap()
 	}
-	return ""
+	return lifecycle.Gap{}
 }
 
 // isReceiving reports whether a peer is delivering what the node lacks, or what it has missed while it was away.
@@ -108,36 +135,6 @@ func reportedLag(m *gossip.Member) time.Duration {
 		return 0
 	}
 	return m.Lag
-}
-
-// skippedSources names the stores and peers that the start has gone on without, until they or a peer have delivered.
-func (c *lifeCycle) skippedSources(v *gossip.View) (names []string) {
-	if !c.caughtUp() || v.Load.Source == protocol.Delivered {
-		return nil
-	}
-	names = c.node.unreadStores()
-	switch {
-	case c.status().Gap() == lifecycle.UnmetVoters:
-		names = append(names, "the voters in gossip.voters that have not joined yet")
-	case v.Load.Source == protocol.Unreachable || isBehind(v):
-		names = append(names, "the other members")
-	}
-	return names
-}
-
-func (n *Node) unreadStores() (names []string) {
-	stats := n.storage.Stats()
-	for i, store := range n.storeHealth(stats) {
-		if slices.Contains(stats.Unread, stats.Stores[i].Name) {
-			names = append(names, store.Name)
-		}
-	}
-	return names
-}
-
-// isBehind reports whether a node that has its own data has not finished its sync yet.
-func isBehind(v *gossip.View) bool {
-	return v.AwaitsSync && v.Load.Source == protocol.NotNeeded && !v.Founded
 }
 
 // restoreProgress says how far the stores have been read.
@@ -201,6 +198,6 @@ func (c *lifeCycle) metrics() []prometheus.Collector {
 		}, func() float64 { return oneIf(c.status().Data() == lifecycle.Stalled) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "openclaw_data_incomplete", Help: "1 if the node has started without a store or members that may have more data.",
-		}, func() float64 { return oneIf(len(c.skippedSources(c.node.gossip.View())) > 0) }),
+		}, func() float64 { return oneIf(c.reportedGap().Exists()) }),
 	}
 }

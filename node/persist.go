@@ -1,12 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/persist"
@@ -56,10 +54,6 @@ func (n *Node) storeState() api.StoreState {
 
 // storeHealth returns the stores under the names that people use for them.
 func (n *Node) storeHealth(stats persist.Stats) (stores []api.StoreHealth) {
-	names := map[string]string{"kv": "Cloudflare KV", "redis": "Redis", "disk": "the disk"}
-	if n.cfg.Persist.Backend == config.BackendLocal && n.cfg.Stores == nil {
-		names["kv"] = "the disk" // the metrics call the primary store kv in any case
-	}
 	for i, store := range stats.Stores {
 		role := "local"
 		switch {
@@ -68,7 +62,7 @@ func (n *Node) storeHealth(stats persist.Stats) (stores []api.StoreHealth) {
 		case i == 1 && n.storage.FallbackName() != "":
 			role = "fallback"
 		}
-		stores = append(stores, api.StoreHealth{Name: cmp.Or(names[store.Name], store.Name), Role: role, Healthy: !store.Failing})
+		stores = append(stores, api.StoreHealth{Name: n.storage.Title(store.Name), Role: role, Healthy: !store.Failing})
 	}
 	return stores
 }

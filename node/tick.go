@@ -100,7 +100,7 @@ func (c *lifeCycle) tick(now time.Time) {
 	if status.Reached(lifecycle.Syncing) || status.Data() == lifecycle.HasData || !n.isolated() {
 		n.Limiter.Tick(status.CaughtUp())
 	}
-	c.tellCallers(v)
+	c.tellCallers()
 	if status.IsSettled() {
 		n.start.Open() // only now, because the calls that have waited need the limiter's Tick
 	}
@@ -113,14 +113,7 @@ func (c *lifeCycle) advance(now time.Time, v *gossip.View) {
 	if c.caughtUp() {
 		c.resumeClocks()
 	}
-	if !c.hasLoaded() {
-		stored := c.stored()
-		if !stored.ReadsDisk {
-			c.node.files.ResumeShares(stored.HasCopy)
-		}
-		c.machine.Load(stored, c.peers(v))
-		c.publish()
-	}
+	c.load(v)
 	for moved := true; moved && !c.status().Reached(lifecycle.Serving); {
 		switch c.machine.Step(now, c.progress(v)) {
 		case lifecycle.None:

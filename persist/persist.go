@@ -140,6 +140,7 @@ type StoreStats struct {
 	WrittenBytes uint64
 	Deleted      uint64 // values
 	Failing      bool   // the last write or the last other call has failed
+	Error        string // of that call; "" unless Failing
 	Load         Load
 }
 

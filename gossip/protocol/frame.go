@@ -54,6 +54,7 @@ const (
 	kindReport
 	kindAuditDigests
 	kindAuditWanted
+	kindUnread
 )
 
 // head is a frame without its sections.
@@ -84,6 +85,7 @@ type frame struct {
 	report       *report
 	auditDigests *auditMessage
 	auditWanted  *auditMessage
+	unread       Stores // the stores that the sender lacks
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -188,6 +190,9 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditDigests = r.auditDigests()
 	case kindAuditWanted:
 		f.auditWanted = r.auditDigests()
+	case kindUnread:
+		f.unread = Stores(r.uint(1))
+		r.bad = r.bad || f.unread == 0
 	default: // skip a section that a later version has added
 		r.b = nil
 	}

@@ -17,6 +17,9 @@ const (
 	UnreadData              // it had no copy, and a store could not be read. It never offers what it has as a copy, so its peers stay incomplete too
 )
 
+// Stores is a set of shared stores. All nodes of a cluster must use the same bit for a store.
+type Stores uint8
+
 // Source says what a node can expect from its peers during its first load.
 type Source uint8
 
@@ -36,6 +39,7 @@ type Load struct {
 	From   string // the member that is asked, while Source is Delivering or Stalled
 	Items  uint64 // how many items have arrived
 	Total  uint64 // about how many there are; 0: unknown
+	Unread Stores // the stores that reachable members without a copy have not read, and that this node does not have
 
 	IsCatchingUp bool // the node has a copy, and the changes that it has missed keep arriving from an established member
 }
@@ -57,6 +61,7 @@ const (
 type loadState struct {
 	Load
 	data       Data
+	unread     Stores    // of this node's own stores, while it has no copy
 	read       uint64    // the progress from Config.Data
 	steps      uint64    // how often a sync has advanced
 	holds      holding   // of this node
@@ -115,6 +120,7 @@ func (n *Node) updateLoad() {
 	if n.cfg.Data != nil {
 		l.data, l.read = n.cfg.Data()
 	}
+	n.updateUnread()
 	p := n.loadSource()
 	if p != nil {
 		n.awaitSource(p)
@@ -126,6 +132,28 @@ func (n *Node) updateLoad() {
 	}
 	l.holds = n.holding(p)
 	l.IsCatchingUp = p == nil && n.isCatchingUp()
+}
+
+// updateUnread finds the stores that this node and its peers lack. Only a node that has read a store can vouch for it. So a node without a copy
+// offers none while a peer lacks a store that this node does not have.
+func (n *Node) updateUnread() {
+	l := &n.load
+	l.unread, l.Unread = 0, 0
+	if l.data == OwnData || l.Source == Delivered {
+		return
+	}
+	var all Stores
+	if n.cfg.Stores != nil {
+		all, l.unread = n.cfg.Stores()
+	}
+	for _, p := range n.peers {
+		if !n.silent(p) {
+			l.Unread |= p.unread &^ all
+		}
+	}
+	if l.Unread != 0 && l.data != ReadingData {
+		l.data = UnreadData
+	}
 }
 
 func (n *Node) awaitSource(p *peer) {

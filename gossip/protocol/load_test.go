@@ -187,6 +187,19 @@ func TestANodeThatLacksAStoreOffersNoCopy(t *testing.T) {
 	l.reports(syncTimeout, Delivering, NotNeeded, Delivering, Delivered)
 }
 
+func TestANodeWithoutAStoreDoesNotVouchForIt(t *testing.T) {
+	c := newCluster(t, 1)
+	a := c.startWith("a", UnreadData)
+	a.cfg.Stores = func() (all, unread Stores) { return 3, 2 }
+	a.fill(10)
+	c.run(time.Second)
+	l := c.startWith("e", NoData)
+	c.run(syncTimeout)
+	if own, peer := l.View().Load, a.View().Load; own.Unread != 2 || peer.Source != NotNeeded {
+		t.Errorf("the empty node has %+v, and its peer %+v", own, peer)
+	}
+}
+
 func TestAReturningNodeCatchesUpWhileItsSyncAdvances(t *testing.T) {
 	c, a := slowCluster(t, 1)
 	a.keepsChanging(0, 3)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Config describes a node. All fields but MaxSilence, WallAhead, Rejoin and Data are required.
+// Config describes a node. All fields but MaxSilence, WallAhead, Rejoin, Data and Stores are required.
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
@@ -27,6 +27,9 @@ type Config struct {
 
 	// Data returns what the node has from its stores, and a number that rises while it reads them. It must not block. nil means OwnData.
 	Data func() (data Data, progress uint64)
+
+	// Stores returns the shared stores in the node's config, and those of them that it has not read. It must not block. nil means none.
+	Stores func() (all, unread Stores)
 
 	// Package gossip sets the following fields once it is listening.
 	Addr      string          // IP:port at which peers reach this node

@@ -14,6 +14,7 @@ import (
 //	audit diff                id (8), point, n × range, items   the ranges that differ, and the sender's items in them
 //	audit reply               items                             the receiver's items in them, or those that are wanted
 //	audit digests, wanted     id (8), point, n × range, m × digest (8), items     see digests.go
+//	unread                    stores (1)                        see Config.Stores
 
 const (
 	auditRanges = 1024    // ranges that the items are divided into

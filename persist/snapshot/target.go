@@ -1,8 +1,10 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -46,9 +48,9 @@ type target struct {
 	isShortOfSpace  bool // for deltas, in the present save
 	reconcileFailed bool // the latest one, in this store
 
-	failed      struct{ put, other bool } // the results of the last calls; guarded by Manager.statsMu
-	lastErr     error                     // error of the last Put, or nil
-	nextPut     time.Time                 // end of our backoff after a failed Put
+	failed      struct{ put, other error } // the results of the last calls; guarded by Manager.statsMu
+	lastErr     error                      // error of the last Put, or nil
+	nextPut     time.Time                  // end of our backoff after a failed Put
 	backoff     *backoff.ExponentialBackOff
 	pausedUntil time.Time // end of a pause that the store requested; no call is made before then
 	pauseErr    error     // the error that requested the pause
@@ -137,13 +139,19 @@ func (m *Manager) noteHealth(r role, op string, err error) {
 	m.updateStats(func(s *persist.Stats) {
 		switch {
 		case op == "put":
-			t.failed.put = err != nil
+			t.failed.put = err
 		case r == fallback && !s.FallbackActive:
-			t.failed.put, t.failed.other = false, err != nil
+			t.failed.put, t.failed.other = nil, err
 		default:
-			t.failed.other = err != nil
+			t.failed.other = err
 		}
-		t.stats.Failing = t.failed.put || t.failed.other
+		failure := cmp.Or(t.failed.put, t.failed.other)
+		t.stats.Failing, t.stats.Error = failure != nil, ""
+		if e := longestPause(failure); e != nil { // unlike a persist.Partial, it names no key
+			t.stats.Error = fmt.Sprint(e.Err)
+		} else if failure != nil {
+			t.stats.Error = failure.Error()
+		}
 	})
 }
 

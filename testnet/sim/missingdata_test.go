@@ -237,6 +237,8 @@ const (
 	storeUp    = "is up"
 	storeDown  = "is down"
 	storeHangs = "hangs"
+
+	storeRefuses = "refuses writes"
 )
 
 func (g *gap) setStore(state string, machines ...*sim.Machine) {
@@ -265,7 +267,7 @@ func (s *storeLink) do(ctx context.Context, op string, call func() error) error 
 			return &persist.Error{Store: s.Name(), Op: op, Kind: persist.Unknown, Err: ctx.Err()}
 		}
 	}
-	if s.state.Load() == storeDown {
+	if s.state.Load() == storeDown || s.state.Load() == storeRefuses && op == "put" {
 		return &persist.Error{Store: s.Name(), Op: op, Err: errors.New("connection refused")}
 	}
 	return call()

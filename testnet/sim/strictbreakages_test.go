@@ -2,7 +2,7 @@ package sim_test
 
 import "testing"
 
-// strictBreakages are source edits that each remove one rule of the protocol of strict limits. The field story names the test that must then fail, and the
+// strictBreakages are source edits that each remove one rule of the protocol of strict limits, or of a start. The field story names the test that must then fail, and the
 // field law is text that its failure must contain.
 var strictBreakages = []breakage{
 	// The log.
@@ -70,6 +70,16 @@ var strictBreakages = []breakage{
 		file: "node/internal/strict/statecopy/statecopy.go", from: "a.fetch(ctx, o)", to: "error(nil)"},
 	{name: "non-voters count for the majority", law: "is no_majority with 7 members", story: "TestNonVotersMakeNoMajority",
 		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
+
+	// Incomplete data.
+	{name: "an unread fallback does not count", law: "partial export: ", story: "TestIncompleteHasOneMeaning",
+		file: "node/internal/storage/load.go", from: "isOwn && i > 0 && load.Listed == 0", to: "i > 0 && load.Listed == 0"},
+	{name: "a returning node is current", law: "partial export: ", story: "TestIncompleteHasOneMeaning",
+		file: "node/internal/lifecycle/gap.go", from: "g.Members || p.AwaitsSync || !s.wasCurrent && !isCurrent", to: "g.Members || false && isCurrent"},
+	{name: "a member without the store vouches for it", law: "partial export: ", story: "TestIncompleteHasOneMeaning",
+		file: "gossip/protocol/load.go", from: "l.Unread |= p.unread &^ all", to: "_ = all"},
+	{name: "a backup stands in for nobody", law: "no export: ", story: "TestIncompleteHasOneMeaning",
+		file: "node/internal/lifecycle/data.go", from: " || s.HasBackup", to: ""},
 
 	// The strict clock.
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",

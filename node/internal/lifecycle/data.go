@@ -20,46 +20,40 @@ const (
 	HasData              // its disk had a complete copy, or a source has finished
 )
 
-// A Gap is a source of data that a node has gone on without. It needs no record of its own, because it follows from facts that last:
-//
-//   - The snapshots of a node without HasData are no copy, so after a restart it needs the same sources again.
-//   - What such a node offers to its peers is no copy either, so they need those sources too.
-//
-// It ends once any reachable member has read the source, or the source is no longer in the config or among the members.
-type Gap uint8
-
-// The values of Gap.
-const (
-	NoGap Gap = iota
-	UnreadStore
-	UnreadMembers // and no shared store has stood in for them
-	UnmetVoters   // empty nodes cannot tell a new cluster from one whose only copy is on a voter that they have never met
-)
-
-// Gap returns the source that the node lacked at the last Machine.Load.
-func (s Status) Gap() Gap { return s.gap }
-
 // Stored is how far a node is with its disk and its shared stores.
 type Stored struct {
 	ReadsDisk   bool // the snapshots, the journal or the Raft log
 	IsDiskStuck bool
 	HasCopy     bool // the disk has been read, and has the result of a completed load
 	ReadsShared bool
-	LacksStore  bool // the primary store, or another one that is known to have values, has not been read
-	IsShared    bool // the primary store is a shared one
-	HasValues   bool // it is, and has delivered data
+	Unread      string // the names of the stores that may have data, and have not been read
+	HasValues   bool   // the primary store is a shared one, and has delivered data
+	HasBackup   bool   // this run has restored the backup of a complete node
+	IsShared    bool   // the primary store is a shared one
+
+	Former protocol.Stores // the shared stores of this and earlier runs without a copy. The operator has given up those that are not in the config
 }
+
+// standsIn reports whether the node has another source for the data of nodes that it has never met.
+func (s Stored) standsIn() bool { return s.IsShared && s.Unread == "" || s.HasBackup }
 
 // Others is what a node can expect from other nodes.
 type Others struct {
 	Source      protocol.Source
-	IsSearching bool // a cluster may exist which has not found this node yet, as when the node that all others join has lost its disk
-	HasMetAll   bool // the node reaches a majority and all members. A join address that stays silent is then taken for a spare one
-	LacksVoters bool // fewer voters than gossip.voters have ever been members
+	Unread      protocol.Stores // see protocol.Load.Unread
+	IsSearching bool            // a cluster may exist which has not found this node yet, as when the node that all others join has lost its disk
+	MissesSeeds bool            // it knows no other node, and its join addresses have not answered
+	LacksVoters bool            // fewer voters than gossip.voters have ever been members
+	HasSynced   bool            // the node is a member, and no sync is due
+	AwaitsSync  bool            // a sync is due that brings changes which the node has missed
+	HasMajority bool
+	ReachesAll  bool // it reaches a majority and all members that have not been replaced
 }
 
-// awaitsVoters reports whether a voter that has not joined yet may have data that no store has.
-func awaitsVoters(s Stored, p Others) bool { return p.LacksVoters && !s.IsShared }
+// lacksSource reports whether a store, or a node that this one has never met, may have data that no reachable member has.
+func lacksSource(s Stored, p Others) bool {
+	return s.Unread != "" || p.Unread != 0 || (p.LacksVoters || p.MissesSeeds) && !s.standsIn()
+}
 
 // Data returns the result of the last Machine.Load.
 func (s Status) Data() Data { return s.data }
@@ -70,8 +64,7 @@ func (s Status) IsComplete() bool { return s.isComplete }
 // Load updates Status.Data and Status.Gap from the state of the node's sources.
 func (m *Machine) Load(s Stored, p Others) {
 	peers := p.Source
-	hasReadAll := !s.ReadsDisk && !s.ReadsShared && !s.LacksStore && peers == protocol.NotNeeded
-	hasReadAll = hasReadAll && !awaitsVoters(s, p)
+	hasReadAll := !s.ReadsDisk && !s.ReadsShared && peers == protocol.NotNeeded && !lacksSource(s, p)
 	if s.HasCopy || peers == protocol.Delivered || hasReadAll && !p.IsSearching {
 		m.status.isComplete = true
 	}
@@ -89,22 +82,7 @@ func (m *Machine) Load(s Stored, p Others) {
 	default:
 		m.status.data = NoSource
 	}
-	m.status.gap = NoGap
-	if m.status.data != HasData {
-		m.status.gap = gapOf(s, p)
-	}
-}
-
-func gapOf(s Stored, p Others) Gap {
-	switch {
-	case s.LacksStore:
-		return UnreadStore
-	case p.Source == protocol.Stalled, p.Source == protocol.Unreachable && !s.HasValues && !p.HasMetAll:
-		return UnreadMembers
-	case awaitsVoters(s, p):
-		return UnmetVoters
-	}
-	return NoGap
+	m.status.updateGap(s, p)
 }
 
 // Offers returns what the node has for peers that ask it for data.
@@ -116,7 +94,7 @@ func (s Status) Offers(stored Stored, others Others) protocol.Data {
 		return protocol.OwnData
 	case stored.ReadsShared:
 		return protocol.ReadingData
-	case stored.LacksStore, awaitsVoters(stored, others):
+	case lacksSource(stored, others):
 		return protocol.UnreadData
 	case stored.HasValues:
 		return protocol.StoredData

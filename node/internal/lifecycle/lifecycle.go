@@ -40,6 +40,7 @@ type Status struct {
 	data       Data
 	gap        Gap
 	isComplete bool
+	wasCurrent bool // the node has been in sync with a majority since its start
 }
 
 // Phase returns the present phase: that of the stop, once it has begun.

@@ -2,30 +2,24 @@ package storage
 
 import (
 	"context"
-	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 
+	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/persist"
-	"github.com/openclaw/edge/persist/datafile"
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
-const (
-	// incompleteFile exists from before a node's first snapshot until it has saved the result of a completed load. Without it, a node that has saved
-	// half of the cluster's data would take that for a copy after a restart.
-	incompleteFile = "snapshots.incomplete"
-
-	// largeRestore is the number of bytes read above which a restore returns its garbage to the operating system immediately. On a node with few
-	// requests, the next collection would be minutes away, and the process would keep the memory.
-	largeRestore = 4 << 20
-)
+// largeRestore is the number of bytes read above which a restore returns its garbage to the operating system immediately. On a node with few
+// requests, the next collection would be minutes away, and the process would keep the memory.
+const largeRestore = 4 << 20
 
 func (s *Service) restore(ctx context.Context) {
 	defer s.restored.Store(true)
-	_, err := os.Stat(s.cfg.Settings.DataFile(incompleteFile))
-	s.isMarked.Store(err == nil)
+	s.readMark()
 	shared, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.awaitsShared, cancel)()
@@ -49,21 +43,75 @@ func (s *Service) SkipShared() { s.skipShared() }
 // Stored returns how far the snapshots have been read, and the number of values so far.
 func (s *Service) Stored() (stored lifecycle.Stored, values uint64) {
 	stats := s.Stats()
-	stored.IsShared = s.stores.Shared
+	stored.IsShared, stored.HasBackup = s.stores.Shared, s.hasBackup.Load()
+	stored.Former = protocol.Stores(s.former.Load())
+	var unread []string
 	for i, store := range stats.Stores {
 		load, isRead := store.Load, !slices.Contains(stats.Unread, store.Name)
-		if own := s.ownStore(); own != nil && own.Name() == store.Name {
+		isOwn := s.isOwn(store.Name)
+		if isOwn {
 			stored.ReadsDisk = !load.HasEnded
 			stored.IsDiskStuck = !load.HasEnded && load.Idle >= snapshot.LoadPatience
 			stored.HasCopy = isRead && load.Read > 0 && !s.isMarked.Load()
 		} else if !load.HasEnded {
 			stored.ReadsShared = true
 		}
-		stored.LacksStore = stored.LacksStore || !isRead && (i == 0 || load.Listed > 0)
+		isSpareDisk := isOwn && i > 0 && load.Listed == 0 // a disk that cannot even be listed must not keep the shared stores from counting
+		if !isRead && !isSpareDisk {
+			unread = append(unread, s.Title(store.Name))
+		}
 		stored.HasValues = stored.HasValues || i == 0 && s.stores.Shared && load.Read > 0
 		values += uint64(load.Read)
 	}
+	stored.Unread = strings.Join(unread, " and ")
 	return stored, values
+}
+
+// NoteBackup sets lifecycle.Stored.HasBackup.
+func (s *Service) NoteBackup() { s.hasBackup.Store(true) }
+
+// The bits of protocol.Stores. They are sent to peers and saved in incompleteFile.
+const (
+	storeKV protocol.Stores = 1 << iota // and any shared store that is not Redis
+	storeRedis
+)
+
+// SharedStores implements protocol.Config.Stores.
+func (s *Service) SharedStores() (all, unread protocol.Stores) {
+	stats := s.Stats()
+	for _, store := range stats.Stores {
+		bit := storeKV
+		switch {
+		case s.isOwn(store.Name):
+			continue
+		case store.Name == "redis":
+			bit = storeRedis
+		}
+		all |= bit
+		if slices.Contains(stats.Unread, store.Name) {
+			unread |= bit
+		}
+	}
+	return all, unread
+}
+
+// Title returns the name of a store for people.
+func (s *Service) Title(name string) string {
+	isLocal := s.cfg.Settings.Persist.Backend == config.BackendLocal && s.cfg.Settings.Stores == nil
+	switch {
+	case name == "disk", name == "kv" && isLocal: // the metrics call the primary store kv in any case
+		return "the disk"
+	case name == "kv":
+		return "Cloudflare KV"
+	case name == "redis":
+		return "Redis"
+	}
+	return name
+}
+
+func (s *Service) isOwn(name string) bool {
+	own := s.ownStore()
+	return own != nil && own.Name() == name
 }
 
 // ownStore returns the store in the data directory, or nil.
@@ -72,20 +120,4 @@ func (s *Service) ownStore() persist.Store {
 		return s.stores.Disk
 	}
 	return s.stores.Primary
-}
-
-// markIncomplete creates incompleteFile, unless the disk has a copy. It precedes the first snapshot.
-func (s *Service) markIncomplete() {
-	path := s.cfg.Settings.DataFile(incompleteFile)
-	if stored, _ := s.Stored(); !stored.HasCopy && path != "" {
-		s.isMarked.Store(true)
-		_ = datafile.WriteSynced(path, nil, 0o600) // if the disk fails, the snapshots report that
-	}
-}
-
-// markComplete removes incompleteFile.
-func (s *Service) markComplete() {
-	if s.isMarked.Swap(false) {
-		_ = os.Remove(s.cfg.Settings.DataFile(incompleteFile)) // if it stays, the next start only waits for its peers
-	}
 }

@@ -35,6 +35,7 @@ type shares struct {
 	saved   savedShares    // what the next write saves; the zero value grants nothing
 	away    time.Duration  // how much of maxAway is used
 	resumed time.Time      // when ResumeShares was first called
+	hadCopy bool           // the disk had the usage of the previous run
 	limits  *limit.InForce // what saved.Windows was computed from
 
 	isRestart bool // see IsBriefRestart
@@ -73,7 +74,7 @@ func (f *Files) ResumeShares(isComplete bool) {
 	if !s.resumed.IsZero() {
 		return
 	}
-	s.resumed = time.Now()
+	s.resumed, s.hadCopy = time.Now(), isComplete
 	if isComplete && s.saved.At != 0 {
 		private.Of(f.cfg.Limiter).ResumeShares(s.saved.Windows)
 		return
@@ -88,7 +89,7 @@ func (f *Files) noteShares() (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	data := private.Of(f.cfg.Limiter).StartGate().Data()
-	if s.resumed.IsZero() || data.IsLoading || data.Missing != "" {
+	if s.resumed.IsZero() || data.IsLoading || data.Missing != "" && !s.hadCopy {
 		return false
 	}
 	caughtUp := f.cfg.Limiter.CaughtUp()

@@ -89,11 +89,13 @@ type Service struct {
 	awaitsShared context.Context // until SkipShared
 	skipShared   context.CancelFunc
 
-	restored atomic.Bool
-	marking  sync.Once     // of markIncomplete
-	isMarked atomic.Bool   // incompleteFile exists
-	intact   atomic.Bool   // see checkSnapshot
-	begun    chan struct{} // closed by Begin
+	restored  atomic.Bool
+	marking   sync.Once     // of markIncomplete
+	isMarked  atomic.Bool   // incompleteFile exists
+	former    atomic.Uint32 // lifecycle.Stored.Former
+	hasBackup atomic.Bool   // see NoteBackup
+	intact    atomic.Bool   // see checkSnapshot
+	begun     chan struct{} // closed by Begin
 
 	successor    atomic.Uint64 // the writer of the voter that saves the changes of this stopping node; 0: none
 	primaryFails atomic.Bool   // the last write to the primary store failed
@@ -217,6 +219,5 @@ func (s *Service) Unread(local bool) []string {
 	if !s.Enabled() {
 		return nil
 	}
-	own := s.ownStore()
-	return slices.DeleteFunc(s.snapshots.Stats().Unread, func(name string) bool { return local && (own == nil || name != own.Name()) })
+	return slices.DeleteFunc(s.snapshots.Stats().Unread, func(name string) bool { return local && !s.isOwn(name) })
 }

@@ -173,6 +173,9 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"a peer's clock", func(s *State) { s.Members[ap].ClockSkewMS = 3000 }, "", 1, "", ""},
 
 		{"the fallback is dead", func(s *State) { s.Stores[1].Healthy = false }, "fallback_store_failing", 1, "Redis, is failing.*if Cloudflare KV failed", "snapshots go to"},
+		{"the fallback rejects the password", func(s *State) {
+			s.Stores[1].Healthy, s.StoreErrors = false, []string{"", "WRONGPASS: check the password"}
+		}, "fallback_store_failing", 1, "WRONGPASS: check the password.*if Redis is gone for good, remove it", "the log"},
 		{"KV is down", func(s *State) { s.Stores[0].Healthy, s.UsesFallback = false, true }, "primary_store_failing", 1, "Cloudflare KV, is failing.*snapshots go to Redis", "old"},
 		{"both stores are down", func(s *State) {
 			s.Stores[0].Healthy, s.Stores[1].Healthy = false, false

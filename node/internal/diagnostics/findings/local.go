@@ -34,16 +34,16 @@ func (d *diagnosis) checkStores(isStarted bool) {
 		old.problem, old.after = "the latest snapshot is too old, and the usage since then is lost if all nodes crash now", settling
 		d.add(old)
 	}
-	for _, store := range d.Stores {
+	for i, store := range d.Stores {
 		if !store.Healthy {
-			d.add(d.failingStore(store))
+			d.add(d.failingStore(store, d.storeError(i)))
 		}
 	}
-	if len(d.Skipped) > 0 {
+	if cause, remedy := d.Gap.Explain(); cause != "" {
 		d.add(finding{
 			id: "data_incomplete", severity: warning, nodes: []string{d.Node},
-			problem: "data may be missing, because this node has started without that of " + list(d.Skipped),
-			action:  "this node adds their data as it arrives, without a restart; if this lasts, check that it reaches them",
+			problem: "data may be missing, because " + cause,
+			action:  "exports fail until the data arrives, which needs no restart; if this lasts, " + remedy,
 		})
 	}
 	if isStarted && len(d.UnknownWriters) > 0 {
@@ -56,11 +56,19 @@ func (d *diagnosis) checkStores(isStarted bool) {
 	}
 }
 
-func (s *State) failingStore(store api.StoreHealth) finding {
+// storeError returns the last error of the store with this index in State.Stores.
+func (s *State) storeError(i int) string {
+	if i >= len(s.StoreErrors) || s.StoreErrors[i] == "" {
+		return "the log has the error"
+	}
+	return s.StoreErrors[i]
+}
+
+func (s *State) failingStore(store api.StoreHealth, failure string) finding {
 	f := finding{
 		id: store.Role + "_store_failing", severity: warning, nodes: []string{s.Node}, isLogged: true,
 		problem: fmt.Sprintf("the %s store, %s, is failing", store.Role, store.Name),
-		action:  "the log has the error; repair the store, and this node uses it again within about a minute",
+		action:  failure + "; once that is repaired, this node uses the store again within about a minute",
 	}
 	hasFallback := slices.ContainsFunc(s.Stores, func(other api.StoreHealth) bool { return other.Role == "fallback" && other.Healthy })
 	switch {
@@ -70,7 +78,10 @@ func (s *State) failingStore(store api.StoreHealth) finding {
 	case store.Role == "primary" && hasFallback && s.UsesFallback:
 		f.alert = "OpenClawStoreFallbackActive"
 		f.problem += ", so snapshots go to " + s.Stores[1].Name
-		f.action = "the log has the error; once the store recovers, the data is copied back automatically"
+		f.action = failure + "; once the store recovers, the data is copied back automatically"
+	}
+	if store.Name != "the disk" {
+		f.action += "; if " + store.Name + " is gone for good, remove it from persist in the config of every node, and restart them"
 	}
 	return f
 }

@@ -36,9 +36,9 @@ type State struct {
 	Lease    time.Duration
 	Paused   time.Duration // how long the process was paused, if that has just ended and so explains the silence of its peers
 
-	IsReceiving bool     // a peer is delivering its data
-	IsStalled   bool     // see lifecycle.Stalled
-	Skipped     []string // the sources of data that the start has gone on without
+	IsReceiving bool          // a peer is delivering its data
+	IsStalled   bool          // see lifecycle.Stalled
+	Gap         lifecycle.Gap // the sources of data that the start has gone on without
 
 	Members      []Member // sorted by name; includes this node once it has joined
 	Broken       []Link
@@ -56,6 +56,7 @@ type State struct {
 	Outage *Outage // nil unless the node denies all requests to strict limits
 
 	Stores        []api.StoreHealth // the primary one first
+	StoreErrors   []string          // in the same order
 	UsesFallback  bool
 	SnapshotEvery time.Duration // 0 if nothing is stored
 	SnapshotAge   time.Duration // 0 if there is no snapshot yet

@@ -42,6 +42,8 @@ type Header struct {
 	Node     string        `json:"node"`
 	Time     time.Time     `json:"time"`
 	Readings crdt.Readings `json:"readings"` // the refill clock's readings at Time
+
+	IsPartial bool `json:"partial,omitempty"` // the node knew that its data was incomplete
 }
 
 // ReadingsAt returns what the refill clock of the backup's cluster would read at a time, had it run on at full speed.
