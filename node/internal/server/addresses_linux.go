@@ -4,20 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
 )
 
 // serveAddresses offers the content of addresses.json on an abstract Unix socket, which needs no
-// writable disk. Package ctl derives the same name from the data directory's lock file.
+// writable disk. Package ctl derives the same name from the data directory.
 func serveAddresses(dir string, content []byte) (stop func(), err error) {
-	var lock syscall.Stat_t
-	if err := syscall.Stat(filepath.Join(dir, "lock"), &lock); err != nil {
+	var id syscall.Stat_t
+	if err := syscall.Stat(dir, &id); err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("unix", fmt.Sprintf("@openclaw-edge/%d/%d", lock.Dev, lock.Ino))
+	l, err := net.Listen("unix", fmt.Sprintf("@openclaw-edge/%d/%d", id.Dev, id.Ino))
 	if err != nil {
 		return nil, err
 	}
