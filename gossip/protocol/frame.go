@@ -54,7 +54,7 @@ const (
 	kindReport
 	kindAuditDigests
 	kindAuditWanted
-	kindUnread
+	kindStores
 )
 
 // head is a frame without its sections.
@@ -85,7 +85,7 @@ type frame struct {
 	report       *report
 	auditDigests *auditMessage
 	auditWanted  *auditMessage
-	unread       Stores // the stores that the sender lacks
+	stores       *storeReport
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -190,9 +190,8 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditDigests = r.auditDigests()
 	case kindAuditWanted:
 		f.auditWanted = r.auditDigests()
-	case kindUnread:
-		f.unread = Stores(r.uint(1))
-		r.bad = r.bad || f.unread == 0
+	case kindStores:
+		f.stores = r.storeReport()
 	default: // skip a section that a later version has added
 		r.b = nil
 	}

@@ -56,14 +56,14 @@ func encode(f *frame) []byte {
 	if f.report != nil {
 		b = appendSection(b, kindReport, f.report.encode())
 	}
-	if f.unread != 0 {
-		b = appendSection(b, kindUnread, []byte{byte(f.unread)})
-	}
 	if f.auditDigests != nil {
 		b = appendSection(b, kindAuditDigests, f.auditDigests.encodeDigests())
 	}
 	if f.auditWanted != nil {
 		b = appendSection(b, kindAuditWanted, f.auditWanted.encodeDigests())
+	}
+	if f.stores != nil {
+		b = appendSection(b, kindStores, f.stores.encode())
 	}
 	return appendChecksum(b)
 }
@@ -144,7 +144,7 @@ func FuzzDecodeFrame(f *testing.F) {
 func TestSectionsOfALaterVersionAreSkipped(t *testing.T) {
 	h := head{cluster: 1, node: "a", writer: 1}
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))
-	b = appendSection(b, kindUnread+1, []byte("something new"))
+	b = appendSection(b, kindStores+1, []byte("something new"))
 	f, err := decodeFrame(appendChecksum(b))
 	if err != nil || len(f.items) != 1 {
 		t.Errorf("%+v, %v", f, err)

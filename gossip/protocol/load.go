@@ -17,9 +17,6 @@ const (
 	UnreadData              // it had no copy, and a store could not be read. It never offers what it has as a copy, so its peers stay incomplete too
 )
 
-// Stores is a set of shared stores. All nodes of a cluster must use the same bit for a store.
-type Stores uint8
-
 // Source says what a node can expect from its peers during its first load.
 type Source uint8
 
@@ -61,14 +58,14 @@ const (
 type loadState struct {
 	Load
 	data       Data
-	unread     Stores    // of this node's own stores, while it has no copy
-	read       uint64    // the progress from Config.Data
-	steps      uint64    // how often a sync has advanced
-	holds      holding   // of this node
-	awaited    holding   // the most that a peer has held while this node waited for it
-	lastSource string    // the peer that it has waited for last
-	got        holding   // the most that a finished sync was worth
-	advancedAt time.Time // when the load last advanced, or began
+	stores     *storeReport // nil once this node has a copy
+	read       uint64       // the progress from Config.Data
+	steps      uint64       // how often a sync has advanced
+	holds      holding      // of this node
+	awaited    holding      // the most that a peer has held while this node waited for it
+	lastSource string       // the peer that it has waited for last
+	got        holding      // the most that a finished sync was worth
+	advancedAt time.Time    // when the load last advanced, or began
 }
 
 // lacks reports whether the first load needs what p holds, or is about to hold.
@@ -120,7 +117,7 @@ func (n *Node) updateLoad() {
 	if n.cfg.Data != nil {
 		l.data, l.read = n.cfg.Data()
 	}
-	n.updateUnread()
+	n.updateStores()
 	p := n.loadSource()
 	if p != nil {
 		n.awaitSource(p)
@@ -132,28 +129,6 @@ func (n *Node) updateLoad() {
 	}
 	l.holds = n.holding(p)
 	l.IsCatchingUp = p == nil && n.isCatchingUp()
-}
-
-// updateUnread finds the stores that this node and its peers lack. Only a node that has read a store can vouch for it. So a node without a copy
-// offers none while a peer lacks a store that this node does not have.
-func (n *Node) updateUnread() {
-	l := &n.load
-	l.unread, l.Unread = 0, 0
-	if l.data == OwnData || l.Source == Delivered {
-		return
-	}
-	var all Stores
-	if n.cfg.Stores != nil {
-		all, l.unread = n.cfg.Stores()
-	}
-	for _, p := range n.peers {
-		if !n.silent(p) {
-			l.Unread |= p.unread &^ all
-		}
-	}
-	if l.Unread != 0 && l.data != ReadingData {
-		l.data = UnreadData
-	}
 }
 
 func (n *Node) awaitSource(p *peer) {

@@ -39,7 +39,7 @@ type peer struct {
 	earlyAudit   *auditMessage  // its checksums, if they came before hears was known
 	auditID      uint64         // ID of its audit whose digests we have sent, or 0
 	report       report         // from its newest packet
-	unread       Stores         // from the same packet as report
+	stores       *storeReport   // from the same packet as report; nil if it has a copy
 	holdsSince   time.Time      // when report.holds last changed
 	fetched      fetched
 

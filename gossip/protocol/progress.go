@@ -32,7 +32,7 @@ func (r *reader) report() *report {
 	return v
 }
 
-// reportFor returns the encoded report section for a packet to p, or nil. If this node lacks stores, their section follows.
+// reportFor returns the encoded report section for a packet to p, or nil.
 func (n *Node) reportFor(p *peer) []byte {
 	if p.version == 0 || n.load.holds == holdsAll && !p.syncing {
 		return nil
@@ -45,11 +45,7 @@ func (n *Node) reportFor(p *peer) []byte {
 			r.total = uint64(max(p.serving.total, p.serving.scanned))
 		}
 	}
-	b := appendSection(nil, kindReport, r.encode())
-	if n.load.unread != 0 {
-		b = appendSection(b, kindUnread, []byte{byte(n.load.unread)})
-	}
-	return b
+	return appendSection(nil, kindReport, r.encode())
 }
 
 // fetched is how far the syncs from one peer have got since the last one that finished. A sync that starts over advances only beyond that.
@@ -66,7 +62,11 @@ func (n *Node) noteReport(p *peer, f *frame) {
 	} else if f.founders != 0 {
 		r.holds = holdsAll
 	}
-	p.report, p.unread = r, f.unread
+	p.stores = f.stores
+	if n.lacksStoreOf(p) {
+		r.holds = min(r.holds, holdsPart)
+	}
+	p.report = r
 	if r.holds != old.holds {
 		p.holdsSince = n.now
 	}

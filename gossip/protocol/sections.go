@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go, and the report in progress.go.
+// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go, the report in progress.go, and the stores in stores.go.
 // Items run to the end of the body.
 //
 //	sync request, sync done   id (8)
@@ -14,7 +14,6 @@ import (
 //	audit diff                id (8), point, n × range, items   the ranges that differ, and the sender's items in them
 //	audit reply               items                             the receiver's items in them, or those that are wanted
 //	audit digests, wanted     id (8), point, n × range, m × digest (8), items     see digests.go
-//	unread                    stores (1)                        see Config.Stores
 
 const (
 	auditRanges = 1024    // ranges that the items are divided into

@@ -19,7 +19,7 @@ const (
 type draft struct {
 	sentFrame
 	b      []byte
-	report []byte // the last section, which send appends
+	report []byte // the last sections, which send appends
 }
 
 func (d *draft) section(k kind, body []byte) { d.b = appendSection(d.b, k, body) }
@@ -48,7 +48,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 	}
 	d := &draft{sentFrame: sentFrame{seq: p.seq, at: n.now, stream: flags&flagStream != 0}, b: appendHead(make([]byte, 0, size), &h)}
 	if !d.stream {
-		d.report = n.reportFor(p)
+		d.report = n.appendStores(n.reportFor(p), p)
 	}
 	return d
 }

@@ -33,7 +33,7 @@ func TestIncompleteHasOneMeaning(t *testing.T) {
 			s.write()
 			for range 4 {
 				oneOf(s.strictCluster, s.loseEverything, s.loseEverything, s.returnCutOff, s.returnCutOff, s.restoreWithoutAVoter,
-					s.loseOneDisk, s.restartAll, s.changeStore, s.toggleSidecar, s.write, s.repair)()
+					s.loseOneDisk, s.restartAll, s.restartAll, s.changeStore, s.toggleSidecar, s.write, s.repair)()
 				s.watch(oneOf[time.Duration](s.strictCluster, 1, 8, 22) * time.Second)
 				s.provokeLockout()
 			}
@@ -43,11 +43,12 @@ func TestIncompleteHasOneMeaning(t *testing.T) {
 	})
 }
 
-// sources is a cluster of three voters, and a sidecar that never votes and has no store.
+// sources is a cluster of three voters, and a sidecar that never votes and lacks a store.
 type sources struct {
 	*gap
-	sidecar *sim.Machine
-	stores  []*namedStore // the primary one first
+	sidecar      *sim.Machine
+	sidecarHasKV bool          // but never the fallback
+	stores       []*namedStore // the primary one first
 	copies
 }
 
@@ -68,6 +69,7 @@ func playSources(t *testing.T, seed uint64, story func(*sources)) {
 	for _, name := range [][]string{nil, {"kv", "redis"}, {"redis"}, {"kv", "redis"}}[seed%4] {
 		s.stores = append(s.stores, &namedStore{storeLink: storeLink{Store: newSharedStore()}, name: name})
 	}
+	s.sidecarHasKV = seed%4 == 3
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: s.configure}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t = cluster, t
 		defer func() {
@@ -85,7 +87,7 @@ func (s *sources) configure(cfg *config.Config) error {
 	cfg.Join, cfg.NoVote = addresses(s.members), cfg.Node == s.sidecar.Name
 	own, err := disk.Open("disk", cfg.DataFile("snapshots"))
 	cfg.Stores = &config.Stores{Primary: own}
-	if len(s.stores) > 0 && !cfg.NoVote {
+	if len(s.stores) > 0 && (!cfg.NoVote || s.sidecarHasKV) {
 		cfg.Stores = &config.Stores{Primary: s.stores[0], Shared: true, Disk: own}
 	}
 	if len(s.stores) > 1 && !cfg.NoVote {
@@ -157,6 +159,10 @@ func (s *sources) loseEverything() {
 	}
 	s.wipe(s.Machines...)
 	s.changeStore()
+	if oneOf(s.strictCluster, true, false, false) {
+		s.start(s.sidecar)
+		s.watch(12 * time.Second) // it founds a cluster
+	}
 	s.start(s.inRandomOrder()[oneOf(s.strictCluster, 0, 0, 1):]...)
 	if oneOf(s.strictCluster, true, false) {
 		s.watch(oneOf[time.Duration](s.strictCluster, 0, 5) * time.Second)
@@ -210,7 +216,10 @@ func (s *sources) restartAll() {
 	isComplete := !slices.ContainsFunc(s.members, func(m *sim.Machine) bool { return !s.hasSaved(m, s.Now()) })
 	s.stop(s.members...)
 	s.HealAll()
-	s.changeStore()
+	if oneOf(s.strictCluster, true, false) {
+		s.changeStore()
+	}
+	s.watch(oneOf[time.Duration](s.strictCluster, 0, 5) * time.Second)
 	s.start(s.inRandomOrder()...)
 	if isComplete {
 		s.awaitExports(s.members, 20*time.Second)

@@ -77,7 +77,7 @@ var strictBreakages = []breakage{
 	{name: "a returning node is current", law: "partial export: ", story: "TestIncompleteHasOneMeaning",
 		file: "node/internal/lifecycle/gap.go", from: "g.Members || p.AwaitsSync || !s.wasCurrent && !isCurrent", to: "g.Members || false && isCurrent"},
 	{name: "a member without the store vouches for it", law: "partial export: ", story: "TestIncompleteHasOneMeaning",
-		file: "gossip/protocol/load.go", from: "l.Unread |= p.unread &^ all", to: "_ = all"},
+		file: "gossip/protocol/stores.go", from: "l.Unread = unread &^ l.stores.all", to: "_ = unread"},
 	{name: "a backup stands in for nobody", law: "no export: ", story: "TestIncompleteHasOneMeaning",
 		file: "node/internal/lifecycle/data.go", from: " || s.HasBackup", to: ""},
 
