@@ -1,8 +1,9 @@
 package ctl
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/csv"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,40 +29,57 @@ func writePlansCSV(s *session, all []api.Customer) error {
 	return plan.WriteCSV(s.out, all)
 }
 
-// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, followed by api.UsageColumns. If the quota has a `then`
+// usageCSV has a column for each part of the key, named as "plan import" expects it, followed by api.UsageColumns. If the quota has a `then`
 // setting, a last column holds it.
-func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
-	out := csv.NewWriter(w)
+type usageCSV struct {
+	hasRows, hasThen bool
+	text             bytes.Buffer
+	out              *csv.Writer // to text
+}
+
+func (c *usageCSV) row(keys []string, u *api.Used) string {
+	if !c.hasRows {
+		c.hasRows, c.hasThen = true, u.Then != ""
+	}
+	parts := max(1, len(keys))
+	texts := api.Values(u.Key, parts)
+	if texts == nil { // the key was hashed as a whole, so it cannot be split
+		texts = append([]string{u.Key}, make([]string, parts-1)...)
+	}
+	if u.Window == "lifetime" {
+		u.ResetsAt = nil
+	}
+	return c.line(append(texts, u.Limit, u.Plan), u.Then, number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp),
+		u.Window, timeCell(u.StartsAt), timeCell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
+}
+
+// line encodes a row. It escapes texts and then, which users have chosen.
+func (c *usageCSV) line(texts []string, then string, others ...string) string {
+	if c.hasThen {
+		others = append(others, api.EscapeCell(then))
+	}
+	for i, text := range texts {
+		if text == api.NoValue { // many CSV readers reject a NUL byte
+			text = ""
+		}
+		texts[i] = api.EscapeCell(text)
+	}
+	if c.out == nil {
+		c.out = csv.NewWriter(&c.text)
+	}
+	c.text.Reset()
+	_ = c.out.Write(append(texts, others...)) // writes to memory cannot fail
+	c.out.Flush()
+	return c.text.String()
+}
+
+func (c *usageCSV) write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error {
+	keys := slices.Clone(all.Keys)
 	if len(keys) == 0 { // a global limit
 		keys = []string{"key"}
 	}
-	write := func(texts []string, then string, others ...string) {
-		if len(rows) > 0 && rows[0].used.Then != "" {
-			others = append(others, api.EscapeCell(then))
-		}
-		for i, text := range texts {
-			if text == api.NoValue { // many CSV readers reject a NUL byte
-				text = ""
-			}
-			texts[i] = api.EscapeCell(text)
-		}
-		_ = out.Write(append(texts, others...)) // out.Error reports a failed write below
-	}
-	write(slices.Clone(keys), "then", api.UsageColumns()...)
-	for _, row := range rows {
-		u := row.used
-		texts := api.Values(u.Key, len(keys))
-		if texts == nil { // the key was hashed as a whole, so it cannot be split
-			texts = append([]string{u.Key}, make([]string, len(keys)-1)...)
-		}
-		if u.Window == "lifetime" {
-			u.ResetsAt = nil
-		}
-		write(append(texts, u.Limit, u.Plan), u.Then, number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp), u.Window,
-			timeCell(u.StartsAt), timeCell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
-	}
-	out.Flush()
-	return out.Error()
+	_, _ = out.WriteString(c.line(keys, "then", api.UsageColumns()...))
+	return rows.each(func(text []byte) { _, _ = out.Write(text) })
 }
 
 func timeCell(t *time.Time) string {

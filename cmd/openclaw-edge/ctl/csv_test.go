@@ -15,10 +15,9 @@ func TestUsageCSVHasAnEmptyCellForAMissingValue(t *testing.T) {
 		{[]string{"user"}, api.NoValue, "\n,members,,3,"},
 		{[]string{"org", "user"}, "acme|" + api.NoValue, "\nacme,,members,,3,"},
 	} {
-		var out strings.Builder
-		err := writeUsageCSV(&out, c.names, []usageRow{{used: &api.Used{Limit: "members", Key: c.key, Used: 3}}})
-		if err != nil || !strings.Contains(out.String(), c.want) {
-			t.Errorf("key %q: got %q and error %v, want a row that starts with %q", c.key, out.String(), err, c.want)
+		got := formatUsage(t, new(usageCSV), api.UsagePage{Keys: c.names, Usage: []api.Used{{Limit: "members", Key: c.key, Used: 3}}})
+		if !strings.Contains(got, c.want) {
+			t.Errorf("key %q: got %q, want a row that starts with %q", c.key, got, c.want)
 		}
 	}
 }

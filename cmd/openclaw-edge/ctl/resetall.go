@@ -66,7 +66,17 @@ func (c *resetCmd) resetAll(s *session) error {
 }
 
 func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
-	export, rows, err := fetchUsage(s, url.Values{"limit": {c.Limit}})
+	plan := &resetPlan{Limit: c.Limit}
+	export, err := fetchUsage(s, url.Values{"limit": {c.Limit}}, func(_ []string, u *api.Used) {
+		clears := u.Used > 0 && !c.LockoutOnly
+		if clears && isPrepaid(u) {
+			clears = false
+			plan.Prepaid++
+		}
+		if clears || u.LockedForMS > 0 {
+			plan.steps = append(plan.steps, resetStep{key: u.Key, lockoutOnly: !clears})
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -80,18 +90,8 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 	if limit.InFlight {
 		return nil, fmt.Errorf("%s is a concurrency limit, and running calls cannot be reset; settle them, or let their reservations expire", name(c.Limit))
 	}
-	plan := &resetPlan{Limit: c.Limit, names: limit.Keys, places: placesOf(limit.Key)}
-	for _, row := range rows {
-		u := row.used
-		clears := u.Used > 0 && !c.LockoutOnly
-		if clears && isPrepaid(u) {
-			clears = false
-			plan.Prepaid++
-		}
-		if clears || u.LockedForMS > 0 {
-			plan.steps = append(plan.steps, resetStep{key: u.Key, lockoutOnly: !clears})
-		}
-	}
+	plan.names, plan.places = limit.Keys, placesOf(limit.Key)
+	slices.SortFunc(plan.steps, func(a, b resetStep) int { return strings.Compare(a.key, b.key) })
 	plan.Keys = len(plan.steps)
 	return plan, nil
 }

@@ -86,9 +86,11 @@ func (s *session) warnReadAs(readAs string) {
 	}
 }
 
+const columnGap = 2
+
 // table writes rows under a header, in columns.
 func table(w io.Writer, header string, rows [][]string) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := tabwriter.NewWriter(w, 0, 0, columnGap, ' ', 0)
 	fmt.Fprintln(t, strings.ReplaceAll(header, "|", "\t"))
 	for _, row := range rows {
 		fmt.Fprintln(t, strings.Join(row, "\t"))

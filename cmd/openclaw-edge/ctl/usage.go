@@ -1,16 +1,12 @@
 package ctl
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -96,20 +92,26 @@ func (c *usageCmd) Run(s *session) error {
 	return nil
 }
 
+const usageHeader = "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|"
+
 func usageTable(w io.Writer, usage []api.Used, previous bool) {
 	rows := make([][]string, len(usage))
-	for i, u := range usage {
-		when := refills(u.RefillRate, &u.Quota)
-		if previous {
-			when = strings.Replace(when, "resets", "ended", 1)
-		}
-		left, total := strconv.FormatInt(u.Remaining, 10), number(u.Capacity+u.ToppedUp)
-		if u.Unlimited {
-			left, total = "unlimited", "unlimited"
-		}
-		rows[i] = []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), left, total, orDash(u.Plan), when + standing(&u)}
+	for i := range usage {
+		rows[i] = usageCells(&usage[i], previous)
 	}
-	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|", rows)
+	table(w, usageHeader, rows)
+}
+
+func usageCells(u *api.Used, previous bool) []string {
+	when := refills(u.RefillRate, &u.Quota)
+	if previous {
+		when = strings.Replace(when, "resets", "ended", 1)
+	}
+	left, total := strconv.FormatInt(u.Remaining, 10), number(u.Capacity+u.ToppedUp)
+	if u.Unlimited {
+		left, total = "unlimited", "unlimited"
+	}
+	return []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), left, total, orDash(u.Plan), when + standing(u)}
 }
 
 // standing returns notes on a key that its figures do not show, such as an override, a debt or a lockout. Each note starts with a comma.
@@ -142,65 +144,4 @@ func standing(u *api.Used) (text string) {
 		text += ", then " + name(u.Then)
 	}
 	return text
-}
-
-// usageRow is one row of a usage export. It is kept small, so that a million rows are quick to append and to sort.
-type usageRow struct {
-	key  string
-	used *api.Used
-}
-
-// fetchUsage returns all rows of an export, sorted by key, and a UsagePage with the export's fields other than the rows.
-func fetchUsage(s *session, query url.Values) (all api.UsagePage, received []usageRow, err error) {
-	var rows atomic.Int64
-	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
-	defer stop()
-	for more, pageSize := true, 0; more; {
-		page := api.UsagePage{Usage: make([]api.Used, 0, pageSize)}
-		status, body, err := s.call("GET", "/-/usage?"+query.Encode())
-		if err != nil {
-			stop()
-			_, err = s.decode(status, body, err, nil)
-			return all, nil, err
-		}
-		if err := s.unmarshal(body, &page); err != nil {
-			return all, nil, err
-		}
-		all.Keys, all.StrictUnavailable = page.Keys, cmp.Or(all.StrictUnavailable, page.StrictUnavailable)
-		for i := range page.Usage {
-			received = append(received, usageRow{page.Usage[i].Key, &page.Usage[i]})
-		}
-		rows.Store(int64(len(received)))
-		query.Set("from", page.Next)
-		more, pageSize = page.Next != "", len(page.Usage)
-	}
-	slices.SortFunc(received, func(a, b usageRow) int { return strings.Compare(a.key, b.key) })
-	return all, received, nil
-}
-
-// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
-func exportUsage(s *session, query url.Values) error {
-	all, received, err := fetchUsage(s, query)
-	if err != nil {
-		return err
-	}
-	if all.StrictUnavailable != "" {
-		s.warn("this export may lack usage, so do not bill from it: %s", all.StrictUnavailable)
-	}
-	if s.csv {
-		return writeUsageCSV(s.out, all.Keys, received)
-	}
-	all.Usage = make([]api.Used, len(received))
-	for i, r := range received {
-		all.Usage[i] = *r.used
-	}
-	switch {
-	case s.json:
-		return json.NewEncoder(s.out).Encode(all)
-	case len(all.Usage) == 0:
-		s.say("no usage of %s in this window", name(query.Get("limit")))
-	default:
-		usageTable(s.out, all.Usage, query.Has("window"))
-	}
-	return nil
 }

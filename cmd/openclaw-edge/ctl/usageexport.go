@@ -1,0 +1,136 @@
+package ctl
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"unicode/utf8"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// fetchUsage calls visit for every row of an export, in no order, with the names of the parts of its
+// key. It returns a UsagePage with the export's fields other than the rows.
+func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.Used)) (all api.UsagePage, err error) {
+	var rows atomic.Int64
+	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
+	defer stop()
+	for more, pageSize := true, 0; more; {
+		page := api.UsagePage{Usage: make([]api.Used, 0, pageSize)}
+		status, body, err := s.call("GET", "/-/usage?"+query.Encode())
+		if err != nil {
+			stop()
+			_, err = s.decode(status, body, err, nil)
+			return all, err
+		}
+		if err := s.unmarshal(body, &page); err != nil {
+			return all, err
+		}
+		all.Keys, all.StrictUnavailable = page.Keys, cmp.Or(all.StrictUnavailable, page.StrictUnavailable)
+		for i := range page.Usage {
+			visit(page.Keys, &page.Usage[i])
+		}
+		rows.Add(int64(len(page.Usage)))
+		query.Set("from", page.Next)
+		more, pageSize = page.Next != "", len(page.Usage)
+	}
+	return all, nil
+}
+
+// usageFormat is an output format of an export.
+type usageFormat interface {
+	// row returns the text of a row. All rows pass it before write is called.
+	row(keys []string, u *api.Used) string
+	// write writes the whole export. The caller checks out for an error.
+	write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error
+}
+
+// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
+func exportUsage(s *session, query url.Values) error {
+	var format usageFormat = &usageColumns{previous: query.Has("window")}
+	if s.csv {
+		format = new(usageCSV)
+	} else if s.json {
+		format = usageJSON{}
+	}
+	var rows sortedRows
+	all, err := fetchUsage(s, query, func(keys []string, u *api.Used) { rows.add(u.Key, format.row(keys, u)) })
+	if err != nil {
+		return err
+	}
+	if all.StrictUnavailable != "" {
+		s.warn("this export may lack usage, so do not bill from it: %s", all.StrictUnavailable)
+	}
+	if rows.count == 0 && !s.csv && !s.json {
+		s.say("no usage of %s in this window", name(query.Get("limit")))
+		return nil
+	}
+	out := bufio.NewWriterSize(s.out, 64<<10)
+	return cmp.Or(format.write(out, &all, &rows), out.Flush())
+}
+
+// usageJSON writes one api.UsagePage with all rows.
+type usageJSON struct{}
+
+func (usageJSON) row(_ []string, u *api.Used) string {
+	text, _ := json.Marshal(u) // it has just been decoded
+	return string(text)
+}
+
+func (usageJSON) write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error {
+	const list = `"usage":[`
+	all.Usage = []api.Used{}
+	empty, err := json.Marshal(all)
+	if err != nil {
+		return err
+	}
+	before, after, _ := strings.Cut(string(empty), list)
+	_, _ = out.WriteString(before + list)
+	separator := ""
+	err = rows.each(func(text []byte) {
+		_, _ = out.WriteString(separator)
+		_, _ = out.Write(text)
+		separator = ","
+	})
+	_, _ = out.WriteString(after + "\n")
+	return err
+}
+
+// usageColumns writes the same as usageTable, whose tabwriter would hold every cell in memory.
+type usageColumns struct {
+	previous bool
+	widths   []int // of each column's widest cell
+}
+
+func (c *usageColumns) row(_ []string, u *api.Used) string {
+	return c.measure(usageCells(u, c.previous))
+}
+
+// measure widens the columns to fit a row, and returns its cells with tabs between them.
+func (c *usageColumns) measure(cells []string) string {
+	if c.widths == nil {
+		c.widths = make([]int, len(cells))
+	}
+	for i, cell := range cells {
+		c.widths[i] = max(c.widths[i], utf8.RuneCountInString(cell))
+	}
+	return strings.Join(cells, "\t")
+}
+
+func (c *usageColumns) write(out *bufio.Writer, _ *api.UsagePage, rows *sortedRows) error {
+	writeRow := func(text []byte) {
+		for _, width := range c.widths[:len(c.widths)-1] {
+			cell, rest, _ := bytes.Cut(text, []byte("\t"))
+			_, _ = fmt.Fprintf(out, "%-*s", width+columnGap, cell)
+			text = rest
+		}
+		_, _ = fmt.Fprintf(out, "%s\n", text)
+	}
+	writeRow([]byte(c.measure(strings.Split(usageHeader, "|"))))
+	return rows.each(writeRow)
+}
