@@ -56,12 +56,15 @@ func playFlood(t *testing.T, seed uint64, maxMemory int64) (told []string) {
 	inTurn := random.IntN(2) == 0
 
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		// The runs are compared to a thousandth of a token. So they begin at the same instant, however
+		// long the start takes, and between two ticks, whose order with a call would be random.
+		begin := time.Now().Add(7*time.Second + 5*time.Millisecond)
 		machines := harness.StartCluster(t, net, 1, func(c *config.Config) {
 			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, guideLimits))
 			c.MaxMemory = maxMemory
 		})
 		defer harness.StopAll(machines...)
-		time.Sleep(5 * time.Second)
+		time.Sleep(time.Until(begin))
 		o := harness.NewOperator(machines[0])
 		call := func(users int) {
 			c := guideCalls[random.IntN(len(guideCalls))]
