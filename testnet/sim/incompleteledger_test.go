@@ -82,7 +82,8 @@ func (s *sources) isComplete(m *sim.Machine) bool {
 	asked := s.Now()
 	w := s.operator(m, "GET", "/-/usage?limit=quota", "")
 	exports := w.Code == http.StatusOK
-	if s.Now() == asked && (isReported && exports || isReady && !isReported && !exports) { // a loading node delays its response
+	isUnexplained := isReady && !isReported && !exports
+	if s.Now() == asked && (isReported && exports || isUnexplained) { // a loading node delays its response
 		s.t.Fatalf("two meanings: at %v, the export of %s returns %d %s; its findings: %s", s.Now(), m.Name, w.Code, w.Body, cluster)
 	}
 	if !exports {

@@ -52,7 +52,8 @@ type Others struct {
 
 // lacksSource reports whether a store, or a node that this one has never met, may have data that no reachable member has.
 func lacksSource(s Stored, p Others) bool {
-	return s.Unread != "" || p.Unread != 0 || (p.LacksVoters || p.MissesSeeds) && !s.standsIn()
+	lacksNodes := (p.LacksVoters || p.MissesSeeds) && !s.standsIn()
+	return s.Unread != "" || p.Unread != 0 || lacksNodes
 }
 
 // Data returns the result of the last Machine.Load.

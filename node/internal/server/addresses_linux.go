@@ -16,7 +16,7 @@ func serveAddresses(dir string, content []byte) (stop func(), err error) {
 	if err := syscall.Stat(dir, &id); err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("unix", fmt.Sprintf("@openclaw-edge/%d/%d", id.Dev, id.Ino))
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("@openclaw-edge/%d/%d", id.Dev, id.Ino)})
 	if err != nil {
 		return nil, err
 	}
