@@ -105,7 +105,8 @@ func TestANodeWithoutALeaderCallsNoReservationLost(t *testing.T) {
 			empty.Want(settle, "^202 ")
 			time.Sleep(15 * time.Second)
 		}
-		empty.Want("GET /-/usage?limit=meter", `"strict_unavailable":"`)
+		empty.Want("GET /-/usage?limit=meter", "^503 .*may be incomplete")
+		empty.Want("GET /-/usage?limit=meter&partial=true", `"strict_unavailable":"`)
 		net.HealAll()
 		time.Sleep(30 * time.Second)
 		for _, n := range nodes {
