@@ -284,6 +284,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodWait] = n.waits.Receive
 	all[peerapi.MethodDenials] = n.denials.Answer
 	all[peerapi.MethodFindings] = n.status.Answer
+	all[peerapi.MethodMemoryHistory] = func([]byte) ([]byte, error) { return n.memory.SaveState(), nil }
 	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave
 	return all
 }

@@ -129,6 +129,13 @@ func isReceiving(v *gossip.View) bool {
 	return v.Load.Source == protocol.Delivering || v.Load.IsCatchingUp
 }
 
+// isMerged returns the argument for Store.NoteMerged.
+func (c *lifeCycle) isMerged(v *gossip.View) bool {
+	s := c.status()
+	hasData := s.CaughtUp() && !s.Gap().Exists() && !isReceiving(v)
+	return hasData && c.node.refill.State.Load().Majority
+}
+
 // reportedLag returns the replication lag that operators see. A sync that advances is none, however long it takes.
 func reportedLag(m *gossip.Member) time.Duration {
 	if m.IsSyncing {

@@ -143,7 +143,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descRejected, truthValue(facts.Rejected.UnknownLimit), "unknown_limit")
 	gauge(descRejected, truthValue(facts.Rejected.TLS.Cause != ""), "tls")
 	gauge(descRestart, truthValue(len(facts.NeedRestart) > 0))
-	collectMemory(facts.Shortage, gauge)
+	c.node.collectMemory(facts.Shortage, gauge)
 	if impaired, spare, ok := findings.Voters(facts); ok {
 		gauge(descSpare, float64(spare))
 		gauge(descImpaired, float64(impaired))

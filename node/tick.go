@@ -100,6 +100,7 @@ func (c *lifeCycle) tick(now time.Time) {
 	if status.Reached(lifecycle.Syncing) || status.Data() == lifecycle.HasData || !n.isolated() {
 		n.Limiter.Tick(status.CaughtUp())
 	}
+	private.Of(n.Limiter).Store().NoteMerged(c.isMerged(v))
 	c.tellCallers()
 	if status.IsSettled() {
 		n.start.Open() // only now, because the calls that have waited need the limiter's Tick

@@ -85,7 +85,7 @@ groups:
           severity: warning
         annotations:
           summary: "New keys of limit {{ $labels.bucket }} share overflow buckets on {{ $labels.node }}"
-          description: "Limit {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). New keys share overflow buckets ({{ printf \"%.3g\" $value }} requests per second) and limit each other. Either clients are sending a flood of distinct keys, or max_buckets is too small."
+          description: "Limit {{ $labels.bucket }} has {{ if printf \"openclaw_memory_closed_buckets{job='%s',instance='%s',bucket='%s'}\" $labels.job $labels.instance $labels.bucket | query }}been closed by --max-memory{{ else }}reached max_buckets{{ end }} on node {{ $labels.node }} ({{ $labels.instance }}). New keys share overflow buckets ({{ printf \"%.3g\" $value }} requests per second) and limit each other. Either clients are sending a flood of distinct keys, or {{ if printf \"openclaw_memory_closed_buckets{job='%s',instance='%s',bucket='%s'}\" $labels.job $labels.instance $labels.bucket | query }}the node needs more memory{{ else }}max_buckets is too small{{ end }}."
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketoverflowinuse
 

@@ -69,6 +69,20 @@ groups:
           promised: 30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawidempotencykeysnearlyfull
 
+      # The node decides when to warn. The table's name is no label of the alert, because it can change.
+      - alert: OpenClawMemoryFilling
+        expr: |
+          (last_over_time(openclaw_memory_data_ratio[1m]) and last_over_time(openclaw_memory_advised_bytes[1m]))
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The data of {{ $labels.node }} is at {{ $value | humanizePercentage }} of what --max-memory allows"
+          description: "From 100%, node {{ $labels.node }} ({{ $labels.instance }}) closes the limits that grow to new keys.{{ with printf \"openclaw_memory_growing_info{job='%s',instance='%s'}\" $labels.job $labels.instance | query }} Grown most: {{ . | first | label \"table\" }}.{{ end }}{{ with printf \"openclaw_memory_advised_bytes{job='%s',instance='%s'}\" $labels.job $labels.instance | query }} Give each node {{ . | first | value | humanize1024 }}B of memory.{{ end }}{{ with printf \"openclaw_memory_advised_max_buckets{job='%s',instance='%s'}\" $labels.job $labels.instance | query }} If the keys are invented, lower the limit's max_buckets to {{ . | first | value | printf \"%.0f\" }} instead.{{ end }}"
+          promised: 3m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemoryfilling
+
       # The threshold is below 90% of a container's limit, where the garbage collector holds the usage for as long as it can.
       - alert: OpenClawMemoryNearlyFull
         expr: |

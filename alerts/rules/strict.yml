@@ -79,7 +79,7 @@ groups:
           severity: critical
         annotations:
           summary: "Strict limit {{ $labels.bucket }} denies new keys on {{ $labels.node }}"
-          description: "Strict limit {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). Requests for new keys are denied with the reason undecided."
+          description: "Strict limit {{ $labels.bucket }} has {{ if printf \"openclaw_memory_closed_buckets{job='%s',instance='%s',bucket='%s'}\" $labels.job $labels.instance $labels.bucket | query }}been closed by --max-memory{{ else }}reached max_buckets{{ end }} on node {{ $labels.node }} ({{ $labels.instance }}). Requests for new keys are denied with the reason undecided."
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull
 

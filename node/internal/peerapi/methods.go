@@ -27,8 +27,9 @@ const (
 	MethodCopyTopUps      gossip.Method = 18 // send the top-ups of strict quotas
 	MethodForwardCopy     gossip.Method = 19 // pass one call of a state copy on to a third node
 
-	MethodAccountWrite gossip.Method = 32 // send an account write through the log
-	MethodDenials      gossip.Method = 33 // send your rows of the denial log
-	MethodStopped      gossip.Method = 34 // note that the caller has stopped without leaving
-	MethodFindings     gossip.Method = 35 // send your findings
+	MethodAccountWrite  gossip.Method = 32 // send an account write through the log
+	MethodDenials       gossip.Method = 33 // send your rows of the denial log
+	MethodStopped       gossip.Method = 34 // note that the caller has stopped without leaving
+	MethodFindings      gossip.Method = 35 // send your findings
+	MethodMemoryHistory gossip.Method = 36 // send what memory.Budget.SaveState returns
 )

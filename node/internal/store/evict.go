@@ -81,26 +81,41 @@ func (s *Store) evictOne(sh *shard, l *Limit, most crdt.Milli) bool {
 			*hand = 1
 		}
 		b := sh.row(*hand)
-		if b.series != l.Series || limit.IsOverflow(b.key()) || b.is(holdsPlace) && most == 0 {
+		if !isCandidate(b, l, most) {
 			continue
 		}
-		own, gain := s.resolve(b, l), most
-		if own.Sized() { // l has the caller-supplied size of the new key, not of this one
-			own = own.For(b.key())
-		}
-		liftsBan := l.CountWhen != nil && own.Capacity == crdt.Token
-		if b.customer.HasAccount() || l.Strict || liftsBan {
-			gain = 0
-		}
-		if s.mayDrop(own, &b.Bucket, r, gain) {
-			s.bury(b, l.Name)
-			s.evict(b, l.First, l.Counts)
-			sh.count(l, EvictedMemory)
+		if s.mayEvict(b, l, r, most) {
+			s.evictEarly(b, l)
 			return true
 		}
 		tries--
 	}
 	return false
+}
+
+// isCandidate reports whether a bucket is one of l that mayEvict can be asked about.
+func isCandidate(b row, l *Limit, most crdt.Milli) bool {
+	return b.series == l.Series && !limit.IsOverflow(b.key()) && (most > 0 || !b.is(holdsPlace))
+}
+
+// mayEvict reports whether a bucket of l may go, if a key may gain at most so much by that.
+func (s *Store) mayEvict(b row, l *Limit, r crdt.Instant, most crdt.Milli) bool {
+	own, gain := s.resolve(b, l), most
+	if own.Sized() { // l has the caller-supplied size of the new key, not of this one
+		own = own.For(b.key())
+	}
+	liftsBan := l.CountWhen != nil && own.Capacity == crdt.Token
+	if b.customer.HasAccount() || l.Strict || liftsBan {
+		gain = 0
+	}
+	return s.mayDrop(own, &b.Bucket, r, gain)
+}
+
+// evictEarly evicts a bucket that has not expired.
+func (s *Store) evictEarly(b row, l *Limit) {
+	s.bury(b, l.Name)
+	s.evict(b, l.First, l.Counts)
+	b.shard.count(l, EvictedMemory)
 }
 
 // create makes a full bucket for a key that has none, if there is memory for it. Caller holds the shard's lock.

@@ -22,10 +22,12 @@ const (
 	savedSlotBytes  = 12
 	restoreSlots    = 2 // in which a quota's bucket records a restore; see crdt.Bucket.Restored
 
-	// A sliding window grows without a new key, to about three times its first size. Its cells count as at least so many bytes, which is over half of
-	// their largest size, and more for each of two peers. The rest fits above the threshold. Counting all would close limits whose keys are seldom used.
-	leastCellBytes, leastCellBytesPerPeer = 570, 170
-	unsavedCellBytes                      = 256 // of the heap of a busy window, what a backup does not need
+	// See leastCellBytes.
+	mostCells        = 33
+	looseCellBytes   = 120 // for each of the two newest cells
+	packedCellBytes  = 10  // for each cell, once there are more
+	peerCellBytes    = 5   // for each cell and each of two peers
+	unsavedCellBytes = 256 // of the heap of a busy window, what a backup does not need
 
 	overflowSeries = math.MaxUint32 // under which Measure counts the overflow buckets of all limits
 
@@ -119,6 +121,21 @@ func (e *entry) bytes() int64 {
 	return size
 }
 
+// leastCellBytes returns what the cells of a sliding window count as at least. It grows without a
+// new key, by a cell for each token of its capacity, to about three times its first size. This is
+// over half of their largest size, and the rest fits above the threshold. Counting all would close
+// limits whose keys are seldom used.
+func (s *Store) leastCellBytes(b row, peers int64) int64 {
+	if !b.HasCells() {
+		return 0
+	}
+	cells := int64(mostCells)
+	if l := s.holder(b); l != nil {
+		cells = min(cells, s.resolve(b, l).Capacity.Whole())
+	}
+	return min(cells*looseCellBytes, 2*looseCellBytes+cells*(packedCellBytes+min(peers, 2)*peerCellBytes))
+}
+
 // footprint returns the size of a bucket, whose cells, if it has any, count as at least leastCells bytes.
 func (e *entry) footprint(leastCells int64) footprint {
 	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes}
@@ -140,9 +157,8 @@ func (e *entry) footprint(leastCells int64) footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
-	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
+	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, Besides: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
 	peers := int64(max(0, len(s.cfg.View().Members)-1))
-	leastCells := leastCellBytes + min(peers, 2)*leastCellBytesPerPeer
 	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
 		sh, last := &s.shards[i], &m.shards[i]
@@ -153,7 +169,7 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
 		if all || i == m.turn || max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare {
-			last.buckets, last.bytes = buckets, sh.measure(leastCells)
+			last.buckets, last.bytes = buckets, s.measure(sh, peers)
 		}
 		for id, bytes := range last.bytes {
 			bySeries[id] = bySeries[id].plus(bytes)
@@ -172,6 +188,7 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sizes.Tables[t] += f.heap
 		sizes.Saved += f.saved
 		sizes.Later += f.later
+		sizes.Besides[t] += f.saved + f.later
 	}
 	add(memory.Table{Name: "overflow buckets"}, bySeries[overflowSeries]) // apart from their limit, which cannot stop their growth
 	for _, in := range inUse {
@@ -183,16 +200,16 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	return sizes
 }
 
-// measure returns the size of the shard's buckets by series.
-func (s *shard) measure(leastCells int64) map[uint32]footprint {
+// measure returns the size of a shard's buckets by series.
+func (s *Store) measure(sh *shard, peers int64) map[uint32]footprint {
 	bytes := map[uint32]footprint{}
 	for from, more := uint32(0), true; more; from += stride {
-		more = s.walk(from, func(b row) {
+		more = sh.walk(from, func(b row) {
 			id := b.series
 			if limit.IsOverflow(b.key()) {
 				id = overflowSeries
 			}
-			bytes[id] = bytes[id].plus(b.footprint(leastCells))
+			bytes[id] = bytes[id].plus(b.footprint(s.leastCellBytes(b, peers)))
 		})
 	}
 	return bytes

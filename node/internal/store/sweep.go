@@ -21,6 +21,8 @@ type reach struct {
 	allSince      atomic.Int64 // since when all members are reachable; 0 while starting, or while one is not
 	apartSince    atomic.Int64 // since when a member is unreachable; 0 while starting, or while all are reachable
 	partitionedAt atomic.Int64 // the last moment of a partition; 0: there was none
+	mergedSince   atomic.Int64 // see NoteMerged; 0 while the buckets may lack usage
+	trimAt        int64        // the earliest time for the next pass of Trim; guarded by Store.editing
 	lastSeries    uint32       // the newest series ID at the last sweep that reached all members; guarded by Store.editing
 }
 
@@ -76,7 +78,6 @@ func (w *sweep) visit(b row) {
 // removes removes an active bucket that is no longer needed, and reports whether it did.
 func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 	isCrowded := l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps() || w.Budget().IsFull(memory.Buckets(l.Name)) && !b.is(holdsPlace)
-	isQuiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(w.cfg.Quiet) // wait, because concurrent credits on other nodes may still leave a surplus
 	hasExpired := w.reachesAll && !b.is(holdsPlace) && w.hasExpired(l, &b.Bucket)
 	switch {
 	case b.customer.Flags&plan.WasErased != 0 && w.isErased(l.Erasure(b.key()), l, &b.Bucket):
@@ -89,15 +90,19 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		w.bury(b, l.Name)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
-	case isCrowded && isQuiet && w.mayDrop(l, &b.Bucket, r, 0):
+	case isCrowded && w.isQuiet(b, r) && w.mayDrop(l, &b.Bucket, r, 0):
 		// Remove unused buckets before the limit is full, because evictOne searches only one shard.
-		w.bury(b, l.Name)
-		w.evict(b, l.First, l.Counts)
-		b.shard.count(l, EvictedMemory)
+		w.evictEarly(b, l)
 	default:
 		return false
 	}
 	return true
+}
+
+// isQuiet reports whether the takes and credits that other nodes made at the time of a bucket's
+// last use have arrived. A credit may still leave a surplus.
+func (s *Store) isQuiet(b row, r crdt.Instant) bool {
+	return b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(s.cfg.Quiet)
 }
 
 // awaitsPeers reports whether an expired token bucket has to stay for one more sweep, after its refill has been recorded.

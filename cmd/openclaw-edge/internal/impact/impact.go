@@ -12,13 +12,14 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Warnings returns one message for each lower capacity or rate, for each limit that loses strict, count_when or half of a long address list, and for
+// Warnings returns one message for each lower capacity, rate or max_buckets, for each limit that loses strict, count_when or half of a long address list, and for
 // each spending chain that skips or reorders its quotas.
 func Warnings(before, after []crdt.Definition) (warnings []string) {
 	was, now := catalogOf(before), catalogOf(after)
 	for _, name := range slices.Sorted(maps.Keys(was.limits)) {
 		if now.limits[name] != nil {
 			warnings = append(warnings, sizeWarnings(name, was, now)...)
+			warnings = append(warnings, boundWarnings(was.limits[name], now.limits[name])...)
 			if old, next := countNetworks(was.limits[name]), countNetworks(now.limits[name]); old >= longList && next <= old/2 {
 				warnings = append(warnings, fmt.Sprintf("limit %s: its address ranges fall from %d to %d; check that its lists are complete", name, old, next))
 			}
@@ -35,6 +36,18 @@ func Warnings(before, after []crdt.Definition) (warnings []string) {
 		warnings = append(warnings, groupWarnings(group, was, now)...)
 	}
 	return warnings
+}
+
+func boundWarnings(old, next *crdt.Definition) []string {
+	from, to := old.MaxBuckets, next.MaxBuckets
+	if to >= from || next.InFlight {
+		return nil
+	}
+	effect := "keys that have used at most one token are evicted, and leave the usage export"
+	if next.Strict {
+		effect = "new keys are denied"
+	}
+	return []string{fmt.Sprintf("limit %s: max_buckets falls from %d to %d; beyond that number, %s", next.Name, from, to, effect)}
 }
 
 // longList is the number of address ranges from which a list was probably downloaded, and may have been cut off.

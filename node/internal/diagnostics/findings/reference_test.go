@@ -43,6 +43,7 @@ var meanings = map[string]string{
 	"member_stopped":       "A member has stopped cleanly.",
 	"members_missing":      "Some members are unreachable.",
 	"memory_differs":       fmt.Sprintf("A member has under %d%% of another's memory, and some member has `--max-memory`.", minMemoryPercent),
+	"memory_filling":       "This node's data is above 90% of what `--max-memory` allows, so a limit that grows will soon be [closed](sizing.md#limit-the-memory).",
 	"memory_full":          "This node is near `--max-memory`, and [closes the limits that fill it](sizing.md#limit-the-memory).",
 	"no_log":               "A voter gets no Raft log from the leader.",
 	"no_majority":          "This node reaches too few voters.",

@@ -20,10 +20,7 @@ const (
 
 // A Shortage describes a node whose data is at the threshold, or was a moment ago. It is immutable.
 type Shortage struct {
-	Full    []Table // the tables that are closed, or were a moment ago, the largest first
-	Grown   Table   // the table that has grown most
-	Largest []Table // up to three tables, the largest first
-
+	Full   []Table // the tables that are closed, or were a moment ago, the largest first
 	closed map[Table]bool
 }
 
@@ -33,19 +30,22 @@ type Shortage struct {
 // embeds the node, and none of those may change a verdict.
 type Budget struct {
 	max      *ceiling
-	percent  atomic.Int64 // the load, relative to the threshold
+	usage    atomic.Pointer[Usage]
 	shortage atomic.Pointer[Shortage]
 	grown    chan struct{}
+
+	recalled atomic.Pointer[history] // from before the start
+	history  atomic.Pointer[history] // nil until the start has ended
 
 	mu      sync.Mutex // serializes the calls of measure
 	measure func(all bool) Sizes
 
 	// Only Run uses these.
-	threshold int64 // at the last measurement
-	reserve   reserve
-	backlog   backlog
-	fullAt    time.Time
-	closedAt  map[Table]time.Time
+	baseline baseline
+	resumed  *history // the last value of recalled that baseline was set to
+	backlog  backlog
+	fullAt   time.Time
+	closedAt map[Table]time.Time
 }
 
 // NewBudget returns a Budget for a process that should stay below the given number of bytes, and below its hard limit. With 0, it admits everything.
@@ -65,7 +65,7 @@ func (b *Budget) Admits(t Table) bool {
 
 // AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items get more room.
 func (b *Budget) AdmitsKnown(t Table) bool {
-	return b.Admits(t) || b.percent.Load() < knownEnd*100
+	return b.Admits(t) || b.Usage().Load < knownEnd
 }
 
 // IsFull reports whether a table is closed, or was a moment ago.
@@ -136,46 +136,28 @@ func (b *Budget) Run(ctx context.Context) {
 
 // judge publishes the Shortage for a measurement, and returns its load in bytes.
 func (b *Budget) judge(sizes Sizes, threshold int64, now time.Time) int64 {
-	heap := sizes.total(threshold)
-	bytes := sizes.load(heap)
+	bytes := sizes.load(sizes.total(threshold))
 	coming := b.backlog.estimate(sample{now, bytes, sizes.Added}, sizes.Lags)
+	backlog := max(0, float64(coming)/float64(threshold)-backlogAllowance)
 	load := float64(bytes) / float64(threshold)
-	perByte := load / float64(max(1, heap))
-	load += max(0, float64(coming)/float64(threshold)-backlogAllowance)
+	tables, sum := sizes.weights(threshold)
+	perByte := load / max(1, sum)
+	load += backlog
 
-	tables := map[Table]int64{spare: sizes.countedSpare(threshold)}
-	maps.Copy(tables, sizes.Tables)
-	maps.DeleteFunc(tables, func(_ Table, bytes int64) bool { return bytes == 0 })
-	if sizes.IsStarting || threshold != b.threshold {
-		b.threshold = threshold
-		b.reserve.restart(tables, perByte)
-	}
-	b.reserve.update(tables, perByte, load)
-	b.percent.Store(int64(load * 100))
-	b.shortage.Store(b.shortageAt(load, now))
-	return bytes
-}
-
-func (b *Budget) shortageAt(load float64, now time.Time) *Shortage {
-	last, closed := b.Shortage(), b.reserve.closed()
-	isFull := (load >= 1 || len(closed) > 0) && len(b.reserve.sizes) > 0
-	if isFull {
+	r := b.charge(tables, perByte, backlog, sizes.IsStarting)
+	closed := r.closed()
+	b.usage.Store(r.usage(closed, load, perByte, threshold))
+	if load >= 1 || len(closed) > 0 {
 		b.fullAt = now
-	} else if last == nil || now.Sub(b.fullAt) > shortageLasts {
-		return nil
 	}
 	for t := range closed {
 		b.closedAt[t] = now
 	}
 	maps.DeleteFunc(b.closedAt, func(_ Table, at time.Time) bool { return now.Sub(at) > shortageLasts })
-
-	s := &Shortage{closed: closed}
-	tables := b.reserve.bySize()
-	if isFull {
-		s.Grown, s.Largest = b.reserve.grownMost(closed), slices.Clone(tables[:min(3, len(tables))])
+	if now.Sub(b.fullAt) > shortageLasts {
+		b.shortage.Store(nil)
 	} else {
-		s.Grown, s.Largest = last.Grown, last.Largest
+		b.shortage.Store(&Shortage{slices.DeleteFunc(r.bySize(), func(t Table) bool { return b.closedAt[t].IsZero() }), closed})
 	}
-	s.Full = slices.DeleteFunc(tables, func(t Table) bool { return b.closedAt[t].IsZero() })
-	return s
+	return bytes
 }

@@ -9,6 +9,6 @@ func (b *Budget) ConnectionBytes() int64 {
 	if b.Max() == 0 {
 		return unlimited
 	}
-	data := heapPart(b.Max(), fullDataPart) * b.percent.Load() / 100
+	data := heapPart(b.Max(), fullDataPart*b.Usage().Load)
 	return leastConnectionBytes + max(0, heapPart(b.Max(), sharedPart)-data)
 }

@@ -8,7 +8,7 @@ func TestConnectionsBorrowOnlyUnusedRoom(t *testing.T) {
 	if got := sized.ConnectionBytes(); got/4*3 < waitingCallers {
 		t.Errorf("a node that is sized for waiting callers has %d bytes for connections", got)
 	}
-	sized.percent.Store(knownEnd * 100)
+	sized.usage.Store(&Usage{Load: knownEnd})
 	if got := sized.ConnectionBytes(); got != leastConnectionBytes {
 		t.Errorf("a node whose reserve is used up has %d bytes for connections", got)
 	}

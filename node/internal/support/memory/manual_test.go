@@ -40,9 +40,10 @@ func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
 	type bucket struct{ heap, saved, notes int64 } // bytes; the manual does not give the size in a backup
 	oneNode := bucket{heap: figure(t, sizing, "16-byte key, used through one node | # bytes"), saved: 44}
 	threeNodes := bucket{heap: oneNode.heap + 3*figure(t, sizing, "add about # bytes to its bucket for each of those nodes"), saved: 68}
+	share := 1.0
 	fits := func(claim string, limit, count int64, b bucket) {
 		t.Helper()
-		if (Sizes{Saved: count * b.saved, Later: count * b.notes}).load(count*b.heap) >= threshold(limit) {
+		if (Sizes{Saved: count * b.saved, Later: count * b.notes}).load(count*b.heap) >= int64(share*float64(threshold(limit))) {
 			t.Errorf("%s: %d buckets of %d bytes do not fit into %d bytes", claim, count, b.heap, limit)
 		}
 	}
@@ -54,7 +55,7 @@ func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
 
 	program := figure(t, sizing, "Double the total * and add # for the program")
 	margin := figure(t, sizing, "If you set a memory limit, add #% to the result")
-	notes := figure(t, sizing, "It adds up to # bytes to a quota's bucket")
+	notes := figure(t, sizing, "Add # bytes to a quota's bucket")
 	const longer = 255 - 16 // the further bytes of the longest key
 	seldom, busy := figure(t, sizing, "including room to grow | # bytes"), figure(t, sizing, "three and five | # bytes")
 	for _, b := range []bucket{
@@ -62,7 +63,10 @@ func TestTheManualsSizesStayBelowTheThreshold(t *testing.T) {
 		{seldom, oneNode.saved + 30, 0}, {busy, busy * 2 / 3, 0}, // sliding windows
 	} {
 		for count := int64(1); count < 1e8; count *= 2 {
-			fits("the formula", (2*count*b.heap+program)*(100+margin)/100, count, b)
+			share = 1
+			fits("the formula of earlier releases", (2*count*b.heap+program)*(100+margin)/100, count, b)
+			share = warnAt
+			fits("the formula", (2*count*(b.heap+b.notes)+program)*(100+margin)/100, count, b)
 		}
 	}
 }

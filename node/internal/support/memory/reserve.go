@@ -25,73 +25,62 @@ const (
 	recentGrowth = 0.05 // how much growth is remembered below the mark, so that a sudden backlog is charged to the right tables
 )
 
-// A reserve records which tables have grown into it.
+// A baseline has the bytes of each table before it grew into the reserve. It is all that a reserve
+// knows of the past, and does not depend on the threshold.
+type baseline map[Table]float64
+
+// A reserve says which tables have used it, as of one measurement.
 type reserve struct {
-	sizes  map[Table]int64   // bytes at the last update
-	growth map[Table]float64 // only the proportions matter
-	used   float64           // the load above reserveStart, divided by the sum of growth
+	sizes   map[Table]float64 // in bytes
+	shares  map[Table]float64
+	earlier float64 // what the baseline itself spends; that is charged to no table
 }
 
-// earlier has the share of the data that a node has started with.
-var earlier = Table{Name: "earlier data"}
-
-// restart forgets all growth, which is unknown after a start or a resize. What lies below the threshold spends the reserve, but is charged to no
-// table, so that a large limit stays open. The rest is charged by size, so that restarts do not give a flood ever more room.
-func (r *reserve) restart(sizes map[Table]int64, perByte float64) {
-	var closable float64
+// charge returns the reserve for a measurement, and the baseline for the next one. The parameter
+// perByte is the load of one byte, and backlog the load that is on its way from peers.
+//
+// The baseline exceeds the mark if the memory has shrunk, or if the growth is unknown. What then
+// exceeds the threshold is charged by size, so that the memory stays bounded.
+func (from baseline) charge(sizes map[Table]float64, perByte, backlog float64) (reserve, baseline) {
+	var load, closable, grown float64
 	for t, bytes := range sizes {
+		load += bytes * perByte
 		if t.canClose() {
-			closable += float64(bytes) * perByte
+			closable += min(bytes, from[t]) * perByte
 		}
 	}
-	r.sizes, r.growth = sizes, map[Table]float64{earlier: min(firstShare, max(0, closable-reserveStart))}
+	growth := map[Table]float64{}
 	for t, bytes := range sizes {
-		r.growth[t] = float64(bytes) * perByte
-		if t.canClose() {
-			r.growth[t] *= max(0, closable-1) / closable
-		}
+		growth[t] = (bytes - min(bytes, from[t])/max(1, closable)) * perByte
+		grown += growth[t]
 	}
-}
-
-// update records the sizes of the tables, and the load of the node. The parameter perByte is the load of one byte.
-func (r *reserve) update(sizes map[Table]int64, perByte, load float64) {
-	sum := r.growth[earlier]
-	growth := map[Table]float64{earlier: sum}
+	used := max(0, load+backlog-reserveStart)
+	r := reserve{sizes, map[Table]float64{}, min(firstShare, max(0, closable-reserveStart))}
+	next := baseline{}
 	for t, bytes := range sizes {
-		growth[t] = max(0, r.growth[t]+float64(bytes-r.sizes[t])*perByte)
-		sum += growth[t]
+		part := growth[t] / max(grown, recentGrowth/100)
+		r.shares[t] = part * min(grown+backlog, used)
+		next[t] = bytes - min(growth[t], part*max(used, recentGrowth))/perByte
 	}
-	used := max(0, load-reserveStart)
-	if kept := max(used, recentGrowth); sum > kept {
-		for t := range growth {
-			growth[t] *= kept / sum
-		}
-		sum = kept
-	}
-	r.sizes = sizes
-	r.growth = growth
-	r.used = used / max(sum, recentGrowth/100)
+	return r, next
 }
-
-// share returns how much of the reserve a table has used.
-func (r *reserve) share(t Table) float64 { return r.growth[t] * r.used }
 
 // closed returns the tables that may not grow further. Tables that cannot close spend nothing, and nor does what a table has beyond firstShare,
 // such as the copies from a larger peer. Otherwise those would close all others.
 func (r *reserve) closed() map[Table]bool {
-	rest, restForSmall := reserveEnd-reserveStart-r.share(earlier), smallReserve
-	for t := range r.sizes {
+	rest, restForSmall := reserveEnd-reserveStart-r.earlier, smallReserve
+	for t, share := range r.shares {
 		if !t.canClose() {
 			continue
 		}
-		rest -= min(r.share(t), firstShare)
-		if r.share(t) < smallReserve*sharePerRest {
-			restForSmall -= r.share(t)
+		rest -= min(share, firstShare)
+		if share < smallReserve*sharePerRest {
+			restForSmall -= share
 		}
 	}
 	closed := map[Table]bool{}
-	for t := range r.sizes {
-		if t.canClose() && r.share(t) >= max(rest, restForSmall)*sharePerRest {
+	for t, share := range r.shares {
+		if t.canClose() && share >= max(rest, restForSmall)*sharePerRest {
 			closed[t] = true
 		}
 	}
@@ -101,7 +90,7 @@ func (r *reserve) closed() map[Table]bool {
 // grownMost returns the table with the largest share. It is one of the closed ones, if there are any.
 func (r *reserve) grownMost(closed map[Table]bool) Table {
 	tables := slices.DeleteFunc(r.bySize(), func(t Table) bool { return len(closed) > 0 && !closed[t] })
-	return slices.MaxFunc(tables, func(x, y Table) int { return cmp.Compare(r.growth[x], r.growth[y]) })
+	return slices.MaxFunc(tables, func(x, y Table) int { return cmp.Compare(r.shares[x], r.shares[y]) })
 }
 
 // bySize returns the tables, the largest first.

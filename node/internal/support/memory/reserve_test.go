@@ -7,7 +7,18 @@ import (
 	"time"
 )
 
-const testThreshold = 10_000
+const (
+	testThreshold = 10_000
+	unit          = 1024 // the bytes for which the sizes of these tests stand
+)
+
+func (s Sizes) times(factor int64) Sizes {
+	s.Tables, s.Spare = maps.Clone(s.Tables), s.Spare*factor
+	for t := range s.Tables {
+		s.Tables[t] *= factor
+	}
+	return s
+}
 
 // node feeds a Budget with sizes. A byte of a table is a byte of load.
 type node struct {
@@ -25,7 +36,7 @@ func newNode(tables map[Table]int64) *node {
 
 func (n *node) wait(d time.Duration) {
 	n.now = n.now.Add(d)
-	n.judge(n.sizes, testThreshold, n.now)
+	n.judge(n.sizes.times(unit), testThreshold*unit, n.now)
 }
 
 // add lets a table grow whether or not it is closed.
@@ -64,7 +75,7 @@ func TestAFloodClosesOnlyItsLimitAtTheThreshold(t *testing.T) {
 			t.Errorf("beside %d bytes, the flood ends at a load of %.2f", earlier, load)
 		}
 		othersAreOpen := n.Admits(steady) && n.Admits(Ratings)
-		if s := n.Shortage(); s == nil || s.Grown != flood || len(s.Full) != 1 || !othersAreOpen {
+		if s := n.Shortage(); s == nil || n.Usage().Grown != flood || len(s.Full) != 1 || !othersAreOpen {
 			t.Errorf("beside %d bytes, the shortage is %+v", earlier, s)
 		}
 	}
@@ -134,7 +145,7 @@ func TestRestartsGiveAFloodLittleMoreRoom(t *testing.T) {
 		n.fill(flood)
 		n = newNode(n.sizes.Tables)
 	}
-	if n.load() > 1.2 || !n.Admits(steady) || n.Shortage().Grown != flood {
+	if n.load() > 1.2 || !n.Admits(steady) || n.Usage().Grown != flood {
 		t.Errorf("the load is %.2f, and the shortage %+v", n.load(), n.Shortage())
 	}
 }

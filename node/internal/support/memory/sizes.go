@@ -49,6 +49,8 @@ type Sizes struct {
 	Saved  int64 // the size of a backup
 	Later  int64 // what the tables can need in addition without a new key: after a restore, or once sliding windows are busy
 
+	Besides map[Table]int64 // each table's part of Saved and Later
+
 	IsStarting bool // the tables grow because stored data is loaded
 
 	Added Added
@@ -76,6 +78,22 @@ func (s Sizes) total(threshold int64) int64 {
 		sum += bytes
 	}
 	return sum
+}
+
+// weights returns the bytes by which each table adds to the load, and their sum.
+func (s Sizes) weights(threshold int64) (tables map[Table]float64, sum float64) {
+	tables = map[Table]float64{}
+	add := func(t Table, bytes int64) {
+		if bytes > 0 {
+			tables[t] = float64(bytes)
+			sum += float64(bytes)
+		}
+	}
+	add(spare, s.countedSpare(threshold))
+	for t, heap := range s.Tables {
+		add(t, heap+s.Besides[t])
+	}
+	return tables, sum
 }
 
 // load returns what counts against the threshold for so many bytes of heap. It follows the peak of a restore, which exceeds that of a snapshot or a backup.
