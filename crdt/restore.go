@@ -66,6 +66,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	if later < 0 || later == 0 && used <= 0 {
 		return next
 	}
+	next.slots = slices.Grow(next.slots, len(backup.slots)+2) // 2 for madeSerial and addedSerial
 	if !next.KeepsSurplus(made.UnixMilli()) {
 		next.Discard()
 	}
@@ -84,7 +85,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	// Copy the backup's slots where possible, so that they count once if the origin's data also arrives another way, for example from a store that
 	// becomes reachable again.
 	if b.Gen == backup.Gen && !b.IsCompacted() && !backup.IsCompacted() {
-		theirs := backup.Clone()
+		theirs := *backup
 		if len(b.slots) > 0 { // the origin's metadata slots, such as its last reset, do not apply to an existing bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
@@ -108,14 +109,18 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 
 // HasHistoryOf reports whether b and backup have the same history, in which case a restore joins them instead of adding the backup's usage.
 func (b *Bucket) HasHistoryOf(backup *Bucket) bool {
+	mayShare := b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen
+	if !mayShare {
+		return false
+	}
 	_, added := b.originOf(backup)
-	return !added && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen)
+	return !added
 }
 
 // originOf returns the writer ID under which b records restores of backup, and whether b already has records under that ID.
 func (b *Bucket) originOf(backup *Bucket) (origin Writer, known bool) {
 	restored := b.origins()
-	names := backup.names()
+	names := backup.appendNames(make([]Writer, 0, fewSlots))
 	for _, w := range restored {
 		if slices.Contains(names, w) {
 			return w, true
@@ -137,12 +142,18 @@ func (b *Bucket) origins() (all []Writer) {
 	return all
 }
 
-// names returns the IDs that identify the bucket as the origin of a backup. Normally these are its writers. Once a backup has been added to the
-// bucket, its writers may belong to that backup's origin, so the IDs are derived from a hash of that origin instead.
-func (b *Bucket) names() (all []Writer) {
+// appendNames appends the IDs that identify the bucket as the origin of a backup, possibly with
+// duplicates. Normally these are its writers. Once a backup has been added to the bucket, its
+// writers may belong to that backup's origin, so the IDs are derived from a hash of that origin.
+func (b *Bucket) appendNames(all []Writer) []Writer {
 	origins := b.origins()
 	if len(origins) == 0 {
-		return b.writers()
+		for _, s := range b.slots {
+			if s.Writer != 0 {
+				all = append(all, s.Writer)
+			}
+		}
+		return all
 	}
 	for _, w := range origins {
 		if name := Writer(Mix(uint64(w), madeSerial) | 1); !slices.Contains(origins, name) {

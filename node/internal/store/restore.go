@@ -48,12 +48,23 @@ func (r *restoring) skips(l *Limit, in *crdt.Entry) bool {
 	case in.Taken != nil: // no backup has single slots
 		return true
 	case l == nil:
-		return erasedSince(r.store.ownersErasure(r.store.Erasure(in.Limit, string(in.Key)), &in.Bucket))
+		return erasedSince(r.store.erasureOf(l, in))
 	case l.Steps(): // the window is shorter than a minute, so it has usually ended, and the backup does not identify it
 		return true
 	}
-	e := r.store.ownersErasure(l.Erasure(string(in.Key)), &in.Bucket)
+	e := r.store.erasureOf(l, in)
 	return erasedSince(e) || l.Strict && missedErasure(&in.Bucket, r.made, e)
+}
+
+// erasureOf returns the latest erasure of the customers of a backup's bucket. l may be nil.
+func (s *Store) erasureOf(l *Limit, in *crdt.Entry) ledger.Erasure {
+	switch {
+	case !s.hasErased():
+		return ledger.Erasure{}
+	case l == nil:
+		return s.ownersErasure(s.Erasure(in.Limit, keyOf(in)), &in.Bucket)
+	}
+	return s.ownersErasure(l.Erasure(keyOf(in)), &in.Bucket)
 }
 
 // convert moves a bucket to this cluster's refill clock. It returns false if the bucket has expired or was erased.
@@ -158,10 +169,9 @@ const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 func (s *Store) reconcileErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
-	e := s.ownersErasure(s.Erasure(in.Limit, string(in.Key)), b)
+	e := s.erasureOf(l, in)
 	erased := e.Clock[in.Policy]
 	if l != nil {
-		e = s.ownersErasure(l.Erasure(string(in.Key)), b)
 		erased = e.Clock[l.Policy]
 	}
 	if erased == 0 && noted > 0 {

@@ -269,12 +269,15 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	return cmp.Or(err, invalid)
 }
 
+// eachEntry visits the entries of a batch. As in readAhead, the memory of an entry's slots is
+// reused for the next one, so visit must clone a bucket that it keeps.
 func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) error {
+	var in crdt.Entry
 	err := reader.Open(batch)
 	for err == nil {
-		var in *crdt.Entry
-		if in, err = reader.Next(); in != nil && err == nil {
-			visit(in)
+		var ok bool
+		if ok, err = reader.NextInto(&in); ok {
+			visit(&in)
 		} else if err == nil {
 			return nil
 		}
@@ -311,7 +314,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (
 		recount(l, in)
 	}
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
-	if l = l.For(string(in.Key)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
+	if l = l.For(keyOf(in)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
 		limit.InferStep(l, in.Bucket.Mark, made, clock)
 		_, learnt = s.merge(l, in, fromStore)
 	}
