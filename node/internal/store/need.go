@@ -24,6 +24,9 @@ func (r *restoring) growth(l *Limit, in *crdt.Entry) int64 {
 	merged := entry{keyLen: uint8(len(in.Key))}
 	switch gen := in.Bucket.Gen; {
 	case l != nil && r.holds(l.Holding(gen), in):
+		if l.Window != crdt.NoWindow && !r.store.has(l.Holding(gen), keyOf(in)) {
+			return newQuotaBytes(in)
+		}
 		r.reconcile(l.Holding(gen), in, r.made, crdt.Owed{})
 		live = r.store.Open(l.Holding(gen), keyOf(in), Find)
 	case l != nil && l.Holding(gen) == nil && l.HeldAt(gen, r.made): // its window has ended
@@ -46,4 +49,21 @@ func (r *restoring) growth(l *Limit, in *crdt.Entry) int64 {
 	before := merged.bytes()
 	merged.Join(&in.Bucket)
 	return max(0, merged.bytes()-before)
+}
+
+func (s *Store) has(l *Limit, key string) bool {
+	b := s.lockRow(l, key)
+	defer b.unlock()
+	return b.entry != nil
+}
+
+// newQuotaBytes returns the heap for a quota's bucket whose key has no live one. It keeps at most
+// its own slots, and gains those that record the restore, so no trial merge is needed.
+func newQuotaBytes(in *crdt.Entry) int64 {
+	slots := len(in.Bucket.Slots()) + restoreSlots
+	if in.Bucket.ToppedUp() > 0 {
+		slots++
+	}
+	bare := entry{keyLen: uint8(len(in.Key))}
+	return bare.bytes() + int64(slots)*slotBytes
 }
