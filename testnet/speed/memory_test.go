@@ -153,14 +153,20 @@ func (c *caller) post(paths []string) (bodies []string) {
 
 // peakResident returns the highest resident memory that a process has had, in bytes.
 func peakResident(b *testing.B, pid int) float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	peak, err := readPeakResident(pid)
 	if err != nil {
 		b.Fatal(err)
 	}
+	return peak
+}
+
+func readPeakResident(pid int) (float64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
 	_, line, _ := strings.Cut(string(status), "VmHWM:")
 	var kib float64
-	if _, err := fmt.Sscan(line, &kib); err != nil {
-		b.Fatal(err)
-	}
-	return kib * 1024
+	_, err = fmt.Sscan(line, &kib)
+	return kib * 1024, err
 }
