@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"crypto/rand"
+	"encoding/gob"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -59,7 +61,27 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if next != 0 {
 		page.Next = scope + strconv.FormatUint(uint64(next), 10)
 	}
+	w.Header().Add("Vary", "Accept")
+	if strings.HasPrefix(r.Header.Get("Accept"), gobType) {
+		return replyGob(w, &page)
+	}
 	return reply(w, page)
+}
+
+// gobType is the media type that the command line prefers for the pages of an export. With JSON,
+// encoding and decoding take more CPU than all the rest of the export.
+const gobType = "application/x-gob"
+
+// replyGob writes a page that decodes to the same rows as its JSON.
+func replyGob(w http.ResponseWriter, page *api.UsagePage) (int, error) {
+	for i := range page.Usage {
+		if u := &page.Usage[i]; !utf8.ValidString(u.Key) {
+			u.Key = string([]rune(u.Key)) // replaces each invalid byte with U+FFFD, as JSON does
+		}
+	}
+	w.Header().Set("Content-Type", gobType)
+	_ = gob.NewEncoder(w).Encode(page) // it fails only if the client has gone
+	return http.StatusOK, nil
 }
 
 // exportedLimit returns the named limit, l. Its second result is the limit that holds the buckets of the requested window: l itself or l.Previous().

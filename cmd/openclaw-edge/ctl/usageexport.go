@@ -4,8 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
+	"encoding/gob"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -15,20 +19,18 @@ import (
 )
 
 // fetchUsage calls visit for every row of an export, in no order, with the names of the parts of its
-// key. It returns a UsagePage with the export's fields other than the rows.
+// key. The row is valid until visit returns. The result has the export's fields other than the rows.
 func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.Used)) (all api.UsagePage, err error) {
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
 	defer stop()
-	for more, pageSize := true, 0; more; {
-		page := api.UsagePage{Usage: make([]api.Used, 0, pageSize)}
-		status, body, err := s.call("GET", "/-/usage?"+query.Encode())
-		if err != nil {
+	var page api.UsagePage
+	for more := true; more; more = page.Next != "" {
+		clear(page.Usage) // a decoder leaves the fields that a row omits unchanged
+		page = api.UsagePage{Keys: []string{}, Usage: page.Usage[:0]}
+		if err := fetchUsagePage(s, query, &page); err != nil {
 			stop()
-			_, err = s.decode(status, body, err, nil)
-			return all, err
-		}
-		if err := s.unmarshal(body, &page); err != nil {
+			_, err = s.decode(0, nil, err, nil)
 			return all, err
 		}
 		all.Keys, all.StrictUnavailable = page.Keys, cmp.Or(all.StrictUnavailable, page.StrictUnavailable)
@@ -37,9 +39,36 @@ func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.U
 		}
 		rows.Add(int64(len(page.Usage)))
 		query.Set("from", page.Next)
-		more, pageSize = page.Next != "", len(page.Usage)
 	}
 	return all, nil
+}
+
+// gobType is the media type of a page in gob, which takes a quarter of the CPU of JSON. Older nodes
+// send JSON regardless, and errors are always JSON.
+const gobType = "application/x-gob"
+
+func fetchUsagePage(s *session, query url.Values, page *api.UsagePage) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
+	defer cancel()
+	req := request{method: "GET", path: "/-/usage?" + query.Encode(), header: http.Header{"Accept": {gobType + ", application/json"}}}
+	resp, err := s.send(ctx, req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != gobType {
+		_, body, err := s.receive(req, resp)
+		if err != nil {
+			return err
+		}
+		return s.unmarshal(body, page)
+	}
+	s.who.asked.Store(false) // as in receive
+	if err := gob.NewDecoder(resp.Body).Decode(page); err != nil {
+		return s.unreachable(err)
+	}
+	_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is reused
+	return nil
 }
 
 // usageFormat is an output format of an export.
