@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"time"
 
@@ -94,7 +96,8 @@ func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 		if s.IsNote() {
 			continue
 		}
-		info := SlotInfo{Node: "?", Writer: fmt.Sprintf("%016x", uint64(s.Writer)), Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}
+		writer := hex.EncodeToString(binary.BigEndian.AppendUint64(nil, uint64(s.Writer))) // fmt would slow down an export
+		info := SlotInfo{Node: "?", Writer: writer, Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}
 		if s.SlotID == crdt.Discarded {
 			info.Writer = "discarded"
 		} else if s.Writer == 0 && s.Opener() == s.SlotID {

@@ -33,11 +33,13 @@ func writePlansCSV(s *session, all []api.Customer) error {
 // setting, a last column holds it.
 type usageCSV struct {
 	hasRows, hasThen bool
+	cells            []string
+	starts, resets   timeColumn
 	text             bytes.Buffer
 	out              *csv.Writer // to text
 }
 
-func (c *usageCSV) row(keys []string, u *api.Used) string {
+func (c *usageCSV) row(keys []string, u *api.Used) []byte {
 	if !c.hasRows {
 		c.hasRows, c.hasThen = true, u.Then != ""
 	}
@@ -50,41 +52,55 @@ func (c *usageCSV) row(keys []string, u *api.Used) string {
 		u.ResetsAt = nil
 	}
 	return c.line(append(texts, u.Limit, u.Plan), u.Then, number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp),
-		u.Window, timeCell(u.StartsAt), timeCell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
+		u.Window, c.starts.cell(u.StartsAt), c.resets.cell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
 }
 
 // line encodes a row. It escapes texts and then, which users have chosen.
-func (c *usageCSV) line(texts []string, then string, others ...string) string {
-	if c.hasThen {
-		others = append(others, api.EscapeCell(then))
-	}
-	for i, text := range texts {
+func (c *usageCSV) line(texts []string, then string, others ...string) []byte {
+	c.cells = c.cells[:0]
+	for _, text := range texts {
 		if text == api.NoValue { // many CSV readers reject a NUL byte
 			text = ""
 		}
-		texts[i] = api.EscapeCell(text)
+		c.cells = append(c.cells, api.EscapeCell(text))
+	}
+	c.cells = append(c.cells, others...)
+	if c.hasThen {
+		c.cells = append(c.cells, api.EscapeCell(then))
 	}
 	if c.out == nil {
 		c.out = csv.NewWriter(&c.text)
 	}
 	c.text.Reset()
-	_ = c.out.Write(append(texts, others...)) // writes to memory cannot fail
+	_ = c.out.Write(c.cells) // writes to memory cannot fail
 	c.out.Flush()
-	return c.text.String()
+	return c.text.Bytes()
 }
 
 func (c *usageCSV) write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error {
-	keys := slices.Clone(all.Keys)
+	keys := all.Keys
 	if len(keys) == 0 { // a global limit
 		keys = []string{"key"}
 	}
-	_, _ = out.WriteString(c.line(keys, "then", api.UsageColumns()...))
-	return rows.each(func(text []byte) { _, _ = out.Write(text) })
+	_, _ = out.Write(c.line(keys, "then", api.UsageColumns()...))
+	for text := range rows.texts {
+		_, _ = out.Write(text)
+	}
+	return nil
 }
 
-func timeCell(t *time.Time) string {
+// timeColumn remembers the text of its last time, because the rows of an export share their window.
+type timeColumn struct {
+	last time.Time
+	text string
+}
+
+func (c *timeColumn) cell(t *time.Time) string {
 	if t == nil {
 		return ""
 	}
-	return t.UTC().Format(time.RFC3339)
+	if c.text == "" || !t.Equal(c.last) {
+		c.last, c.text = *t, t.UTC().Format(time.RFC3339)
+	}
+	return c.text
 }

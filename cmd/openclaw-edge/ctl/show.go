@@ -128,8 +128,13 @@ func shortened(name string) string {
 	return name
 }
 
-// number adds 0, as -0 would be written with its sign.
-func number(f float64) string { return strconv.FormatFloat(math.Round(f*1000)/1000+0, 'f', -1, 64) }
+// number formats f with at most three decimals. It adds 0, as -0 would be written with its sign.
+func number(f float64) string {
+	if whole := int32(f); float64(whole) == f { // several times faster, and an export has millions
+		return strconv.Itoa(int(whole))
+	}
+	return strconv.FormatFloat(math.Round(f*1000)/1000+0, 'f', -1, 64)
+}
 
 // rate is a refill rate, by the second, minute, hour or day: the first that makes it a short number
 // of one or more.

@@ -9,75 +9,84 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 )
 
-// runBytes is how much text sortedRows holds before it compresses it.
-const runBytes = 8 << 20
+// runBytes is how much text sortedRows holds before it compresses it. While the runs are merged,
+// each needs about 50 kB for its decompressor.
+const runBytes = 4 << 20
 
-// sortedRows sorts the rows of an export by key, in a fraction of the memory of their text. It is a
-// merge sort whose runs are compressed in memory, because a pod may have no writable directory.
+// sortedRows holds the rows of a bulk command in a fraction of the memory of their text, and sorts
+// them by key. It is a merge sort whose runs are compressed in memory, because a pod may have no
+// writable directory. A row is encoded as its key and its text, each preceded by its length.
 type sortedRows struct {
-	count   int
-	pending []textRow // of the next run
-	size    int       // of pending, in bytes
-	runs    [][]byte  // each has the key and the text of its rows, in order, with a length before both
+	count      int
+	pending    []byte    // the encoded rows of the next run
+	spans      []rowSpan // of pending
+	compressor *flate.Writer
+	runs       [][]byte
 }
 
-type textRow struct{ key, text string }
+// rowSpan has the offsets of an encoded row, and of the key within it.
+type rowSpan struct{ start, keyStart, keyEnd, end int32 }
 
-func (s *sortedRows) add(key, text string) {
+// add adds a copy of a row.
+func (s *sortedRows) add(key string, text []byte) {
+	start := len(s.pending)
+	s.pending = append(binary.AppendUvarint(s.pending, uint64(len(key))), key...)
+	keyEnd := len(s.pending)
+	s.pending = append(binary.AppendUvarint(s.pending, uint64(len(text))), text...)
+	s.spans = append(s.spans, rowSpan{int32(start), int32(keyEnd - len(key)), int32(keyEnd), int32(len(s.pending))})
 	s.count++
-	s.pending = append(s.pending, textRow{key, text})
-	s.size += len(key) + len(text)
-	if s.size >= runBytes {
+	if len(s.pending) >= runBytes {
 		s.endRun()
 	}
 }
 
+// nextKey returns a key that keeps rows in the order in which they are added.
+func (s *sortedRows) nextKey() string {
+	return string(binary.BigEndian.AppendUint64(nil, uint64(s.count)))
+}
+
 func (s *sortedRows) endRun() {
-	slices.SortFunc(s.pending, func(a, b textRow) int { return strings.Compare(a.key, b.key) })
-	var run bytes.Buffer
-	var encoded []byte
-	w, _ := flate.NewWriter(&run, flate.BestSpeed) // the level is valid, and writes to memory cannot fail
-	for _, row := range s.pending {
-		encoded = appendText(appendText(encoded[:0], row.key), row.text)
-		_, _ = w.Write(encoded)
+	slices.SortFunc(s.spans, func(a, b rowSpan) int {
+		return bytes.Compare(s.pending[a.keyStart:a.keyEnd], s.pending[b.keyStart:b.keyEnd])
+	})
+	if s.compressor == nil {
+		s.compressor, _ = flate.NewWriter(nil, flate.BestSpeed) // the level is valid
 	}
-	_ = w.Close()
+	var run bytes.Buffer
+	s.compressor.Reset(&run)
+	for _, row := range s.spans {
+		_, _ = s.compressor.Write(s.pending[row.start:row.end]) // writes to memory cannot fail
+	}
+	_ = s.compressor.Close()
 	s.runs = append(s.runs, bytes.Clone(run.Bytes()))
-	s.pending, s.size = s.pending[:0], 0
+	s.pending, s.spans = s.pending[:0], s.spans[:0]
 }
 
-func appendText(b []byte, text string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
-}
-
-// each calls visit with the text of every row, in the order of the keys. The text is valid until visit returns.
-func (s *sortedRows) each(visit func(text []byte)) error {
+// all iterates over the key and the text of every row, in the order of the keys. Both are valid
+// until the next iteration.
+func (s *sortedRows) all(yield func(key, text []byte) bool) {
 	s.endRun()
 	var cursors runCursors
 	for _, run := range s.runs {
-		c := &runCursor{in: bufio.NewReader(flate.NewReader(bytes.NewReader(run)))}
-		if err := c.next(); err == nil {
+		if c := (&runCursor{in: bufio.NewReader(flate.NewReader(bytes.NewReader(run)))}); c.next() {
 			cursors = append(cursors, c)
-		} else if !errors.Is(err, io.EOF) {
-			return err
 		}
 	}
 	heap.Init(&cursors)
-	for len(cursors) > 0 {
-		visit(cursors[0].text)
-		switch err := cursors[0].next(); {
-		case err == nil:
+	for len(cursors) > 0 && yield(cursors[0].key, cursors[0].text) {
+		if cursors[0].next() {
 			heap.Fix(&cursors, 0)
-		case errors.Is(err, io.EOF):
+		} else {
 			heap.Pop(&cursors)
-		default:
-			return err
 		}
 	}
-	return nil
+}
+
+// texts is like all, without the keys.
+func (s *sortedRows) texts(yield func(text []byte) bool) {
+	s.all(func(_, text []byte) bool { return yield(text) })
 }
 
 // runCursor is at one row of a run.
@@ -86,19 +95,22 @@ type runCursor struct {
 	key, text []byte
 }
 
-// next reads the next row, or returns io.EOF.
-func (c *runCursor) next() error {
+// next reads the next row, and reports whether there is one.
+func (c *runCursor) next() bool {
 	for _, field := range []*[]byte{&c.key, &c.text} {
 		length, err := binary.ReadUvarint(c.in)
-		if err != nil {
-			return err
+		if errors.Is(err, io.EOF) {
+			return false
 		}
-		*field = slices.Grow((*field)[:0], int(length))[:length]
-		if _, err := io.ReadFull(c.in, *field); err != nil {
-			return err
+		if err == nil {
+			*field = slices.Grow((*field)[:0], int(length))[:length]
+			_, err = io.ReadFull(c.in, *field)
+		}
+		if err != nil {
+			panic(err) // the run is in memory, and endRun has written it
 		}
 	}
-	return nil
+	return true
 }
 
 // runCursors implements heap.Interface, with the lowest key first.

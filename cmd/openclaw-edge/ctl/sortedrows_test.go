@@ -17,15 +17,18 @@ func TestRowsOfSeveralRunsComeInOrder(t *testing.T) {
 	var want, got []string
 	for i, n := range rand.New(rand.NewPCG(1, 2)).Perm(1000) {
 		key := strings.Repeat("k", n%3) + fmt.Sprint(n)
-		rows.add(key, key+"\n")
+		rows.add(key, []byte(key+"\n"))
 		want = append(want, key+"\n")
 		if i%250 == 249 { // the last run is then empty
 			rows.endRun()
 		}
 	}
 	slices.Sort(want)
-	if err := rows.each(func(text []byte) { got = append(got, string(text)) }); err != nil || !slices.Equal(got, want) {
-		t.Errorf("got %q, %v", got, err)
+	for text := range rows.texts {
+		got = append(got, string(text))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -33,10 +36,10 @@ func TestRowsAreHeldCompressed(t *testing.T) {
 	var rows sortedRows
 	text := strings.Repeat("monthly,pro,", 100)
 	for i := range runBytes / len(text) {
-		rows.add(fmt.Sprint("customer-", i), text)
+		rows.add(fmt.Sprint("customer-", i), []byte(text))
 	}
-	if len(rows.runs) != 1 || len(rows.runs[0]) > runBytes/10 || rows.size > runBytes/10 {
-		t.Errorf("%d runs, and %d bytes beside them", len(rows.runs), rows.size)
+	if len(rows.runs) != 1 || len(rows.runs[0]) > runBytes/10 || len(rows.pending) > runBytes/10 {
+		t.Errorf("%d runs, and %d bytes beside them", len(rows.runs), len(rows.pending))
 	}
 }
 

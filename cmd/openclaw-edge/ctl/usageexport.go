@@ -2,18 +2,15 @@ package ctl
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/gob"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync/atomic"
-	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -73,8 +70,8 @@ func fetchUsagePage(s *session, query url.Values, page *api.UsagePage) error {
 
 // usageFormat is an output format of an export.
 type usageFormat interface {
-	// row returns the text of a row. All rows pass it before write is called.
-	row(keys []string, u *api.Used) string
+	// row returns the text of a row, valid until the next call. All rows pass it before write is called.
+	row(keys []string, u *api.Used) []byte
 	// write writes the whole export. The caller checks out for an error.
 	write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error
 }
@@ -106,9 +103,9 @@ func exportUsage(s *session, query url.Values) error {
 // usageJSON writes one api.UsagePage with all rows.
 type usageJSON struct{}
 
-func (usageJSON) row(_ []string, u *api.Used) string {
+func (usageJSON) row(_ []string, u *api.Used) []byte {
 	text, _ := json.Marshal(u) // it has just been decoded
-	return string(text)
+	return text
 }
 
 func (usageJSON) write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error {
@@ -121,45 +118,25 @@ func (usageJSON) write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) 
 	before, after, _ := strings.Cut(string(empty), list)
 	_, _ = out.WriteString(before + list)
 	separator := ""
-	err = rows.each(func(text []byte) {
+	for text := range rows.texts {
 		_, _ = out.WriteString(separator)
 		_, _ = out.Write(text)
 		separator = ","
-	})
+	}
 	_, _ = out.WriteString(after + "\n")
-	return err
+	return nil
 }
 
-// usageColumns writes the same as usageTable, whose tabwriter would hold every cell in memory.
+// usageColumns writes the same as usageTable.
 type usageColumns struct {
 	previous bool
-	widths   []int // of each column's widest cell
+	table    longTable
 }
 
-func (c *usageColumns) row(_ []string, u *api.Used) string {
-	return c.measure(usageCells(u, c.previous))
-}
-
-// measure widens the columns to fit a row, and returns its cells with tabs between them.
-func (c *usageColumns) measure(cells []string) string {
-	if c.widths == nil {
-		c.widths = make([]int, len(cells))
-	}
-	for i, cell := range cells {
-		c.widths[i] = max(c.widths[i], utf8.RuneCountInString(cell))
-	}
-	return strings.Join(cells, "\t")
+func (c *usageColumns) row(_ []string, u *api.Used) []byte {
+	return c.table.row(usageCells(u, c.previous)...)
 }
 
 func (c *usageColumns) write(out *bufio.Writer, _ *api.UsagePage, rows *sortedRows) error {
-	writeRow := func(text []byte) {
-		for _, width := range c.widths[:len(c.widths)-1] {
-			cell, rest, _ := bytes.Cut(text, []byte("\t"))
-			_, _ = fmt.Fprintf(out, "%-*s", width+columnGap, cell)
-			text = rest
-		}
-		_, _ = fmt.Fprintf(out, "%s\n", text)
-	}
-	writeRow([]byte(c.measure(strings.Split(usageHeader, "|"))))
-	return rows.each(writeRow)
+	return c.table.write(out, usageHeader, rows)
 }
