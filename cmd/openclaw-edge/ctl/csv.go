@@ -4,13 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/csv"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // writesCSV reports whether a command supports -o csv.
@@ -18,15 +15,6 @@ func writesCSV(command any) bool {
 	usage, isUsage := command.(*usageCmd)
 	_, isList := command.(*planListCmd)
 	return isList || isUsage && usage.All
-}
-
-// writePlansCSV writes customers, sorted by name, as "plan import" reads them.
-func writePlansCSV(s *session, all []api.Customer) error {
-	slices.SortFunc(all, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
-	if slices.ContainsFunc(all, func(c api.Customer) bool { return c.Orphaned }) {
-		s.warn(`some entries have a key, plan or limit that is not in the config, and can be imported only where it exists; see "openclaw-edge plan list --orphaned"`)
-	}
-	return plan.WriteCSV(s.out, all)
 }
 
 // usageCSV has a column for each part of the key, named as "plan import" expects it, followed by api.UsageColumns. If the quota has a `then`

@@ -7,11 +7,11 @@ import (
 	"io"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/plan"
 )
 
 type planCmd struct {
@@ -238,57 +238,71 @@ func (c *planListCmd) Run(s *session) error {
 	if c.Partial {
 		filter += "&partial=true"
 	}
-	var all []api.Customer
+	var rows sortedRows
+	var asCSV plan.CSVEncoder
+	var asTable customerTable
+	hasOrphans := false
 	for from, more := uint32(0), true; more; more = from > 0 {
 		var page api.Customers
 		if _, err := s.ask("GET", fmt.Sprint("/-/plans?from=", from, filter), &page); err != nil {
 			return err
 		}
-		all, from = append(all, page.Customers...), page.Next
+		for i := range page.Customers {
+			switch customer := &page.Customers[i]; {
+			case s.csv:
+				rows.add(customer.Customer, asCSV.Encode(customer))
+				hasOrphans = hasOrphans || customer.Orphaned
+			case !s.json:
+				rows.add(rows.nextKey(), asTable.row(customer))
+			}
+		}
+		from = page.Next
 	}
 	switch {
-	case s.json:
 	case s.csv:
-		return writePlansCSV(s, all)
-	case len(all) == 0:
+		if hasOrphans {
+			s.warn(`some entries have a key, plan or limit that is not in the config, and can be imported only where it exists; see "openclaw-edge plan list --orphaned"`)
+		}
+		return asCSV.Write(s.out, rows.texts)
+	case rows.count == 0:
 		s.say("%s", nobody)
-	default:
-		customerTable(s.out, all)
+		return nil
 	}
-	return nil
+	return asTable.write(s.out, &rows)
 }
 
-// customerTable writes a table of customers. It has the columns for expiries and overrides only if a customer has any.
-func customerTable(w io.Writer, all []api.Customer) {
-	header := "CUSTOMER|PLAN|CHANGED|BLOCKED"
-	withExpiries := slices.ContainsFunc(all, func(c api.Customer) bool { return c.BlockedUntil != nil })
-	if withExpiries {
-		header += "|UNTIL"
+// customerTable has the columns for expiries and overrides only if a customer has any.
+type customerTable struct {
+	table                     longTable
+	hasExpiries, hasOverrides bool
+}
+
+func (t *customerTable) row(c *api.Customer) []byte {
+	changed, until := "", "-"
+	if c.Changed != nil {
+		changed = c.Changed.Format(time.RFC3339)
 	}
-	withOverrides := slices.ContainsFunc(all, func(c api.Customer) bool { return overridesText(&c) != "" })
-	if withOverrides {
-		header += "|OVERRIDES"
+	if c.Missing {
+		changed += " (plan is not in the config)"
 	}
-	rows := make([][]string, len(all))
-	for i, c := range all {
-		changed := ""
-		if c.Changed != nil {
-			changed = c.Changed.Format(time.RFC3339)
-		}
-		if c.Missing {
-			changed += " (plan is not in the config)"
-		}
-		rows[i] = []string{name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked)}
-		if c.BlockedUntil != nil {
-			rows[i] = append(rows[i], c.BlockedUntil.Format(time.RFC3339))
-		} else if withExpiries {
-			rows[i] = append(rows[i], "-")
-		}
-		if withOverrides {
-			rows[i] = append(rows[i], cmp.Or(overridesText(&c), "-"))
-		}
+	if c.BlockedUntil != nil {
+		until = c.BlockedUntil.Format(time.RFC3339)
+		t.hasExpiries = true
 	}
-	table(w, header, rows)
+	overrides := overridesText(c)
+	t.hasOverrides = t.hasOverrides || overrides != ""
+	return t.table.row(name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked), until, cmp.Or(overrides, "-"))
+}
+
+func (t *customerTable) write(w io.Writer, rows *sortedRows) error {
+	until, overrides := hiddenColumn, hiddenColumn
+	if t.hasExpiries {
+		until = "UNTIL"
+	}
+	if t.hasOverrides {
+		overrides = "OVERRIDES"
+	}
+	return t.table.write(w, "CUSTOMER|PLAN|CHANGED|BLOCKED|"+until+"|"+overrides, rows)
 }
 
 func orDash(text string) string {

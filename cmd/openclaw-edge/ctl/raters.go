@@ -40,7 +40,8 @@ func withdrawVotes(s *session, path string) (found int, err error) {
 }
 
 func listVotes(s *session, path string) (found int, err error) {
-	var rows [][]string
+	var rows sortedRows
+	var votes longTable
 	for after, more := "", true; more; more = after != "" {
 		var page struct {
 			Votes []struct {
@@ -53,16 +54,16 @@ func listVotes(s *session, path string) (found int, err error) {
 			return 0, err
 		}
 		for _, v := range page.Votes {
-			rows = append(rows, []string{name(v.Subject), strconv.Itoa(v.Vote)})
+			rows.add(rows.nextKey(), votes.row(name(v.Subject), strconv.Itoa(v.Vote)))
 		}
 		after = page.Next
 	}
 	switch {
 	case s.json:
-	case len(rows) == 0:
+	case rows.count == 0:
 		s.say("no votes found")
 	default:
-		table(s.out, "SUBJECT|VOTE", rows)
+		err = votes.write(s.out, "SUBJECT|VOTE", &rows)
 	}
-	return len(rows), nil
+	return rows.count, err
 }

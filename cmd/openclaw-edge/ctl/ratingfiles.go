@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 )
 
@@ -47,21 +48,54 @@ func (c *ratingsCmd) exportFile(s *session) error {
 	if c.Partial {
 		path += "?partial=true"
 	}
-	var totals bytes.Buffer
+	var totals heldFile
 	if _, err := s.download(path, &totals); err != nil {
 		return err
 	}
 	if file == "-" {
-		_, err := totals.WriteTo(s.out)
+		return totals.writeTo(s.out)
+	}
+	if err := totals.save(file); err != nil {
 		return err
 	}
-	if err := os.WriteFile(file, totals.Bytes(), 0o666); err != nil {
-		return err
-	}
-	subjects := bytes.Count(totals.Bytes(), []byte("\n")) - 1 // line breaks in names are escaped
+	subjects := totals.lines - 1 // line breaks in names are escaped
 	if s.json {
 		return json.NewEncoder(s.out).Encode(map[string]any{"file": file, "subjects": subjects})
 	}
 	s.say("exported %s to %s", Plural(subjects, "subject"), file)
+	return nil
+}
+
+// heldFile keeps a download compressed in memory until it is complete.
+type heldFile struct {
+	chunks sortedRows
+	lines  int
+}
+
+func (f *heldFile) Write(p []byte) (int, error) {
+	f.chunks.add(f.chunks.nextKey(), p)
+	f.lines += bytes.Count(p, []byte("\n"))
+	return len(p), nil
+}
+
+func (f *heldFile) writeTo(out io.Writer) error {
+	for chunk := range f.chunks.texts {
+		if _, err := out.Write(chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// save writes the file in place, since its directory may not be writable. A failure leaves it empty.
+func (f *heldFile) save(path string) error {
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.writeTo(out), out.Close()); err != nil {
+		_ = os.Truncate(path, 0) // fails for a device or a pipe
+		return err
+	}
 	return nil
 }

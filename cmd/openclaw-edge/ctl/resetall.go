@@ -20,8 +20,8 @@ type resetPlan struct {
 	Prepaid int    `json:"prepaid"` // the number of prepaid balances, which are skipped
 	Done    int    `json:"reset"`
 
-	names, places []string // the name and the source of each key part, such as org and header=X-Org
-	steps         []resetStep
+	names, places []string   // the name and the source of each key part, such as org and header=X-Org
+	steps         sortedRows // the text of a row is not empty if only the lockout is cleared
 }
 
 type resetStep struct {
@@ -73,8 +73,10 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 			clears = false
 			plan.Prepaid++
 		}
-		if clears || u.LockedForMS > 0 {
-			plan.steps = append(plan.steps, resetStep{key: u.Key, lockoutOnly: !clears})
+		if clears {
+			plan.steps.add(u.Key, nil)
+		} else if u.LockedForMS > 0 {
+			plan.steps.add(u.Key, []byte("lockout"))
 		}
 	})
 	if err != nil {
@@ -91,8 +93,7 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 		return nil, fmt.Errorf("%s is a concurrency limit, and running calls cannot be reset; settle them, or let their reservations expire", name(c.Limit))
 	}
 	plan.names, plan.places = limit.Keys, placesOf(limit.Key)
-	slices.SortFunc(plan.steps, func(a, b resetStep) int { return strings.Compare(a.key, b.key) })
-	plan.Keys = len(plan.steps)
+	plan.Keys = plan.steps.count
 	return plan, nil
 }
 
@@ -136,7 +137,8 @@ func (p *resetPlan) execute(s *session) error {
 	var done atomic.Int64
 	stop := s.progress(func() string { return fmt.Sprintf("reset %d of %s", done.Load(), Plural(p.Keys, "key")) })
 	defer stop()
-	for _, step := range p.steps {
+	for key, only := range p.steps.all {
+		step := resetStep{key: string(key), lockoutOnly: len(only) > 0}
 		if err := p.reset(s, step); err != nil {
 			return fmt.Errorf("%s: %w", name(step.key), err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -71,5 +72,19 @@ func TestAnExportEqualsItsUnsortedFormats(t *testing.T) {
 		if got := formatUsage(t, format, page); got != want {
 			t.Errorf("%T writes\n%s\nwant\n%s", format, got, want)
 		}
+	}
+}
+
+func TestUnsortedRowsKeepTheirOrder(t *testing.T) {
+	var file heldFile
+	var want, got strings.Builder
+	for i := range 1000 {
+		fmt.Fprintln(io.MultiWriter(&file, &want), 1000-i)
+		if i%300 == 0 {
+			file.chunks.endRun()
+		}
+	}
+	if err := file.writeTo(&got); err != nil || got.String() != want.String() || file.lines != 1000 {
+		t.Errorf("%d lines: %q, %v", file.lines, &got, err)
 	}
 }

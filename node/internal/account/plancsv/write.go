@@ -2,8 +2,10 @@ package plancsv
 
 import (
 	"cmp"
+	"encoding/binary"
 	"encoding/csv"
 	"io"
+	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -18,13 +20,59 @@ import (
 
 // Write writes customers as CSV in a form from which Read recovers their plans, blocks and overrides. Values that are not set become empty cells.
 func Write(w io.Writer, customers []api.Customer) error {
-	header := []string{"customer", "plan", "blocked", "blocked_until"}
-	columns := map[string]int{}
+	var e Encoder
+	rows := make([][]byte, len(customers))
 	for i := range customers {
-		eachOverrideCell(&customers[i], func(column, _ string) { columns[column] = 0 })
+		rows[i] = e.Encode(&customers[i])
 	}
-	for _, column := range slices.Sorted(maps.Keys(columns)) {
-		columns[column], header = len(header), append(header, column)
+	return e.Write(w, slices.Values(rows))
+}
+
+var fixedColumns = []string{"customer", "plan", "blocked", "blocked_until"}
+
+// Encoder writes CSV in two steps, because the header depends on the overrides of all customers.
+// The zero value is ready to use.
+type Encoder struct {
+	columns map[string]int // numbers the columns of overrides in the order of their first use
+}
+
+// Encode returns a customer's row in a form that only Write of the same Encoder reads. For each
+// cell, that is the number of its column and its length as uvarints, followed by its text.
+func (e *Encoder) Encode(c *api.Customer) []byte {
+	row := make([]byte, 0, 64)
+	add := func(column int, cell string) {
+		row = binary.AppendUvarint(row, uint64(column))
+		row = binary.AppendUvarint(row, uint64(len(cell)))
+		row = append(row, cell...)
+	}
+	key, value, _ := strings.Cut(c.Customer, "=")
+	if c.Hashed { // without the prefix, a cluster that does not know the customer would read the hash as a secret key
+		value = "sha256:" + value
+	}
+	add(0, key+"="+sheet.Quote(value, sheet.IsPlainID))
+	add(1, c.Plan)
+	add(2, sheet.Quote(c.Blocked, isNote))
+	if c.BlockedUntil != nil {
+		add(3, c.BlockedUntil.UTC().Format(time.RFC3339Nano))
+	}
+	eachOverrideCell(c, func(column, cell string) {
+		if e.columns == nil {
+			e.columns = map[string]int{}
+		}
+		if e.columns[column] == 0 {
+			e.columns[column] = len(fixedColumns) + len(e.columns)
+		}
+		add(e.columns[column], cell)
+	})
+	return row
+}
+
+// Write writes the header, and rows that Encode has returned.
+func (e *Encoder) Write(w io.Writer, rows iter.Seq[[]byte]) error {
+	header := slices.Concat(fixedColumns, slices.Sorted(maps.Keys(e.columns)))
+	positions := make([]int, len(header)) // in the header, by the number of the column
+	for i, column := range header {
+		positions[cmp.Or(e.columns[column], i)] = i
 	}
 	out := csv.NewWriter(w)
 	write := func(cells []string) {
@@ -34,22 +82,16 @@ func Write(w io.Writer, customers []api.Customer) error {
 		_ = out.Write(cells) // a failure is reported by out.Error at the end
 	}
 	write(header)
-	row := make([]string, len(header))
-	for i := range customers {
-		c := &customers[i]
-		key, value, _ := strings.Cut(c.Customer, "=")
-		if c.Hashed { // without the prefix, a cluster that does not know the customer would read the hash as a secret key
-			value = "sha256:" + value
+	cells := make([]string, len(header))
+	for row := range rows {
+		clear(cells)
+		for len(row) > 0 {
+			column, n := binary.Uvarint(row)
+			length, m := binary.Uvarint(row[n:])
+			row = row[n+m:]
+			cells[positions[column]], row = string(row[:length]), row[length:]
 		}
-		clear(row)
-		row[0] = key + "=" + sheet.Quote(value, sheet.IsPlainID)
-		row[1] = c.Plan
-		row[2] = sheet.Quote(c.Blocked, isNote)
-		if c.BlockedUntil != nil {
-			row[3] = c.BlockedUntil.UTC().Format(time.RFC3339Nano)
-		}
-		eachOverrideCell(c, func(column, cell string) { row[columns[column]] = cell })
-		write(row)
+		write(cells)
 	}
 	out.Flush()
 	return out.Error()
