@@ -63,6 +63,7 @@ type Value struct {
 	Enum                 []string
 	Complete             string
 	arg, required, given bool
+	isDefault            bool
 	orFlag               string
 	field                reflect.Value
 }

@@ -122,6 +122,12 @@ func (l *line) readFlag(word string) error {
 	return err
 }
 
+// IsDefault reports whether Parse has set a flag to its default, because the user gave no value.
+func (c *Command) IsDefault(flag string) bool {
+	f := c.flag(flag)
+	return f != nil && f.isDefault
+}
+
 // flag returns the flag with a long name, or nil.
 func (c *Command) flag(name string) *Value {
 	for _, f := range c.allFlags() {
@@ -217,6 +223,7 @@ func (c *Command) fill() error {
 			if err := v.set(v.Default); err != nil {
 				return err
 			}
+			v.isDefault = true
 		}
 	}
 	return nil

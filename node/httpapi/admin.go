@@ -126,7 +126,7 @@ func (s *API) snapshot(w http.ResponseWriter, r *http.Request, _ string) (int, e
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	conn, until := http.NewResponseController(w), time.Now().Add(timeout+answerTimeout)
-	_ = conn.SetReadDeadline(until) // see newTransfer
+	_ = conn.SetReadDeadline(until) // see transfer.allow
 	_ = conn.SetWriteDeadline(until)
 	if err := s.Snapshot(ctx); err != nil {
 		return 0, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: err.Error()}

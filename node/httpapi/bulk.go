@@ -13,26 +13,31 @@ import (
 
 // Import, backup and restore move more data than the server's timeouts and maxBody allow, so they have bounds of their own.
 const (
-	bulkTimeout = 15 * time.Minute // for the whole request
+	bulkTimeout = 15 * time.Minute // for the work before, between and after reads and writes
 	bulkIdle    = 30 * time.Second // for one read or write
 	bulkDrain   = 3 * time.Second  // for discarding the rest of a rejected file
 )
 
 // transfer is a request that has replaced the server's deadlines.
 type transfer struct {
-	w     http.ResponseWriter
-	r     *http.Request
-	conn  *http.ResponseController
-	until time.Time
+	w       http.ResponseWriter
+	r       *http.Request
+	conn    *http.ResponseController
+	drainBy time.Time // set while the rest of a rejected file is discarded
 }
 
 func newTransfer(w http.ResponseWriter, r *http.Request) *transfer {
-	t := &transfer{w: w, r: r, conn: http.NewResponseController(w), until: time.Now().Add(bulkTimeout)}
-	// The errors are ignored: they only mean that the writer does not support deadlines. The read deadline is extended too, because its expiry would
-	// cancel the request's context.
-	_ = t.conn.SetReadDeadline(t.until)
-	_ = t.conn.SetWriteDeadline(t.until)
+	t := &transfer{w: w, r: r, conn: http.NewResponseController(w)}
+	t.allow(bulkTimeout, bulkTimeout)
 	return t
+}
+
+// allow sets the deadlines for reading and writing. The read deadline matters during a download
+// too, because its expiry would cancel the request's context.
+func (t *transfer) allow(read, write time.Duration) {
+	// The errors are ignored: they only mean that the writer does not support deadlines.
+	_ = t.conn.SetReadDeadline(time.Now().Add(read))
+	_ = t.conn.SetWriteDeadline(time.Now().Add(write))
 }
 
 // bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all data in memory.
@@ -61,17 +66,17 @@ func (s *API) requireCaughtUp() error {
 		Detail: "the node is still loading its data; try again in a few seconds", Again: true}
 }
 
-func (t *transfer) idleDeadline() time.Time {
-	return time.Now().Add(min(bulkIdle, time.Until(t.until)))
-}
-
 func (t *transfer) Read(p []byte) (int, error) {
-	_ = t.conn.SetReadDeadline(t.idleDeadline())
+	idle := bulkIdle
+	if !t.drainBy.IsZero() {
+		idle = time.Until(t.drainBy)
+	}
+	t.allow(idle, bulkTimeout)
 	return t.r.Body.Read(p)
 }
 
 func (t *transfer) Write(p []byte) (int, error) {
-	_ = t.conn.SetWriteDeadline(t.idleDeadline())
+	t.allow(bulkTimeout, bulkIdle)
 	return t.w.Write(p)
 }
 
@@ -92,11 +97,11 @@ func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 		return errcode.With(api.CodeNotApplied, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err))
 	case err != nil:
 		// Many clients read the response only after they have sent everything, and would report a broken connection instead of the reason.
-		t.until = time.Now().Add(bulkDrain)
+		t.drainBy = time.Now().Add(bulkDrain)
 		_, _ = io.Copy(io.Discard, body)
 		return err
 	}
-	_ = t.conn.SetReadDeadline(t.until)
+	t.allow(bulkTimeout, bulkTimeout)
 	return nil
 }
 

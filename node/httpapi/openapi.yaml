@@ -1291,7 +1291,7 @@ paths:
 
         A file can have up to 2 million rows and 256 MiB; a larger body returns 413, and a lack of memory 507. A row can have up to 256 KiB, and a file up to 8 million overrides. The node parses the file
         as it arrives, and stops at a wrong format or an oversized row. A node runs one import, backup or restore at a time, and returns 409 for
-        a second one. An import times out after 15 minutes, or after 30 seconds without progress.
+        a second one. An import times out if the upload stalls for 30 seconds, or if applying it takes 15 minutes.
       tags: [customers]
       security: *operator
       requestBody: {required: true, content: {text/csv: {schema: *string}}}
@@ -1341,7 +1341,7 @@ paths:
       summary: Merge a backup into the cluster
       description: >-
         The quota usage of another cluster is added, once. A file of more than 4 GiB returns 413, one that does not fit into memory 507, and a node that is still loading its own data returns 503.
-        A node runs one import, backup or restore at a time, and returns 409 for a second one. Each may take 15 minutes, with no stall longer than 30 s.
+        A node runs one import, backup or restore at a time, and returns 409 for a second one. A transfer may take any time, with no stall longer than 30 s. Applying a file may take 15 minutes.
       tags: [operations]
       security: *operator
       parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409 at compatibility level 2.", schema: {type: boolean}}]

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -129,10 +128,8 @@ func (s *session) downloadBackup(out io.Writer) (int64, error) {
 
 // download writes the file that a node serves at a path.
 func (s *session) download(path string, out io.Writer) (size int64, err error) {
-	s.timeout = max(s.timeout, bulkTimeout)
-	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
+	ctx, received, cancel := s.startTransfer()
 	defer cancel()
-	var received byteCount
 	stop := s.progress(func() string { return "received " + fileSize(received.Load()) })
 	defer stop()
 	req := request{method: "GET", path: path}
@@ -149,9 +146,9 @@ func (s *session) download(path string, out io.Writer) (size int64, err error) {
 		}
 		return 0, fmt.Errorf("%s returned %s", s.base, resp.Status)
 	}
-	size, err = io.Copy(io.MultiWriter(out, &received), resp.Body)
+	size, err = io.Copy(io.MultiWriter(out, received), resp.Body)
 	if err != nil && !errors.As(err, new(*os.PathError)) {
-		err = fmt.Errorf("the download was interrupted after %s: %w", fileSize(size), s.unreachable(err))
+		err = fmt.Errorf("the download was interrupted after %s: %w", fileSize(size), s.unreachable(orTimeout(ctx, err)))
 	}
 	return size, err
 }

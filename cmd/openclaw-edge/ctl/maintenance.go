@@ -74,7 +74,9 @@ func (c *failoverCmd) Run(s *session) error {
 type snapshotCmd struct{}
 
 func (*snapshotCmd) Help() string {
-	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.`
+	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.
+
+Without --timeout, it waits for up to 15 minutes, as long as the node answers health checks within 10 seconds.`
 }
 
 func (*snapshotCmd) Examples() string {
@@ -85,9 +87,14 @@ func (*snapshotCmd) Run(s *session) error {
 	var body struct {
 		Store api.StoreState `json:"store"`
 	}
-	s.header = http.Header{}
-	s.header.Set(api.HeaderTimeout, strconv.FormatInt(s.timeout.Milliseconds(), 10))
-	if _, err := s.ask("POST", "/-/snapshot", &body); err != nil {
+	do, timeout := s.do, s.timeout
+	if s.hasDefaultTimeout {
+		do, timeout = s.doWhileAlive, bulkTimeout
+	}
+	header := http.Header{}
+	header.Set(api.HeaderTimeout, strconv.FormatInt(timeout.Milliseconds(), 10))
+	status, response, err := do(request{method: "POST", path: "/-/snapshot", header: header})
+	if _, err := s.decode(status, response, err, &body); err != nil {
 		return err
 	}
 	s.say("stored; %s", storeText(&body.Store))

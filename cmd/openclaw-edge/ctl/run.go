@@ -45,6 +45,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		return exitUsage
 	}
 	s, err := newSession(ctx, program.Struct.(*flags), out, errs)
+	s.hasDefaultTimeout = command.IsDefault("timeout")
 	if err == nil && s.csv && !writesCSV(command.Struct) {
 		err = usageError{errors.New("-o csv is only supported by \"usage --all\" and \"plan list\"; use table or json")}
 	}

@@ -40,6 +40,8 @@ type session struct {
 
 	isPartial bool // the node has said that its data is incomplete, and the command has warned of that
 
+	hasDefaultTimeout bool // the user has not set --timeout
+
 	flags   *flags
 	base    string // http://HOST:PORT; "" while no node runs in --data-dir
 	notice  string // names a node that the user has not chosen; printed before the first request
@@ -194,6 +196,11 @@ func (s *session) call(method, path string) (status int, body []byte, err error)
 func (s *session) do(r request) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
+	return s.exchange(ctx, r)
+}
+
+// exchange is like do, with a context in place of the session's timeout.
+func (s *session) exchange(ctx context.Context, r request) (status int, body []byte, err error) {
 	resp, err := s.send(ctx, r)
 	if err != nil {
 		return 0, nil, err
@@ -225,7 +232,7 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	}
 	resp, err := s.http.Do(req)
 	if err != nil {
-		return nil, s.unreachable(err)
+		return nil, s.unreachable(orTimeout(ctx, err))
 	}
 	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.isPartial {
 		s.isPartial = true

@@ -5,11 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"time"
 )
-
-// bulkTimeout is how long a node allows an import, a backup or a restore to take. A shorter --timeout does not apply to them.
-const bulkTimeout = 15 * time.Minute
 
 // upload posts a file, or standard input for "-", and reads the response as the ask method does.
 func (s *session) upload(path, file string, v any) error {
@@ -28,16 +24,16 @@ func (s *session) upload(path, file string, v any) error {
 	if info.IsDir() {
 		return fmt.Errorf("%s is a directory", file)
 	}
-	var sent byteCount
+	ctx, sent, cancel := s.startTransfer()
+	defer cancel()
 	stop := s.progress(func() string {
 		if n := sent.Load(); n == 0 || n != info.Size() {
 			return "sent " + fileSize(n)
 		}
 		return "sent " + fileSize(info.Size()) + "; the node is checking and applying it"
 	})
-	s.timeout = max(s.timeout, bulkTimeout)
 	// With the Expect header, a node that rejects the token says so before the file is sent.
-	status, body, err := s.do(request{method: "POST", path: path, body: io.TeeReader(in, &sent),
+	status, body, err := s.exchange(ctx, request{method: "POST", path: path, body: io.TeeReader(in, sent),
 		header: http.Header{"Content-Type": {"application/octet-stream"}, "Expect": {"100-continue"}}})
 	stop()
 	if _, err := s.decode(status, body, err, v); err != nil {
