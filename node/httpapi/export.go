@@ -4,7 +4,9 @@ import (
 	"crypto/rand"
 	"encoding/gob"
 	"fmt"
+	"iter"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -49,11 +51,24 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if next == 0 {
 		keys = append(keys, decision.KeysWithoutBucket(&s.decisions, listed)...)
 	}
-	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
-	for _, key := range keys {
-		if k := s.stateOf(l, key, listed != l); k.Bucket.Used > 0 || k.Bucket.ToppedUp > 0 || k.Bucket.LockedFor > 0 && listed == l {
-			page.Usage = append(page.Usage, k.Row())
+	rows := func(yield func(api.Used) bool) {
+		for _, key := range keys {
+			k := s.stateOf(l, key, listed != l)
+			isListed := k.Bucket.Used > 0 || k.Bucket.ToppedUp > 0 || k.Bucket.LockedFor > 0 && listed == l
+			if isListed && !yield(k.Row()) {
+				return
+			}
 		}
+	}
+	page := api.UsagePage{Keys: append([]string{}, l.Keys...)}
+	var stream *gob.Encoder
+	w.Header().Add("Vary", "Accept")
+	if strings.HasPrefix(r.Header.Get("Accept"), gobType) {
+		w.Header().Set("Content-Type", gobType)
+		stream = gob.NewEncoder(w)
+		encodeRows(stream, rows)
+	} else {
+		page.Usage = slices.AppendSeq(make([]api.Used, 0, len(keys)), rows)
 	}
 	if (l.Strict || l.Then != "") && s.Cluster != nil {
 		page.StrictUnavailable = s.Cluster().StrictUnavailable
@@ -61,27 +76,43 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if next != 0 {
 		page.Next = scope + strconv.FormatUint(uint64(next), 10)
 	}
-	w.Header().Add("Vary", "Accept")
-	if strings.HasPrefix(r.Header.Get("Accept"), gobType) {
-		return replyGob(w, &page)
+	if stream == nil {
+		return reply(w, page)
 	}
-	return reply(w, page)
+	_ = stream.Encode(page) // it fails only if the client has gone
+	return http.StatusOK, nil
 }
 
 // gobType is the media type that the command line prefers for the pages of an export. With JSON,
-// encoding and decoding take more CPU than all the rest of the export.
+// encoding and decoding take more CPU than all the rest of the export. The response is a gob stream:
+//
+//	[]api.Used ...   the rows, in batches that are not empty
+//	[]api.Used       an empty batch
+//	api.UsagePage    without rows
+//
+// Small batches reuse their buffers. Garbage is costly on a large node, which collects it early.
 const gobType = "application/x-gob"
 
-// replyGob writes a page that decodes to the same rows as its JSON.
-func replyGob(w http.ResponseWriter, page *api.UsagePage) (int, error) {
-	for i := range page.Usage {
-		if u := &page.Usage[i]; !utf8.ValidString(u.Key) {
+// encodeRows writes the batches of a page. They decode to the same rows as the page's JSON.
+func encodeRows(stream *gob.Encoder, rows iter.Seq[api.Used]) {
+	batch := make([]api.Used, 0, 128)
+	flush := func() {
+		_ = stream.Encode(batch) // it fails only if the client has gone
+		batch = batch[:0]
+	}
+	for u := range rows {
+		if !utf8.ValidString(u.Key) {
 			u.Key = string([]rune(u.Key)) // replaces each invalid byte with U+FFFD, as JSON does
 		}
+		batch = append(batch, u)
+		if len(batch) == cap(batch) {
+			flush()
+		}
 	}
-	w.Header().Set("Content-Type", gobType)
-	_ = gob.NewEncoder(w).Encode(page) // it fails only if the client has gone
-	return http.StatusOK, nil
+	if len(batch) > 0 {
+		flush()
+	}
+	flush()
 }
 
 // exportedLimit returns the named limit, l. Its second result is the limit that holds the buckets of the requested window: l itself or l.Previous().

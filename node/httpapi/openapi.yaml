@@ -1321,7 +1321,7 @@ paths:
         Each page has up to 10,000 rows in `usage`, and the last page also lists customers who have only a top-up. While a response
         has a `next` field, repeat the request to the same node with `&from=NEXT`, even if the page was empty. A cursor returns 409 on another node, after a restart,
         or after the window has ended. With `strict_unavailable`, the node reaches no leader, and the usage may be out of date.
-        The command line asks for the same page in Go's gob encoding, with `Accept: application/x-gob`. Other clients should use JSON: a node may ignore that header.
+        The command line asks for the same page as a stream in Go's gob encoding, with `Accept: application/x-gob`. Other clients should use JSON: a node may ignore that header.
       tags: [customers]
       security: *operator
       parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from, *partial]

@@ -61,11 +61,26 @@ func fetchUsagePage(s *session, query url.Values, page *api.UsagePage) error {
 		return s.unmarshal(body, page)
 	}
 	s.who.asked.Store(false) // as in receive
-	if err := gob.NewDecoder(resp.Body).Decode(page); err != nil {
+	if err := decodeUsagePage(gob.NewDecoder(resp.Body), page); err != nil {
 		return s.unreachable(err)
 	}
 	_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is reused
 	return nil
+}
+
+// decodeUsagePage reads batches of rows up to an empty one, and then the other fields of the page.
+func decodeUsagePage(stream *gob.Decoder, page *api.UsagePage) error {
+	var batch []api.Used
+	for {
+		clear(batch) // see fetchUsage
+		if err := stream.Decode(&batch); err != nil {
+			return err
+		}
+		if len(batch) == 0 {
+			return stream.Decode(page)
+		}
+		page.Usage = append(page.Usage, batch...)
+	}
 }
 
 // usageFormat is an output format of an export.

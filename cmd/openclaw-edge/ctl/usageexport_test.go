@@ -3,12 +3,14 @@ package ctl
 import (
 	"encoding/gob"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -37,6 +39,11 @@ limits: [{name: credits, key: org, capacity: 1000, window: lifetime}, {name: unu
 	defer stop()
 	for _, key := range []string{"acme", "a\xff\xfez", "a\U0001F600", `=1,"2"`, "<&>"} {
 		if _, err := n.Take("credits", key, int64(len(key))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range 251 { // exactly two batches
+		if _, err := n.Take("credits", strconv.Itoa(i), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -69,6 +76,16 @@ limits: [{name: credits, key: org, capacity: 1000, window: lifetime}, {name: unu
 	}
 }
 
+// writeGobPage writes each row as a batch of its own.
+func writeGobPage(w io.Writer, next string, rows ...api.Used) {
+	stream := gob.NewEncoder(w)
+	for i := range rows {
+		_ = stream.Encode(rows[i : i+1])
+	}
+	_ = stream.Encode([]api.Used{})
+	_ = stream.Encode(api.UsagePage{Next: next})
+}
+
 // servePages serves a first page with a blocked customer, and leaves the second to the caller.
 func servePages(t *testing.T, second func(w http.ResponseWriter)) (line string) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -77,26 +94,36 @@ func servePages(t *testing.T, second func(w http.ResponseWriter)) (line string) 
 			second(w)
 			return
 		}
-		_ = gob.NewEncoder(w).Encode(api.UsagePage{Usage: []api.Used{{Key: "b", Plan: "pro", Blocked: true}}, Next: "2"})
+		writeGobPage(w, "2", api.Used{Key: "b", Plan: "pro", Blocked: true})
 	}))
 	t.Cleanup(node.Close)
 	return "usage --all --limit api -o json --addr " + node.URL
 }
 
-func TestARowInheritsNothingFromThePreviousPage(t *testing.T) {
+func TestARowInheritsNothingFromAnEarlierBatch(t *testing.T) {
 	out, _, _ := outputOf(t, servePages(t, func(w http.ResponseWriter) {
-		_ = gob.NewEncoder(w).Encode(api.UsagePage{Usage: []api.Used{{Key: "a"}}})
+		writeGobPage(w, "", api.Used{Key: "c", Plan: "pro"}, api.Used{Key: "a"})
 	}))
 	var got api.UsagePage
-	if err := json.Unmarshal([]byte(out), &got); err != nil || len(got.Usage) != 2 || got.Usage[0] != (api.Used{Key: "a"}) {
+	if err := json.Unmarshal([]byte(out), &got); err != nil || len(got.Usage) != 3 || got.Usage[0] != (api.Used{Key: "a"}) {
 		t.Errorf("got %s, %v", out, err)
+	}
+}
+
+func TestARowInheritsNothingFromAnEarlierPageInJSON(t *testing.T) {
+	out, _, _ := outputOf(t, servePages(t, func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Write([]byte(`{"usage": [{"key": "a"}]}`))
+	}))
+	if strings.Count(out, `"key"`) != 2 || strings.Count(out, `"pro"`) != 1 {
+		t.Errorf("got %s", out)
 	}
 }
 
 func TestAnExportWithATruncatedPageWritesNothing(t *testing.T) {
 	var page strings.Builder
-	_ = gob.NewEncoder(&page).Encode(api.UsagePage{Usage: []api.Used{{Key: "a"}}})
-	for _, length := range []int{0, page.Len() - 1} {
+	writeGobPage(&page, "", api.Used{Key: "a"})
+	for length := 0; length < page.Len(); length += 7 {
 		out, errs, code := outputOf(t, servePages(t, func(w http.ResponseWriter) { w.Write([]byte(page.String()[:length])) }))
 		if out != "" || code != exitFailed {
 			t.Errorf("%d bytes: exit code %d, %q, %q", length, code, out, errs)
