@@ -191,29 +191,32 @@ func TestRestartsAndEditsKeepAFloodBounded(t *testing.T) {
 // A key with one token on each side of a partition gains at most one.
 func TestOnlyTheMajorityComesDownToMaxBuckets(t *testing.T) {
 	seeds.SkipSlow(t)
-	harness.Story(t, 3, fmt.Sprintf(crawledLimits, unbounded), func(net *memnet.Network, nodes []*harness.Operator) {
-		c := &crawl{T: nodes[0].T, nodes: nodes, version: 1}
+	limits := strings.Replace(crawledLimits, "lifetime", "lifetime, on_partition: open", 1) // its clock runs on both sides
+	harness.Story(t, 3, fmt.Sprintf(limits, unbounded), func(net *memnet.Network, nodes []*harness.Operator) {
+		t := nodes[0].T
 		harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 		time.Sleep(10 * time.Second)
 		for i := range 200 {
 			nodes[0].MustTake("crawled", fmt.Sprint("both-", i), 1)
 			nodes[2].MustTake("crawled", fmt.Sprint("both-", i), 1)
 		}
-		c.edit(50)
+		for _, o := range nodes {
+			o.Reload(2, fmt.Sprintf(limits, 50))
+		}
 		time.Sleep(settled)
 		if major, minor := keysOf(nodes[0], "crawled"), keysOf(nodes[2], "crawled"); major != 50 || minor != 200 {
-			c.Errorf("the majority has %d keys, and the minority %d", major, minor)
+			t.Errorf("the majority has %d keys, and the minority %d", major, minor)
 		}
 		if log := nodes[0].Log.String(); !strings.Contains(log, "max_buckets=50 with_usage=150") {
-			c.Errorf("the evictions are not logged:\n%s", log)
+			t.Errorf("the evictions are not logged:\n%s", log)
 		}
 		if page := nodes[0].Server().Page(); !strings.Contains(page, `evicted_total{bucket="crawled",reason="memory"} 150`) {
-			c.Error("the evictions are not counted")
+			t.Error("the evictions are not counted")
 		}
 		harness.Partition(net, false, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 		time.Sleep(settled)
 		if has := keysOf(nodes[2], "crawled"); has >= 200 {
-			c.Errorf("after the partition, the minority has %d keys", has)
+			t.Errorf("after the partition, the minority has %d keys", has)
 		}
 	})
 }
