@@ -193,7 +193,7 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
 		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,
-		Metadata: n.memoryMetadata,
+		Metadata: n.metadata,
 	})
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -53,14 +54,31 @@ func (n *Node) memberFacts() *findings.State {
 		member := api.Member{
 			Node: m.Node, Region: m.Region, Address: m.Addr, State: state, Stopped: a.HasEnded(m.Node),
 			Voter: a.HasVote(m.Node), NeverVotes: m.NonVoter, WantedVoters: wanted,
-			LagMS: milliseconds(reportedLag(m)), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version,
+			LagMS: milliseconds(reportedLag(m)), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version, Syncing: m.IsSyncing,
 		}
 		s.Members = append(s.Members, findings.Member{
 			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node),
-			Memory: parseMemoryMetadata(n.gossip.Metadata(*m)),
+			Memory: parseMemoryMetadata(n.gossip.Metadata(*m)), Revision: parseRevisionMetadata(n.gossip.Metadata(*m)),
 		})
 	}
 	return s
+}
+
+// revisionWord precedes Server.Revision in gossip's metadata.
+const revisionWord = " revision="
+
+// metadata implements gossip.Config.Metadata.
+func (n *Node) metadata() string {
+	if revision := n.server.Revision(); revision != "" {
+		return n.memoryMetadata() + revisionWord + revision
+	}
+	return n.memoryMetadata()
+}
+
+func parseRevisionMetadata(metadata string) findings.Revision {
+	_, rest, _ := strings.Cut(metadata, revisionWord)
+	revision, _, _ := strings.Cut(rest, " ")
+	return findings.ParseRevision(revision)
 }
 
 var linkFaults = map[stream.Fault]findings.Fault{stream.Blocked: findings.TCPBlocked, stream.Stalls: findings.TCPStalls}

@@ -582,6 +582,7 @@ components:
               stopped: {type: boolean, description: "True for an unreachable member that has shut down cleanly without leaving, and otherwise absent."}
               disk: {type: string, enum: [slow, failing], description: "Present if the cluster has strict limits, and the member's syncs take a second or more, or its disk is full, broken or hung."}
               no_log: {type: boolean, description: "True for a voter that does not get the log of strict limits from their leader, and otherwise absent."}
+              syncing: {type: boolean, description: "True while this node is sending all its data to the member, whose `lag_ms` is 0 meanwhile, and otherwise absent."}
               address: {type: string, description: The gossip address that the member advertises.}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}

@@ -51,6 +51,7 @@ func newReloader(cfg *Config, report *report) (*reloader, error) {
 	if r.file == "" {
 		return r, nil
 	}
+	r.readRevision()
 	c, _, err := r.read()
 	r.Applier.Applied = c
 	r.Applier.JoinFixed = !slices.Equal(c.Join, started.Join)
@@ -181,6 +182,9 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		pending = append(pending, "envoy")
 	}
 	r.report.needRestart.Store(&pending)
+	if len(pending) == 0 {
+		r.readRevision()
+	}
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: len(pending) > 0}
 	done.Warnings = withoutLabels(warnings)
 	done.StrictUnavailable = r.StrictObstacle()

@@ -84,6 +84,7 @@ type Server struct {
 type report struct {
 	needRestart atomic.Pointer[[]string]      // nil before the first reload
 	expiries    atomic.Pointer[[]expiry.Date] // of the active TLS files; nil without TLS
+	revision    atomic.Pointer[string]        // see Server.Revision
 	tlsRejected atomic.Bool                   // the last reload of those files failed
 }
 

@@ -48,6 +48,7 @@ func (d *diagnosis) checkMembers() {
 	d.checkClocks()
 	d.checkReleases()
 	d.checkMemoryDiffers()
+	d.checkRevisions()
 }
 
 // checkMissing reports the members that no node of this majority reaches. Those that never vote may come and go.

@@ -55,6 +55,7 @@ var meanings = map[string]string{
 	"paused":               "This process was suspended, and is reconnecting.",
 	"refill_paused":        "An operator has paused refill.",
 	"replication_lag":      fmt.Sprintf("Replication is more than %.0f s behind.", maxLag.Seconds()),
+	"revision_differs":     "Nodes run different revisions of [the directory of `init`](../operations/deploy.md#change-the-configuration).",
 	"restart_pending":      "The config file has changes that need a restart.",
 	"ROLE_store_failing":   "The `primary`, `fallback` or `local` store is failing.",
 	"snapshot_too_old":     fmt.Sprintf("The last %d snapshots [were not stored](../operations/troubleshooting.md#snapshots-fail).", missedSnapshots),

@@ -88,7 +88,8 @@ type Member struct {
 	Replaced     bool // it has lost its vote
 	InLog        bool // it is a voter of the Raft log of strict limits
 
-	Memory Memory
+	Memory   Memory
+	Revision Revision
 }
 
 // Link is a broken link, as the node at its start reports it. The other node may simply be down.
