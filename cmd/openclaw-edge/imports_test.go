@@ -126,6 +126,7 @@ var layers = map[string][]string{
 	"cmd/openclaw-testnet":                 {"crdt", "node/...", "testnet/...", "alerts/...", "cmd/..."},
 	"cmd/openclaw-edge/deploy":             {"node/...", "testnet/...", "alerts/...", "cmd/...", "persist/..."}, // it has only tests
 	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
+	"cmd/openclaw-edge/internal/keyprobe":  {},
 	"cmd/openclaw-edge/internal/setup":     {"alerts", "node/access", "node/api", "node/config", "persist/datafile"},
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }

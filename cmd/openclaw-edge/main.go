@@ -84,6 +84,7 @@ type checkCmd struct {
 	File    string `arg:"" or:"config" help:"Config file to validate (default: that of --config)."`
 	Strict  bool   `help:"Also fail if the file has an invalid or empty value that a node would ignore. Recommended before every deployment."`
 	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about lower limits, skipped quotas, and changes that reset or orphan customer data."`
+	Peers   bool   `help:"Also connect to each address in gossip.join, and say whether it accepts the file's gossip keys. That does not change the exit code."`
 	outputFlag
 }
 

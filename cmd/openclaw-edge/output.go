@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/keyprobe"
 	"github.com/openclaw/edge/node"
 )
 
@@ -38,6 +39,8 @@ type checkReport struct {
 	Error    string         `json:"error,omitempty"`
 	Config   *configSummary `json:"config,omitempty"`
 
+	Peers map[string]keyprobe.Result `json:"peers,omitempty"` // by address, with --peers
+
 	asJSON bool
 }
 
@@ -50,6 +53,9 @@ type configSummary struct {
 func (c *checkCmd) run() error {
 	r := checkReport{File: c.File, Warnings: []string{}, asJSON: c.Output == "json"}
 	err := r.check(c.File, c.Against, c.Strict)
+	if err == nil && c.Peers {
+		err = r.checkPeers(c.File)
+	}
 	if !r.asJSON {
 		return err
 	}
